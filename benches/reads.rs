@@ -17,14 +17,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quire::internal::sqlite::{
-    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, Surplus,
-    TempSpace, Value, ValueRef, View,
+    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, ExtraParams,
+    TempSpace, Value, ValueRef, DatabaseView,
 };
 use quire_base::codec::Reader;
 use quire_base::{DatabaseName, Randomness, SplitMix};
 use quire_disk::{Disk, RealDisk};
 use quire_store::log::LogId;
-use quire_store::pages::{Catalog, DeltaHeader, Place, Store};
+use quire_store::pages::{Catalog, DeltaHeader, LogPosition, Store};
 
 const ROWS: u64 = 100_000;
 const SCHEMA: &str = "CREATE TABLE bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)";
@@ -113,8 +113,8 @@ impl Quire {
     fn run(&self, connection: &Connection, sql: &str, params: &[Value]) -> usize {
         let mut sink = Length::default();
         let ran = connection.execute(
-            Invocation::new(sql, params, Surplus::Refused),
-            Budget::Short,
+            Invocation::new(sql, params, ExtraParams::Refused),
+            StepBudget::Short,
             &self.cancel,
             &mut sink,
         );
@@ -155,14 +155,14 @@ impl Fixture {
         let store = catalog.create(1, name, 4096);
         store.open_slot(1);
         let fixture = Fixture { dir, space, store };
-        let writer = fixture.connect(View::Head, false, CACHE_KIB);
+        let writer = fixture.connect(DatabaseView::Head, false, CACHE_KIB);
         writer.link().allow_write(true);
         let run = |sql: &str, params: &[Value]| {
             let mut sink = Length::default();
             writer
                 .execute(
-                    Invocation::new(sql, params, Surplus::Refused),
-                    Budget::Unlimited,
+                    Invocation::new(sql, params, ExtraParams::Refused),
+                    StepBudget::Unlimited,
                     &Cancel::default(),
                     &mut sink,
                 )
@@ -177,8 +177,8 @@ impl Fixture {
         while let Some(outgoing) = fixture.store.take_outgoing() {
             index += 1;
             let header = DeltaHeader::decode(&mut Reader::new(&outgoing.bytes)).expect("a header");
-            let place = Place { index, ordinal: 1 };
-            fixture.store.apply(&header, &outgoing.bytes, place).expect("applied");
+            let position = LogPosition { index, ordinal: 1 };
+            fixture.store.apply(&header, &outgoing.bytes, position).expect("applied");
         }
         // A checkpoint moves all pages into the base file, as on an idle node.
         catalog.applied().last = Some(LogId { term: 1, index });
@@ -201,7 +201,7 @@ impl Fixture {
             .expect("filled");
     }
 
-    fn connect(&self, view: View, shared: bool, cache_kib: u32) -> Connection {
+    fn connect(&self, view: DatabaseView, shared: bool, cache_kib: u32) -> Connection {
         let space = self.space.clone();
         let options = ConnectionOptions {
             view,
@@ -226,8 +226,8 @@ impl Fixture {
 
     fn quire(&self, cache_kib: u32) -> Quire {
         Quire {
-            reader: self.connect(View::Applied, true, cache_kib),
-            own: self.connect(View::Head, false, cache_kib),
+            reader: self.connect(DatabaseView::Applied, true, cache_kib),
+            own: self.connect(DatabaseView::Head, false, cache_kib),
             cancel: Cancel::default(),
         }
     }

@@ -48,7 +48,7 @@ enum Command {
         #[command(flatten)]
         part: sim::moments::Part,
         #[command(flatten)]
-        watch: Watch,
+        watch: TraceOptions,
     },
     /// Runs one drill of docs/troubleshooting.md.
     Drill {
@@ -95,11 +95,11 @@ struct Seed {
     #[arg(long)]
     seed: u64,
     #[command(flatten)]
-    watch: Watch,
+    watch: TraceOptions,
 }
 
 #[derive(Args)]
-struct Watch {
+struct TraceOptions {
     /// Prints the trace.
     #[arg(long)]
     print: bool,
@@ -147,7 +147,7 @@ fn plant(bug: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-fn prepare(watch: &Watch) -> Result<()> {
+fn prepare(watch: &TraceOptions) -> Result<()> {
     plant(watch.bug.as_deref())?;
     if let Some(filter) = &watch.log {
         let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
@@ -172,7 +172,7 @@ fn fail_over(case: sim::failover::Case, seed: &Seed) -> Result<()> {
     Ok(())
 }
 
-fn try_moments(part: sim::moments::Part, watch: &Watch) -> Result<()> {
+fn try_moments(part: sim::moments::Part, watch: &TraceOptions) -> Result<()> {
     prepare(watch)?;
     println!("{}", sim::moments::run(part, watch.print).map_err(anyhow::Error::msg)?);
     Ok(())

@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 use anyhow::{Context, Result, bail};
 use bytes::BytesMut;
 use quire_client::wire::{
-    End, Frame, FrameDecoder, Handshake, Params, Request, Response, RowsDecoder, Step, Value,
+    RowsEnd, Frame, FrameDecoder, Handshake, Params, Request, Response, RowsDecoder, RowStep, Value,
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -26,18 +26,18 @@ pub struct Raw<S = TcpStream> {
 
 /// A whole answer: one message, or the rows of all its Rows messages.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Said {
+pub enum RawResponse {
     /// One message other than Rows.
     Message(Response),
     /// All rows, and the number of messages that carried them.
     Rows(Vec<Vec<Value>>, usize),
 }
 
-impl Said {
+impl RawResponse {
     /// Returns the code and text of a Failure.
     pub fn failure(&self) -> Option<(u64, String)> {
         match self {
-            Said::Message(Response::Failure { code, message }) => {
+            RawResponse::Message(Response::Failure { code, message }) => {
                 Some((*code, message.to_string()))
             }
             _ => None,
@@ -47,11 +47,11 @@ impl Said {
     /// Returns the integer in the first column of the first row.
     pub fn integer(&self) -> Option<i64> {
         match self {
-            Said::Rows(rows, _) => match rows.first()?.first()? {
+            RawResponse::Rows(rows, _) => match rows.first()?.first()? {
                 Value::Integer(integer) => Some(*integer),
                 _ => None,
             },
-            Said::Message(_) => None,
+            RawResponse::Message(_) => None,
         }
     }
 }
@@ -82,7 +82,7 @@ impl Raw {
     pub async fn open(address: &str, database: &str) -> Result<Raw> {
         let mut raw = Raw::connect(address).await?;
         match raw.ask(&open(database)).await? {
-            Said::Message(Response::Db { .. }) => Ok(raw),
+            RawResponse::Message(Response::Db { .. }) => Ok(raw),
             other => bail!("{address} did not open {database}: {other:?}"),
         }
     }
@@ -136,42 +136,42 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
     }
 
     /// Reads the next whole answer.
-    pub async fn answer(&mut self) -> Result<Said> {
+    pub async fn answer(&mut self) -> Result<RawResponse> {
         let mut rows = Vec::new();
         for messages in 1.. {
             let body = match self.response().await? {
                 Response::Rows(body) => body,
-                other => return Ok(Said::Message(other)),
+                other => return Ok(RawResponse::Message(other)),
             };
-            if add_rows(&body, &mut rows)? == End::Done {
-                return Ok(Said::Rows(rows, messages));
+            if add_rows(&body, &mut rows)? == RowsEnd::Done {
+                return Ok(RawResponse::Rows(rows, messages));
             }
         }
         bail!("an answer without an end")
     }
 
     /// Sends a request and reads its whole answer.
-    pub async fn ask(&mut self, request: &Request) -> Result<Said> {
+    pub async fn ask(&mut self, request: &Request) -> Result<RawResponse> {
         self.send(std::slice::from_ref(request)).await?;
         self.answer().await
     }
 
     /// Runs statements that return no rows.
-    pub async fn exec(&mut self, sql: &str) -> Result<Said> {
+    pub async fn exec(&mut self, sql: &str) -> Result<RawResponse> {
         self.ask(&exec_sql(sql)).await
     }
 
     /// Runs statements that must succeed. Returns the last insert id and the affected row count.
     pub async fn run(&mut self, sql: &str) -> Result<(i64, u64)> {
         match self.exec(sql).await? {
-            Said::Message(Response::Result { last_insert_id, rows_affected }) => {
+            RawResponse::Message(Response::Result { last_insert_id, rows_affected }) => {
                 Ok((last_insert_id, rows_affected))
             }
             other => bail!("{sql}: {other:?}"),
         }
     }
 
-    pub async fn query(&mut self, sql: &str) -> Result<Said> {
+    pub async fn query(&mut self, sql: &str) -> Result<RawResponse> {
         self.ask(&query_sql(sql)).await
     }
 
@@ -199,13 +199,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
 }
 
 /// Adds the rows of a Rows message to `rows`, and returns how the message ends.
-pub fn add_rows(body: &[u8], rows: &mut Vec<Vec<Value>>) -> Result<End> {
+pub fn add_rows(body: &[u8], rows: &mut Vec<Vec<Value>>) -> Result<RowsEnd> {
     let mut decoder = RowsDecoder::new(body)?;
     let mut row = Vec::new();
     loop {
         match decoder.next_row(&mut row)? {
-            Step::Row => rows.push(row.iter().map(|value| value.to_value()).collect()),
-            Step::End(end) => return Ok(end),
+            RowStep::Row => rows.push(row.iter().map(|value| value.to_value()).collect()),
+            RowStep::End(end) => return Ok(end),
         }
     }
 }

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::chaos::{Chance, Nemesis, Plan, Work, files, hostile, run};
 use crate::drills;
-use crate::sim::many::Many;
+use crate::sim::many::SeedRunner;
 use crate::storage::{cuts, damage, fails};
 
 /// A kind of test. Some rungs of docs/reliability.md are split into several variants here.
@@ -160,7 +160,7 @@ impl Portion {
 fn simulate(program: &Path, seed: u64, count: u64, bug: Option<&str>) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut violations = Vec::new();
-    let many = Many { program, seconds: 60, at_once: 1, bug };
+    let many = SeedRunner { program, seconds: 60, at_once: 1, bug };
     let first = (seed - 1) * count + 1;
     many.run(first..first + count, |ended| {
         match ended.report {
@@ -304,7 +304,7 @@ pub fn soak(
 ) -> Result<()> {
     let end = Instant::now() + lasting;
     let at_once = std::thread::available_parallelism().map_or(2, usize::from);
-    let mut under_way: Vec<Running> = Vec::new();
+    let mut under_way: Vec<RunningPortion> = Vec::new();
     while Instant::now() < end || !under_way.is_empty() {
         while Instant::now() < end && under_way.len() < at_once {
             let portions: Vec<_> =
@@ -312,10 +312,10 @@ pub fn soak(
             let Some(portion) = results.next(rungs, &portions) else {
                 bail!("there is no rung to run")
             };
-            under_way.push(Running::start(program, portion, &results.path)?);
+            under_way.push(RunningPortion::start(program, portion, &results.path)?);
         }
         std::thread::sleep(Duration::from_millis(50));
-        let (ended, going) = under_way.into_iter().partition(Running::has_ended);
+        let (ended, going) = under_way.into_iter().partition(RunningPortion::has_ended);
         under_way = going;
         for running in ended {
             let line = running.line(results.commit())?;
@@ -333,21 +333,21 @@ pub fn soak(
 }
 
 /// A portion in its own process.
-struct Running {
+struct RunningPortion {
     portion: Portion,
     begun: Instant,
     waiter: std::thread::JoinHandle<std::io::Result<std::process::Output>>,
 }
 
-impl Running {
-    fn start(program: &Path, portion: Portion, results: &Path) -> Result<Running> {
+impl RunningPortion {
+    fn start(program: &Path, portion: Portion, results: &Path) -> Result<RunningPortion> {
         let mut command = Command::new(program);
         command.args(portion.words()).stdin(Stdio::null()).env("RUST_BACKTRACE", "0");
         if let Some(dir) = results.parent() {
             fs::create_dir_all(dir)?;
         }
         let waiter = std::thread::spawn(move || command.output());
-        Ok(Running { portion, begun: Instant::now(), waiter })
+        Ok(RunningPortion { portion, begun: Instant::now(), waiter })
     }
 
     fn has_ended(&self) -> bool {

@@ -34,7 +34,7 @@ pub struct Timeline {
     /// Lines at the top of the picture.
     pub title: String,
     pub operations: Vec<Bar>,
-    pub leaders: Vec<Led>,
+    pub leaders: Vec<LeaderTerm>,
     pub faults: Vec<Fault>,
 }
 
@@ -50,7 +50,7 @@ pub struct Bar {
 }
 
 #[derive(Clone, Debug)]
-pub struct Led {
+pub struct LeaderTerm {
     pub node: u64,
     pub term: u64,
     pub from: u64,
@@ -187,7 +187,7 @@ impl Drawing {
         self.y += rows.len() as f64 * LANE + 4.0;
     }
 
-    fn leaders(&mut self, leaders: &[Led]) {
+    fn leaders(&mut self, leaders: &[LeaderTerm]) {
         let lanes = self.lanes(leaders.iter().map(|led| led.node), "nodes");
         let top = self.y;
         for (row, node) in lanes.iter().enumerate() {

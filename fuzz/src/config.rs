@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use quire::internal::node::Offline;
+use quire::internal::node::OfflineNode;
 use quire::internal::tls::Secret;
 use quire::node::config::{Config, Override};
 use quire_client::{ServerStore, YamlStore};
@@ -165,7 +165,7 @@ fn check_identity(input: &mut Input<'_>) {
     };
     let disk = FakeDisk::unrecorded();
     disk.create("node.toml").expect("a file").write_at(&text, 0).expect("room");
-    match Offline::look_at(Arc::new(disk)) {
+    match OfflineNode::look_at(Arc::new(disk)) {
         Ok(offline) => drop((offline.node(), offline.cluster(), offline.last())),
         Err(error) => assert!(!error.to_string().is_empty()),
     }

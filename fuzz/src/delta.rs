@@ -13,7 +13,7 @@ use quire_base::{DatabaseName, DeltaId};
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
 use quire_store::pages::{
-    Applied, ApplyOutcome, ChangedPage, DeltaHeader, PagesError, Part, Place, Point, Store,
+    AppliedState, ApplyOutcome, ChangedPage, DeltaHeader, PagesError, DeltaPart, LogPosition, Point, Store,
     encode_changed, encode_whole, page_hash,
 };
 
@@ -87,8 +87,8 @@ impl World {
         let name = DatabaseName::new("db").expect("a name");
         let disk = Arc::new(FakeDisk::unrecorded());
         disk.create_dir("databases").expect("a directory");
-        let position = Place { index: 1, ordinal: 0 };
-        let store = Store::alone(disk, 1, name, PAGE_SIZE, Point::default(), position);
+        let position = LogPosition { index: 1, ordinal: 0 };
+        let store = Store::standalone(disk, 1, name, PAGE_SIZE, Point::default(), position);
         let mut world = World { store, pages: Vec::new(), index: 1, given: Vec::new() };
         let mut first = Made { header: world.header(4), changes: Vec::new() };
         for number in 1..=4_u8 {
@@ -218,9 +218,9 @@ impl World {
         made.header.digest_after = digest;
     }
 
-    fn next_position(&mut self) -> Place {
+    fn next_position(&mut self) -> LogPosition {
         self.index += 1;
-        Place { index: self.index, ordinal: 1 }
+        LogPosition { index: self.index, ordinal: 1 }
     }
 
     fn apply_whole(
@@ -254,11 +254,11 @@ impl World {
         for (number, bytes) in parts.iter().enumerate() {
             let number = number as u32 + u32::from(input.rarely(16));
             let last = number as usize + 1 == count || input.rarely(16);
-            let part = Part { database: 1, id: made.header.id, number, last, bytes };
+            let part = DeltaPart { database: 1, id: made.header.id, number, last, bytes };
             let position = self.next_position();
             given.extend_from_slice(bytes);
             self.given = given.get(DeltaHeader::BYTES..).unwrap_or_default().to_vec();
-            outcome = self.store.apply_part(&part, position, &Applied::default())?;
+            outcome = self.store.apply_part(&part, position, &AppliedState::default())?;
             if outcome != ApplyOutcome::Staged {
                 return Ok(outcome);
             }

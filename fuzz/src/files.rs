@@ -7,7 +7,7 @@ use quire_base::text::Reader;
 use quire_cli::data::files::column::Column;
 use quire_cli::data::files::plan::Options;
 use quire_cli::data::files::remarks::Severity;
-use quire_cli::data::files::statements::{self, Part};
+use quire_cli::data::files::statements::{self, DumpPart};
 use quire_cli::data::files::{csv, dialects, json};
 use quire_client::Value;
 
@@ -139,7 +139,7 @@ fn chunks_do_not_matter(text: &str, bytes: usize) {
     let mut whole = sql::pieces(text).map(|piece| (piece.line, piece.text));
     let split =
         statements::split(&mut BufReader::with_capacity(bytes, text.as_bytes()), &mut |part| {
-            if let Part::Statement(piece) = part {
+            if let DumpPart::Statement(piece) = part {
                 assert_eq!(Some((piece.line, piece.text)), whole.next(), "{text:?}");
                 if let Some((head, lists)) = statements::split_rows(piece.text, bytes) {
                     assert_eq!([head, &lists.join(",")].concat(), piece.text);

@@ -5,9 +5,9 @@
 //! The bytes are read as a stream of frames, and as the body of every kind of frame.
 
 use bytes::Bytes;
-use quire::internal::raft::command::{self, Decoded};
-use quire::internal::raft::frames::{Admission, Frame, HEADER_BYTES, Header, Hello, kind};
-use quire::internal::raft::membership::{Members, decode_membership, encode_membership};
+use quire::internal::raft::command::{self, DecodedCommand};
+use quire::internal::raft::frames::{HelloAnswer, PeerFrame, HEADER_BYTES, Header, Hello, kind};
+use quire::internal::raft::membership::{MemberSet, decode_membership, encode_membership};
 use quire::internal::raft::messages as say;
 use quire_base::limits;
 use quire_store::pages::DatabaseDescription;
@@ -30,7 +30,7 @@ fn check_stream(mut stream: &[u8]) {
     }
 }
 
-fn body_of(frame: &Frame) -> Bytes {
+fn body_of(frame: &PeerFrame) -> Bytes {
     let bytes = Bytes::from(frame.to_bytes());
     let header = bytes.first_chunk().expect("a header");
     let header = Header::parse(header, limits::PEER_FRAME_BYTES_MAX).expect("its own header");
@@ -69,7 +69,7 @@ fn check_body(body: &Bytes) {
         body_of(&hello.encode())
     });
     for answer in [kind::ADMITTED, kind::REFUSED] {
-        again(body, |body| Admission::decode(answer, body), |answer| body_of(&answer.encode()));
+        again(body, |body| HelloAnswer::decode(answer, body), |answer| body_of(&answer.encode()));
     }
     again(body, decode_membership, |membership| encode_membership(&membership));
     check_members(body);
@@ -78,13 +78,13 @@ fn check_body(body: &Bytes) {
 }
 
 fn check_members(body: &Bytes) {
-    let of_record = Members::of_record(body.clone()).map(|(_, members)| members);
-    for members in [Members::of_entry(body.clone()), of_record].into_iter().flatten() {
+    let of_record = MemberSet::of_record(body.clone()).map(|(_, members)| members);
+    for members in [MemberSet::of_entry(body.clone()), of_record].into_iter().flatten() {
         let mut voters = members.voters.iter().flatten();
         assert!(voters.all(|id| members.addresses.contains_key(id)), "a voter without an address");
         if !members.addresses.is_empty() {
             let entry = members.encode().expect("members that were read");
-            assert_eq!(Members::of_entry(entry).as_ref(), Ok(&members));
+            assert_eq!(MemberSet::of_entry(entry).as_ref(), Ok(&members));
         }
     }
 }
@@ -99,14 +99,14 @@ fn check_described(body: &Bytes) {
 fn check_command(body: &Bytes) {
     let Ok(decoded) = command::decode(body) else { return };
     let said = match &decoded {
-        Decoded::Deltas(deltas) => {
+        DecodedCommand::Deltas(deltas) => {
             let deltas: Vec<Bytes> = deltas.iter().map(|d| Bytes::copy_from_slice(d)).collect();
             command::deltas(&deltas)
         }
-        Decoded::Create { name, page_size } => command::create(name, *page_size),
-        Decoded::Part(part) => command::part(part),
-        Decoded::Change(change) => command::change(change),
-        Decoded::Discard { database, id } => command::discard(*database, *id),
+        DecodedCommand::Create { name, page_size } => command::create(name, *page_size),
+        DecodedCommand::Part(part) => command::part(part),
+        DecodedCommand::Change(change) => command::change(change),
+        DecodedCommand::Discard { database, id } => command::discard(*database, *id),
     };
     let again = command::decode(&said.0).expect("what was understood");
     assert_eq!(format!("{again:?}"), format!("{decoded:?}"));

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use quire_base::Executor;
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
-use quire_store::log::repair::{Examined, examine, newest_membership};
+use quire_store::log::repair::{RepairVerdict, examine, newest_membership};
 use quire_store::log::{
     Entry, EntryKind, Log, LogError, LogId, LogOptions, ReadOnlyLog, Vote, newer_format,
 };
@@ -308,13 +308,13 @@ fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
 
 fn check_repaired(disk: &FakeDisk, segment: u64, offset: u64, written: Option<&BTreeSet<Known>>) {
     match examine(disk, segment, offset) {
-        Ok(Examined::Done(_)) => {
+        Ok(RepairVerdict::Done(_)) => {
             if let Ok(log) = Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS) {
                 check_entries(&entries(&log), written);
             }
         }
-        Ok(Examined::Needs(gap)) => assert!(!gap.needs().is_empty()),
-        Ok(Examined::Unprovable) | Err(_) => {}
+        Ok(RepairVerdict::Needs(gap)) => assert!(!gap.needs().is_empty()),
+        Ok(RepairVerdict::Unprovable) | Err(_) => {}
     }
 }
 

@@ -6,7 +6,7 @@
 use std::sync::OnceLock;
 
 use quire_client::{Value, sql};
-use quire_schema::migrate::{Body, Number};
+use quire_schema::migrate::{MigrationBody, FileNumber};
 use quire_schema::{Database, Local, Module, Schema, Tx, Update, nodes, script};
 
 use super::Input;
@@ -54,7 +54,7 @@ fn check_text(text: &str) {
 /// `quire migrate` only blanks parts of a file, and ends lines and statements. Zeros before a number
 /// do not count.
 fn check_migration(text: &str) {
-    if let Ok(body) = Body::of(text) {
+    if let Ok(body) = MigrationBody::of(text) {
         assert!(body.sql.len() <= text.len());
         for (old, new) in text.bytes().zip(body.sql.bytes()) {
             assert!(
@@ -62,8 +62,8 @@ fn check_migration(text: &str) {
             );
         }
     }
-    let _ = Number::of(text);
-    assert_eq!(Number::of(&format!("1{text}")), Number::of(&format!("001{text}")));
+    let _ = FileNumber::of(text);
+    assert_eq!(FileNumber::of(&format!("1{text}")), FileNumber::of(&format!("001{text}")));
 }
 
 /// Makes the text of an SQL file from fragments that the input chooses.

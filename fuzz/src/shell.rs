@@ -1,8 +1,8 @@
 //! Checks the shell's parsers. The steps of any script are in the order of their lines, and any text
 //! can be the argument of a dot command.
 
-use quire_cli::sql::command::Command;
-use quire_cli::sql::script::{self, Script, Step};
+use quire_cli::sql::command::DotCommand;
+use quire_cli::sql::script::{self, Script, ScriptStep};
 
 const PARTS: [&str; 16] = [
     "\n.print ",
@@ -33,14 +33,14 @@ pub fn one(data: &[u8]) {
     for step in Script::new(&text) {
         assert!(lines.contains(&step.line()));
         lines = step.line()..=*lines.end();
-        if let Step::Dot { text, .. } = step {
+        if let ScriptStep::Dot { text, .. } = step {
             assert!(text.starts_with('.') && !text.contains(['\r', '\n']));
         }
     }
     assert!(script::check(&text).is_ok() || text.contains("/*") || text.contains("--"));
     for name in [".print", ".import", ".parameter"] {
-        assert_eq!(Command::parse(&format!("{name} {text}")).unwrap().name, name);
+        assert_eq!(DotCommand::parse(&format!("{name} {text}")).unwrap().name, name);
     }
     let escaped = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\012");
-    assert_eq!(Command::parse(&format!(".print \"{escaped}\"")).unwrap().arguments, [text]);
+    assert_eq!(DotCommand::parse(&format!(".print \"{escaped}\"")).unwrap().arguments, [text]);
 }

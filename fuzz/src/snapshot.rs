@@ -8,10 +8,10 @@ use std::sync::Arc;
 use quire_base::codec::Reader;
 use quire_base::{DatabaseName, DeltaId};
 use quire_disk::Disk;
-use quire_fake_disk::{Cut, FakeDisk};
+use quire_fake_disk::{PowerCut, FakeDisk};
 use quire_store::log::LogId;
 use quire_store::pages::{
-    Applied, Catalog, DatabaseDescription, Incoming, PageNo, Scope, Store, page_hash,
+    AppliedState, Catalog, DatabaseDescription, IncomingTransfer, PageNo, TransferScope, Store, page_hash,
 };
 
 use super::Input;
@@ -48,7 +48,7 @@ struct World {
     disk: FakeDisk,
     catalog: Catalog,
     offered: Vec<Offered>,
-    incoming: Option<Incoming>,
+    incoming: Option<IncomingTransfer>,
     version: u64,
     /// False after the receiver has accepted made-up hashes. The installed pages may then differ
     /// from the pages in `offered`.
@@ -79,8 +79,8 @@ fn described(
         .expect("what docs/format.md draws")
 }
 
-fn applied(index: u64) -> Applied {
-    Applied { last: Some(LogId { term: 1, index }), membership: vec![1, 2, 3] }
+fn applied(index: u64) -> AppliedState {
+    AppliedState { last: Some(LogId { term: 1, index }), membership: vec![1, 2, 3] }
 }
 
 impl World {
@@ -123,31 +123,31 @@ impl World {
             let size = if input.rarely(16) { input.odd() as usize } else { PAGE_SIZE };
             let mut described = described(id, name, size, self.version, &pages);
             match input.below(24) {
-                21 => described.folded.point.page_count = input.odd_u32(),
-                22 => described.folded.point.digest ^= u128::from(input.odd()),
-                23 => described.folded.point.version = input.odd(),
+                21 => described.position.point.page_count = input.odd_u32(),
+                22 => described.position.point.digest ^= u128::from(input.odd()),
+                23 => described.position.point.version = input.odd(),
                 _ => {}
             }
             offered.push(Offered { described, pages, asked: 0, lacking: Vec::new() });
         }
         let scope = match input.below(4) {
-            0 => Scope::Part,
-            _ => Scope::Whole { applied: applied(10 + self.version), last_change: None },
+            0 => TransferScope::Part,
+            _ => TransferScope::Whole { applied: applied(10 + self.version), last_change: None },
         };
         let databases = offered.iter().map(|offered| offered.described.clone()).collect();
         // A repaired database keeps its name, because the sender may not have applied a renaming.
-        for Offered { described, .. } in offered.iter_mut().filter(|_| scope == Scope::Part) {
+        for Offered { described, .. } in offered.iter_mut().filter(|_| scope == TransferScope::Part) {
             if let Some(own) = self.catalog.by_id(described.id) {
                 described.name = own.name();
             }
         }
-        match Incoming::begin(&self.catalog, scope, databases) {
+        match IncomingTransfer::begin(&self.catalog, scope, databases) {
             Ok(incoming) => {
                 self.incoming = Some(incoming);
                 self.offered = offered;
                 self.whole = true;
             }
-            // Drops the earlier transfer, because even a failed `Incoming::begin` may end it.
+            // Drops the earlier transfer, because even a failed `IncomingTransfer::begin` may end it.
             Err(_) => self.incoming = None,
         }
     }
@@ -233,7 +233,7 @@ impl World {
         let offered = offered.expect("it was offered");
         assert_eq!(store.name(), offered.described.name);
         store.finish_catching_up();
-        let point = offered.described.folded.point;
+        let point = offered.described.position.point;
         assert_eq!(store.verify().expect("what was installed can be read"), point);
         let snapshot = store.snapshot_applied().expect("a snapshot");
         for (number, content) in (1..).zip(&offered.pages) {
@@ -247,7 +247,7 @@ impl World {
     /// Restarts after the end of the process or a power cut.
     fn restart(&mut self, input: &mut Input<'_>) {
         self.incoming = None;
-        self.disk = self.disk.cut(Cut::from_seed(u64::from(input.u8())));
+        self.disk = self.disk.cut(PowerCut::from_seed(u64::from(input.u8())));
         self.disk.set_budget(Some(1 << 20));
         self.catalog = Catalog::open(Arc::new(self.disk.clone())).expect("a start");
         if self.catalog.installed_at_start().is_some() {

@@ -13,14 +13,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quire::internal::sqlite::{
-    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, Surplus,
-    TempSpace, TimeLimit, ValueRef, View,
+    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, ExtraParams,
+    TempSpace, TimeLimit, ValueRef, DatabaseView,
 };
 use quire_base::codec::Reader;
 use quire_base::{Clock, DatabaseName, sql};
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
-use quire_store::pages::{ApplyOutcome, DeltaHeader, PagesError, Place, Point, Store};
+use quire_store::pages::{ApplyOutcome, DeltaHeader, PagesError, LogPosition, Point, Store};
 
 use super::Input;
 
@@ -174,11 +174,11 @@ struct World {
 fn store(disk: &FakeDisk) -> Arc<Store> {
     disk.create_dir("databases").expect("a directory");
     let name = DatabaseName::new("db").expect("a name");
-    let position = Place { index: 1, ordinal: 0 };
-    Store::alone(Arc::new(disk.clone()), 1, name, 1024, Point::default(), position)
+    let position = LogPosition { index: 1, ordinal: 0 };
+    Store::standalone(Arc::new(disk.clone()), 1, name, 1024, Point::default(), position)
 }
 
-fn connect(store: &Arc<Store>, space: &Arc<TempSpace>, view: View, shared: bool) -> Connection {
+fn connect(store: &Arc<Store>, space: &Arc<TempSpace>, view: DatabaseView, shared: bool) -> Connection {
     let clock = Arc::new(Steps::default());
     let options = ConnectionOptions {
         view,
@@ -198,7 +198,7 @@ impl World {
         let (leader, follower) = (store(&disk), store(&FakeDisk::unrecorded()));
         leader.open_slot(1);
         let space = TempSpace::new(Arc::new(FakeDisk::unrecorded()), 1 << 22);
-        let writer = connect(&leader, &space, View::Head, false);
+        let writer = connect(&leader, &space, DatabaseView::Head, false);
         writer.link().allow_write(true);
         let mut world = World { disk, leader, follower, space, writer, index: 1 };
         world.each(SCHEMA, &mut |world, statement| {
@@ -207,8 +207,8 @@ impl World {
             world
                 .writer
                 .execute(
-                    Invocation::new(statement, &[], Surplus::Kept),
-                    Budget::Unlimited,
+                    Invocation::new(statement, &[], ExtraParams::Kept),
+                    StepBudget::Unlimited,
                     &cancel,
                     &mut rows,
                 )
@@ -224,7 +224,7 @@ impl World {
     }
 
     fn run(&mut self, sql: &str, outside: &Outside, sandbox: &Sandbox) {
-        let shared = connect(&self.leader, &self.space, View::Applied, true);
+        let shared = connect(&self.leader, &self.space, DatabaseView::Applied, true);
         let cancel = Cancel::default();
         self.each(sql, &mut |world, statement| {
             let described = shared.describe(statement);
@@ -233,16 +233,16 @@ impl World {
                 .is_ok_and(|described| described.readonly && !described.needs_own_connection)
             {
                 let _ = shared.execute(
-                    Invocation::new(statement, &[], Surplus::Kept),
-                    Budget::Unlimited,
+                    Invocation::new(statement, &[], ExtraParams::Kept),
+                    StepBudget::Unlimited,
                     &cancel,
                     &mut looked,
                 );
             }
             let mut looked = Looked { rows: 0 };
             let _ = world.writer.execute(
-                Invocation::new(statement, &[], Surplus::Kept),
-                Budget::Unlimited,
+                Invocation::new(statement, &[], ExtraParams::Kept),
+                StepBudget::Unlimited,
                 &cancel,
                 &mut looked,
             );
@@ -260,8 +260,8 @@ impl World {
         if self
             .writer
             .execute(
-                Invocation::new(sql, &[], Surplus::Kept),
-                Budget::Unlimited,
+                Invocation::new(sql, &[], ExtraParams::Kept),
+                StepBudget::Unlimited,
                 &cancel,
                 &mut rows,
             )
@@ -279,7 +279,7 @@ impl World {
             assert!(outgoing.part.is_none(), "it is small");
             self.index += 1;
             let header = DeltaHeader::decode(&mut Reader::new(&outgoing.bytes)).expect("a header");
-            let position = Place { index: self.index, ordinal: 1 };
+            let position = LogPosition { index: self.index, ordinal: 1 };
             for store in [&self.leader, &self.follower] {
                 let outcome =
                     store.apply(&header, &outgoing.bytes, position).expect("a good delta");
@@ -300,14 +300,14 @@ impl World {
         let files = self.disk.list("databases").expect("a directory");
         // Only these two files may exist. Either may be missing: it is created only when needed.
         assert!(files.iter().all(|name| ["db.db", "db.sum"].contains(&&**name)), "{files:?} {sql}");
-        let reader = connect(&self.follower, &self.space, View::Applied, false);
+        let reader = connect(&self.follower, &self.space, DatabaseView::Applied, false);
         let mut rows = Rows::default();
         let cancel = Cancel::default();
         // An error is tolerated: the integrity check may exceed the connection's time limit.
         let ran = reader
             .execute(
-                Invocation::new("PRAGMA integrity_check", &[], Surplus::Kept),
-                Budget::Unlimited,
+                Invocation::new("PRAGMA integrity_check", &[], ExtraParams::Kept),
+                StepBudget::Unlimited,
                 &cancel,
                 &mut rows,
             )

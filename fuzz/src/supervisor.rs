@@ -1,8 +1,8 @@
 //! Checks what a supervisor reads from a program's files: the header of a WAL's index, a frame, and its
 //! own state. Nothing panics, and a damaged header is never taken for a whole one.
 
-use quire_supervisor::State;
-use quire_supervisor::capture::wal::{Frame, HEADER_BYTES, Header};
+use quire_supervisor::SupervisedState;
+use quire_supervisor::capture::wal::{WalFrame, HEADER_BYTES, WalIndexHeader};
 
 use super::input::check_near;
 
@@ -10,8 +10,8 @@ const VALID: &str = "1 ended 3af0bf3e3249e19a-812-000000000000000600000000000000
 
 pub fn one(data: &[u8]) {
     check_near(VALID, data, |bytes| {
-        let state = State::parse(&String::from_utf8_lossy(bytes));
-        assert_eq!(state.and_then(|it| State::parse(&it.to_string())), state);
+        let state = SupervisedState::parse(&String::from_utf8_lossy(bytes));
+        assert_eq!(state.and_then(|it| SupervisedState::parse(&it.to_string())), state);
     });
 
     let mut copies = [0; 2 * HEADER_BYTES];
@@ -19,12 +19,12 @@ pub fn one(data: &[u8]) {
         .iter_mut()
         .zip(data.iter().take(HEADER_BYTES).cycle())
         .for_each(|(to, from)| *to = *from);
-    if let Some(header) = Header::parse(&copies) {
+    if let Some(header) = WalIndexHeader::parse(&copies) {
         assert_eq!(header.commits_since(&header), 0);
         copies[8] ^= 1;
-        assert_eq!(Header::parse(&copies), None);
+        assert_eq!(WalIndexHeader::parse(&copies), None);
     }
 
     let salt = data.get(8..).and_then(<[u8]>::first_chunk).copied().unwrap_or_default();
-    assert!(Frame::parse(&mut data.to_vec(), salt).is_none_or(|frame| frame.page > 0));
+    assert!(WalFrame::parse(&mut data.to_vec(), salt).is_none_or(|frame| frame.page > 0));
 }

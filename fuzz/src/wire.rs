@@ -7,8 +7,8 @@
 
 use bytes::BytesMut;
 use quire_client::wire::{
-    Dialect, End, FilesDecoder, FilesPiece, Frame, FrameDecoder, Params, Request, Response,
-    RowsDecoder, RowsEncoder, Step, Value,
+    ResponseDialect, RowsEnd, FilesDecoder, FilesPiece, Frame, FrameDecoder, Params, Request, Response,
+    RowsDecoder, RowsEncoder, RowStep, Value,
 };
 
 const FRAME_BYTES_MAX: usize = 64 << 10;
@@ -33,7 +33,7 @@ fn check_frame(frame: &Frame) {
         check_request(request);
     }
     for (legacy, roles) in [(false, false), (false, true), (true, false), (true, true)] {
-        let dialect = Dialect { legacy, roles };
+        let dialect = ResponseDialect { legacy, roles };
         if let Ok(response) = Response::decode_as(frame, dialect) {
             check_response(&response, dialect);
         }
@@ -78,14 +78,14 @@ fn check_params(params: &Params) {
     }
 }
 
-fn check_response(response: &Response, dialect: Dialect) {
+fn check_response(response: &Response, dialect: ResponseDialect) {
     let mut out = BytesMut::new();
     response.encode(&mut out).expect("what was decoded");
     assert_eq!(Response::decode_as(&again(&out), dialect).as_ref(), Ok(response), "said again");
 }
 
 /// Decoded message with rows: column names, rows, and the marker that says if more rows follow.
-type Table = (Vec<Vec<u8>>, Vec<Vec<Value>>, End);
+type Table = (Vec<Vec<u8>>, Vec<Vec<Value>>, RowsEnd);
 
 /// Reads the rows of a message; `None` if it is not a complete message with rows.
 fn read_rows(body: &[u8]) -> Option<Table> {
@@ -94,15 +94,15 @@ fn read_rows(body: &[u8]) -> Option<Table> {
     let (mut rows, mut row) = (Vec::new(), Vec::new());
     loop {
         match decoder.next_row(&mut row).ok()? {
-            Step::Row => rows.push(row.iter().map(|value| value.to_value()).collect()),
-            Step::End(end) => return Some((names, rows, end)),
+            RowStep::Row => rows.push(row.iter().map(|value| value.to_value()).collect()),
+            RowStep::End(end) => return Some((names, rows, end)),
         }
     }
 }
 
 fn check_rows(body: &[u8]) {
     let Some((names, rows, end)) = read_rows(body) else { return };
-    if end == End::Part && rows.is_empty() {
+    if end == RowsEnd::Part && rows.is_empty() {
         return;
     }
     let mut out = BytesMut::new();

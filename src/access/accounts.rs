@@ -18,7 +18,7 @@ use super::caller::Hash;
 use super::manage::{
     check_count, check_scope, check_user_name, refuse, rows_max, set_access, set_roles,
 };
-use super::rules::Rules;
+use super::rules::AccessRules;
 use super::tables::ALL;
 use super::{Access, passwords};
 
@@ -80,7 +80,7 @@ impl Accounts {
     }
 
     /// Fails if the cluster would exceed a limit after the import, or would lack an admin.
-    fn check_against(&self, rules: &Rules, rows_max: usize) -> Result<(), Failure> {
+    fn check_against(&self, rules: &AccessRules, rows_max: usize) -> Result<(), Failure> {
         let (tables, admin) = (rules.tables(), Permission::Admin);
         // Number of roles of each user, and true for an admin.
         let mut users = BTreeMap::new();

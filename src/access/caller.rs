@@ -18,7 +18,7 @@ pub(super) type Hash = [u8; 32];
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Caller {
-    pub(super) proof: Proof,
+    pub(super) proof: CallerProof,
     /// Address or process of the caller, for operators.
     pub from: Arc<str>,
     /// True when the caller uses plain text on a network, and this node forbids that.
@@ -26,7 +26,7 @@ pub(crate) struct Caller {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) enum Proof {
+pub(super) enum CallerProof {
     None,
     /// A member, the control socket, or the application that embeds the node. It is an admin.
     Trusted(Arc<str>),
@@ -44,25 +44,25 @@ pub(super) enum Proof {
 }
 
 impl Caller {
-    pub(crate) fn stranger(from: &str) -> Caller {
-        Caller { proof: Proof::None, from: from.into(), is_exposed: false }
+    pub(crate) fn anonymous(from: &str) -> Caller {
+        Caller { proof: CallerProof::None, from: from.into(), is_exposed: false }
     }
 
     pub(crate) fn trust(&mut self, name: &str) {
-        self.proof = Proof::Trusted(name.into());
+        self.proof = CallerProof::Trusted(name.into());
     }
 
     pub(crate) fn is_trusted(&self) -> bool {
-        matches!(self.proof, Proof::Trusted(_))
+        matches!(self.proof, CallerProof::Trusted(_))
     }
 
     pub(crate) fn show_certificate(&mut self, user: &str) {
-        self.proof = Proof::Certificate(user.into());
+        self.proof = CallerProof::Certificate(user.into());
     }
 
     pub(crate) fn show_token(&mut self, token: &str) {
         let (id, hash) = id_and_hash(bare(token));
-        self.proof = Proof::Token { id, hash };
+        self.proof = CallerProof::Token { id, hash };
     }
 
     pub(crate) fn is_token(text: &str) -> bool {
@@ -79,7 +79,7 @@ fn bare(token: &str) -> &str {
 }
 
 /// Makes a token or an invitation: `KIND_ID_SECRET`.
-pub(super) fn draw(kind: &str) -> String {
+pub(super) fn generate(kind: &str) -> String {
     format!("{kind}_{}_{}", random_text(4), random_text(32))
 }
 

@@ -21,7 +21,7 @@ use quire_disk::Disk;
 use super::Access;
 use super::caller::{self, Caller, INVITATION, TOKEN, id_and_hash};
 use super::dropped;
-use super::rules::Rules;
+use super::rules::AccessRules;
 use super::tables::{ALL, index_and_triggers};
 
 /// The user that a new cluster gets, and the file in the data directory with its token.
@@ -44,7 +44,7 @@ pub(crate) struct UserChange {
 
 /// What the caller of [`Access::put_user`] assumes about the user.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Expected {
+pub(crate) enum ExpectedUser {
     Any,
     /// It is new, or has these roles and this password already.
     New,
@@ -63,7 +63,7 @@ pub(crate) struct TokenScope {
 impl TokenScope {
     /// Returns a warning if a token of `user` can do less than this scope says. That is no error,
     /// because the user may get its role later.
-    pub(crate) fn warning(&self, rules: &Rules, user: &str) -> Option<String> {
+    pub(crate) fn warning(&self, rules: &AccessRules, user: &str) -> Option<String> {
         if self.valid_for_seconds == Some(0) {
             return Some("the token has expired already: give it a second or more".to_owned());
         }
@@ -137,7 +137,7 @@ pub(super) fn check_count(count: usize, rows_max: usize, of: &str) -> Result<(),
 }
 
 /// Fails if `user` is the only admin of the cluster.
-fn check_other_admin(rules: &Rules, user: &str) -> Result<(), Failure> {
+fn check_other_admin(rules: &AccessRules, user: &str) -> Result<(), Failure> {
     if rules.tables().admins.iter().eq([user]) {
         return refuse(format!("{user} is the last admin: add another one first"));
     }
@@ -157,12 +157,12 @@ pub(super) fn set_access(value: &str) -> BatchStatement {
 }
 
 /// A restore of all databases must not take this cluster for a new one, and undo the revocation.
-fn note_revocation() -> BatchStatement {
+fn record_revocation() -> BatchStatement {
     statement("REPLACE INTO settings VALUES('has_revoked', 'yes')", Vec::new())
 }
 
 /// Adds a new user. An existing user with the name [`FIRST_ADMIN`] keeps its roles.
-fn add_first_admin(rules: &Rules, token: &str) -> [BatchStatement; 3] {
+fn add_first_admin(rules: &AccessRules, token: &str) -> [BatchStatement; 3] {
     let mut name = FIRST_ADMIN.to_owned();
     while rules.tables().users.contains_key(&name) {
         name = format!("{FIRST_ADMIN}-{}", crate::tls::random_text(2));
@@ -182,7 +182,7 @@ impl Access {
     /// Runs the statements that `plan` makes from the present rules.
     pub(super) async fn change(
         &self,
-        plan: impl FnOnce(&Rules) -> Result<Vec<BatchStatement>, Failure>,
+        plan: impl FnOnce(&AccessRules) -> Result<Vec<BatchStatement>, Failure>,
     ) -> Result<(), Failure> {
         let _one_at_a_time = self.changing.lock().await;
         self.member.confirm_by_quorum().await?;
@@ -205,7 +205,7 @@ impl Access {
         self.change(|rules| {
             let mut statements = vec![set_access(if is_on { "users" } else { "open" })];
             if is_on && rules.tables().admins.is_empty() {
-                statements.extend(add_first_admin(rules, token.insert(caller::draw(TOKEN))));
+                statements.extend(add_first_admin(rules, token.insert(caller::generate(TOKEN))));
             }
             Ok(statements)
         })
@@ -218,7 +218,7 @@ impl Access {
         &self,
         name: &str,
         change: &UserChange,
-        expected: Expected,
+        expected: ExpectedUser,
     ) -> Result<(), Failure> {
         check_user_name(name)?;
         let mut statements =
@@ -240,13 +240,13 @@ impl Access {
             statements.push(statement("UPDATE users SET password = ? WHERE name = ?", row));
         }
         let has_password = match &change.password {
-            Some(password) if expected == Expected::New => self.has_password(name, password).await,
+            Some(password) if expected == ExpectedUser::New => self.has_password(name, password).await,
             _ => true,
         };
 
         self.change(|rules| {
             // Otherwise a mistyped name would add a user, and the meant one would stay as it is.
-            if change.remove_password || expected == Expected::Existing {
+            if change.remove_password || expected == ExpectedUser::Existing {
                 check_user(rules, name)?;
             }
             let tables = rules.tables();
@@ -256,7 +256,7 @@ impl Access {
             }
 
             // Adding a user again succeeds if it changes nothing, so a request can be repeated.
-            if let Some(present) = present.filter(|_| expected == Expected::New) {
+            if let Some(present) = present.filter(|_| expected == ExpectedUser::New) {
                 let has_roles = |roles: &BTreeMap<String, String>| {
                     let grants = present.grants.iter().map(|(on, role)| (on, role.name()));
                     grants.eq(roles.iter().map(|(on, role)| (on, role.as_str())))
@@ -294,7 +294,7 @@ impl Access {
             let removals =
                 rows.map(|rows| statement(&format!("DELETE FROM {rows} = ?"), params![name]));
             let forgotten = dropped::forget_user(name);
-            Ok(removals.into_iter().chain(forgotten).chain([note_revocation()]).collect())
+            Ok(removals.into_iter().chain(forgotten).chain([record_revocation()]).collect())
         })
         .await
     }
@@ -306,7 +306,7 @@ impl Access {
         scope: &TokenScope,
     ) -> Result<String, Failure> {
         check_scope(scope.database.as_deref(), scope.role.as_deref())?;
-        let (token, now) = (caller::draw(TOKEN), self.now());
+        let (token, now) = (caller::generate(TOKEN), self.now());
         self.change(|rules| {
             check_user(rules, user)?;
             check_count(rules.tables().tokens.size() + 1, rows_max(&self.member), "tokens")?;
@@ -321,7 +321,7 @@ impl Access {
         self.change(|rules| match rules.tables().tokens.contains_key(id) {
             true => Ok(vec![
                 statement("DELETE FROM tokens WHERE id = ?", params![id]),
-                note_revocation(),
+                record_revocation(),
             ]),
             false => refuse("there is no token with this id: see `quire user list`"),
         })
@@ -349,7 +349,7 @@ impl Access {
         if name.is_empty() || name.len() > 253 {
             return refuse("a certificate's name is a DNS name");
         }
-        self.change(|_| Ok(vec![note_certificate(id, &name.to_ascii_lowercase())])).await
+        self.change(|_| Ok(vec![record_certificate(id, &name.to_ascii_lowercase())])).await
     }
 
     /// Makes an invitation, with which one new node gets the cluster's secret.
@@ -358,7 +358,7 @@ impl Access {
         let Some(secret) = secret else {
             return refuse("this cluster has no secret, so a new node needs no invitation");
         };
-        let invitation = format!("{}_{}", caller::draw(INVITATION), secret.fingerprints().concat());
+        let invitation = format!("{}_{}", caller::generate(INVITATION), secret.fingerprints().concat());
         let Some(line) = secret.only_line() else {
             return refuse("the secret is being replaced: remove its old line first");
         };
@@ -434,7 +434,7 @@ impl Access {
         // A new cluster gets its first admin. The token goes to the file first, because a crash
         // after the commit would otherwise lock everybody out.
         if self.is_on_by_default && rules.tables().is_on.is_none() && self.is_new().await? {
-            let token = first_token.get_or_insert_with(|| caller::draw(TOKEN)).clone();
+            let token = first_token.get_or_insert_with(|| caller::generate(TOKEN)).clone();
             let (disk, line) = (disk.clone(), format!("{token}\n"));
             let write = move || quire_disk::replace(&*disk, TOKEN_FILE, line.as_bytes());
             executor.blocking(write).await.ok_or(Failure::NotLeader)?.or_else(refuse)?;
@@ -459,14 +459,14 @@ impl Access {
     }
 
     /// Returns the statements that record the certificates of new members, and forget old members.
-    fn new_certificates(&self, rules: &Rules) -> Vec<BatchStatement> {
+    fn new_certificates(&self, rules: &AccessRules) -> Vec<BatchStatement> {
         let Some(own) = self.tls.as_ref().and_then(|tls| tls.own_name()) else { return Vec::new() };
-        let (members, noted) = (self.member.core().view().members, &rules.tables().certificates);
+        let (members, recorded) = (self.member.core().view().members, &rules.tables().certificates);
         let mut seen = self.seen.lock();
         seen.insert(self.member.id(), own);
-        let new = members.iter().filter(|member| !noted.contains_key(&member.id));
-        let new = new.filter_map(|member| Some(note_certificate(member.id, seen.get(&member.id)?)));
-        let gone = noted.keys().filter(|id| members.iter().all(|member| member.id != **id));
+        let new = members.iter().filter(|member| !recorded.contains_key(&member.id));
+        let new = new.filter_map(|member| Some(record_certificate(member.id, seen.get(&member.id)?)));
+        let gone = recorded.keys().filter(|id| members.iter().all(|member| member.id != **id));
         let forget = |id: &NodeId| statement("DELETE FROM members WHERE node = ?", params![id]);
         new.chain(gone.map(forget)).collect()
     }
@@ -478,11 +478,11 @@ fn invitation_hash(invitation: &str, secret: &str) -> (String, caller::Hash) {
     id_and_hash(&format!("{invitation} {secret}"))
 }
 
-fn note_certificate(id: NodeId, name: &str) -> BatchStatement {
+fn record_certificate(id: NodeId, name: &str) -> BatchStatement {
     statement("REPLACE INTO members VALUES(?, ?)", params![id, name])
 }
 
-fn check_user(rules: &Rules, name: &str) -> Result<(), Failure> {
+fn check_user(rules: &AccessRules, name: &str) -> Result<(), Failure> {
     match rules.tables().users.contains_key(name) {
         true => Ok(()),
         false => refuse(format!("there is no user {name}: see `quire user list`")),

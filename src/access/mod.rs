@@ -1,4 +1,4 @@
-//! Who may do what. Every request of every protocol is decided here, by `Rules::check`.
+//! Who may do what. Every request of every protocol is decided here, by `AccessRules::check`.
 //!
 //! The rules are rows in the node's own database, so they are replicated like all data. Each member
 //! keeps a copy in memory, and reads the changed rows when that database changes.
@@ -43,12 +43,12 @@ use quire_disk::Disk;
 
 pub(crate) use accounts::Accounts;
 pub(crate) use caller::Caller;
-pub(crate) use manage::{Expected, TokenScope, UserChange};
-pub(crate) use rules::{Denied, Need, Rules};
+pub(crate) use manage::{ExpectedUser, TokenScope, UserChange};
+pub(crate) use rules::{Denial, AccessNeed, AccessRules};
 pub(crate) use tables::ALL;
 
 /// Longest time between two checks of the node's own database.
-const LOOK: Duration = Duration::from_millis(200);
+const CHECK_EVERY: Duration = Duration::from_millis(200);
 
 /// Longest wait for newer rules before a token is refused. The leader may have just made the token.
 const NEW_TOKEN_WAIT_MAX: Duration = Duration::from_millis(300);
@@ -65,7 +65,7 @@ pub struct Access {
     tls: Option<Arc<Tls>>,
     /// True when a cluster without a stored setting has access control.
     is_on_by_default: bool,
-    rules: watch::Sender<Arc<Rules>>,
+    rules: watch::Sender<Arc<AccessRules>>,
     /// Number of changes of `rules`. Reading it is cheaper than reading the rules.
     generation: AtomicU64,
     /// Set once this member has had all that the leader had committed.
@@ -94,21 +94,21 @@ impl Access {
             member,
             tls,
             is_on_by_default,
-            rules: watch::Sender::new(Arc::new(Rules::unknown())),
+            rules: watch::Sender::new(Arc::new(AccessRules::unknown())),
             generation: AtomicU64::new(0),
             has_caught_up: AtomicBool::new(false),
             fresh_until: Mutex::new(Instant::now()),
             reading: tokio::sync::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             passwords: passwords::Passwords::default(),
-            waiting: Semaphore::new(limits::STRANGERS_WAITING_MAX),
+            waiting: Semaphore::new(limits::UNAUTHENTICATED_MAX),
             seen: Mutex::default(),
         });
         access.refresh().await;
         access
     }
 
-    pub(crate) fn rules(&self) -> Arc<Rules> {
+    pub(crate) fn rules(&self) -> Arc<AccessRules> {
         self.rules.borrow().clone()
     }
 
@@ -117,7 +117,7 @@ impl Access {
         self.generation.load(Ordering::Acquire)
     }
 
-    pub(crate) fn watch(&self) -> watch::Receiver<Arc<Rules>> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<AccessRules>> {
         self.rules.subscribe()
     }
 
@@ -126,32 +126,32 @@ impl Access {
     pub(crate) async fn admit(
         &self,
         caller: &Caller,
-        need: Need<'_>,
-    ) -> Result<Permission, Denied> {
+        need: AccessNeed<'_>,
+    ) -> Result<Permission, Denial> {
         let checked = self.rules.borrow().check(caller, need);
         let patience = match checked {
             Ok(permission) => return Ok(permission),
-            Err(Denied::Outdated) => limits::OPEN_WAIT_MAX,
-            Err(Denied::Invalid) => NEW_TOKEN_WAIT_MAX,
+            Err(Denial::Outdated) => limits::OPEN_WAIT_MAX,
+            Err(Denial::Invalid) => NEW_TOKEN_WAIT_MAX,
             Err(_) => Duration::ZERO,
         };
         if !patience.is_zero() {
             let mut rules = self.watch();
             let admitted = rules.wait_for(|rules| rules.check(caller, need).is_ok());
             // The check below gives the reason after a timeout.
-            Box::pin(self.let_stranger_wait(patience, admitted)).await;
+            Box::pin(self.wait_unadmitted(patience, admitted)).await;
         }
         self.check(caller, need)
     }
 
     /// Runs `wait` for a caller that is not admitted. Returns `None` after `limit`, or at once if
     /// too many such requests wait: each holds memory that no account is charged for.
-    pub(crate) async fn let_stranger_wait<T>(
+    pub(crate) async fn wait_unadmitted<T>(
         &self,
         limit: Duration,
         wait: impl Future<Output = T>,
     ) -> Option<T> {
-        let _place = self.waiting.try_acquire().ok()?;
+        let _permit = self.waiting.try_acquire().ok()?;
         tokio::time::timeout(limit, wait).await.ok()
     }
 
@@ -161,7 +161,7 @@ impl Access {
     }
 
     /// Like [`Access::admit`], without the wait.
-    pub(crate) fn check(&self, caller: &Caller, need: Need<'_>) -> Result<Permission, Denied> {
+    pub(crate) fn check(&self, caller: &Caller, need: AccessNeed<'_>) -> Result<Permission, Denial> {
         self.rules.borrow().check(caller, need).inspect_err(|denied| {
             series(&self.member.metrics().access_denied, &[("reason", denied.reason())]).inc();
         })
@@ -214,7 +214,7 @@ impl Access {
             // The member repairs a damaged copy. Meanwhile the last good rules count.
             Err(error) => return tracing::debug!(%error, "cannot read the users"),
         };
-        let next = Rules::new(tables, self.is_on_by_default, is_fresh);
+        let next = AccessRules::new(tables, self.is_on_by_default, is_fresh);
         let has_closed = present.is_open() && !next.is_open();
         if !next.is_same(&present) {
             self.rules.send_replace(Arc::new(next));
@@ -245,7 +245,7 @@ impl Access {
             self.refresh().await;
             if let Err(error) = self.lead(&disk, &mut first_token).await {
                 tracing::debug!(%error, "cannot write the rules of access now");
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(CHECK_EVERY).await;
             }
             tokio::select! {
                 biased;
@@ -254,7 +254,7 @@ impl Access {
                     tokio::time::sleep(Duration::from_millis(1)).await;
                 }
                 _ = leadership.changed() => {}
-                () = tokio::time::sleep(LOOK) => {}
+                () = tokio::time::sleep(CHECK_EVERY) => {}
             }
         }
     }

@@ -21,7 +21,7 @@ use crate::tls::random_text;
 use quire_base::{Executor, limits};
 
 use super::Access;
-use super::caller::{Caller, Hash, Proof, id_and_hash};
+use super::caller::{Caller, Hash, CallerProof, id_and_hash};
 
 const CHECKS_MAX: usize = 2;
 const FAILURE_TAKES: Duration = Duration::from_millis(200);
@@ -133,7 +133,7 @@ impl Access {
         }
         // No stored hash is empty, so the proof of a wrong password is invalid.
         let hash = if is_good { stored } else { String::new() };
-        caller.proof = Proof::Password { user: user.to_owned(), hash };
+        caller.proof = CallerProof::Password { user: user.to_owned(), hash };
         true
     }
 
@@ -156,7 +156,7 @@ impl Access {
         if let Ok(turn) = queue.clone().try_lock_owned() {
             return Some(turn);
         }
-        self.let_stranger_wait(limits::HANDSHAKE_TIMEOUT, queue.clone().lock_owned()).await
+        self.wait_unadmitted(limits::HANDSHAKE_TIMEOUT, queue.clone().lock_owned()).await
     }
 
     async fn check_password(

@@ -1,6 +1,6 @@
 //! The rules of access in memory, and the one function that applies them.
 //!
-//! *Invariant*: a value of [`Rules`] never changes. Its tables are of one version of the database.
+//! *Invariant*: a value of [`AccessRules`] never changes. Its tables are of one version of the database.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,27 +9,27 @@ use subtle::ConstantTimeEq as _;
 
 use quire_base::phrases::{NOT_AUTHORIZED, PLAIN_TEXT};
 use quire_base::{NodeId, Permission};
-use quire_cli::api::answers::{self, Access};
+use quire_cli::api::answers::{self, AccessMode};
 
-use super::caller::{Caller, Proof};
-use super::tables::{ALL, Tables, Token, User};
+use super::caller::{Caller, CallerProof};
+use super::tables::{ALL, AccessTables, Token, User};
 
 /// What a request needs.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Need<'a> {
+pub(crate) enum AccessNeed<'a> {
     /// Any role on any database: enough to see the state of the cluster.
     AnyRole,
     /// A role on one database, or with [`ALL`] on the cluster.
     On(&'a str, Permission),
 }
 
-impl Need<'_> {
-    pub(crate) const ADMIN: Need<'static> = Need::On(ALL, Permission::Admin);
+impl AccessNeed<'_> {
+    pub(crate) const ADMIN: AccessNeed<'static> = AccessNeed::On(ALL, Permission::Admin);
 }
 
 /// Reason why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Denied {
+pub(crate) enum Denial {
     #[error(
         "this node {PLAIN_TEXT} from other machines: connect with TLS, and give the client the \
          cluster's CA (--ca-file, ca_file)"
@@ -45,46 +45,46 @@ pub(crate) enum Denied {
     Outdated,
 }
 
-impl Denied {
+impl Denial {
     /// Returns the label for metrics.
     pub(super) fn reason(&self) -> &'static str {
         match self {
-            Denied::PlainText => "plain_text",
-            Denied::Anonymous => "anonymous",
-            Denied::Invalid => "invalid",
-            Denied::Lacks(_) => "role",
-            Denied::Outdated => "outdated",
+            Denial::PlainText => "plain_text",
+            Denial::Anonymous => "anonymous",
+            Denial::Invalid => "invalid",
+            Denial::Lacks(_) => "role",
+            Denial::Outdated => "outdated",
         }
     }
 }
 
-pub(crate) struct Rules {
-    tables: Arc<Tables>,
+pub(crate) struct AccessRules {
+    tables: Arc<AccessTables>,
     /// True when every caller is an admin.
     is_open: bool,
     /// True when newer rules may exist that this member cannot know.
     is_outdated: bool,
 }
 
-impl Rules {
+impl AccessRules {
     /// Returns the rules of a member that has read none yet.
-    pub(super) fn unknown() -> Rules {
-        Rules { tables: Arc::default(), is_open: false, is_outdated: true }
+    pub(super) fn unknown() -> AccessRules {
+        AccessRules { tables: Arc::default(), is_open: false, is_outdated: true }
     }
 
-    pub(super) fn new(tables: Arc<Tables>, is_on_by_default: bool, is_fresh: bool) -> Rules {
+    pub(super) fn new(tables: Arc<AccessTables>, is_on_by_default: bool, is_fresh: bool) -> AccessRules {
         let is_open = !tables.is_on.unwrap_or(is_on_by_default);
         // A node that is open by its configuration does not depend on a leader for that.
         let is_known = is_fresh && tables.is_on.is_some() || is_open && !is_on_by_default;
-        Rules { tables, is_open, is_outdated: !is_known }
+        AccessRules { tables, is_open, is_outdated: !is_known }
     }
 
-    pub(super) fn is_same(&self, other: &Rules) -> bool {
+    pub(super) fn is_same(&self, other: &AccessRules) -> bool {
         Arc::ptr_eq(&self.tables, &other.tables)
             && (self.is_open, self.is_outdated) == (other.is_open, other.is_outdated)
     }
 
-    pub(super) fn tables(&self) -> &Arc<Tables> {
+    pub(super) fn tables(&self) -> &Arc<AccessTables> {
         &self.tables
     }
 
@@ -97,60 +97,60 @@ impl Rules {
     }
 
     /// Decides a request. Returns the caller's permission on the database of `need`.
-    pub(crate) fn check(&self, caller: &Caller, need: Need<'_>) -> Result<Permission, Denied> {
+    pub(crate) fn check(&self, caller: &Caller, need: AccessNeed<'_>) -> Result<Permission, Denial> {
         if caller.is_exposed {
-            return Err(Denied::PlainText);
+            return Err(Denial::PlainText);
         }
         if caller.is_trusted() {
             return Ok(Permission::Admin);
         }
         // Operators must see the state of a cluster without a leader. Old rules are enough for
         // that.
-        if self.is_outdated && !matches!(need, Need::AnyRole) {
-            return Err(Denied::Outdated);
+        if self.is_outdated && !matches!(need, AccessNeed::AnyRole) {
+            return Err(Denial::Outdated);
         }
         if self.is_open {
             return Ok(Permission::Admin);
         }
         let (name, user, token) = match self.identify(caller) {
-            Err(Denied::Invalid) if self.is_outdated => return Err(Denied::Outdated),
+            Err(Denial::Invalid) if self.is_outdated => return Err(Denial::Outdated),
             identified => identified?,
         };
         let only = token.and_then(|token| token.database.as_deref());
         let role_max = token.and_then(|token| token.role).unwrap_or(Permission::Admin);
         let who = || if token.is_some() { format!("this token of {name}") } else { name.into() };
         match need {
-            Need::AnyRole => {
+            AccessNeed::AnyRole => {
                 let any = match only {
                     Some(database) => user.role_on(database),
                     None => user.grants.values().next().copied(),
                 };
                 any.map(|role| role.min(role_max))
-                    .ok_or_else(|| Denied::Lacks(format!("{} has no role", who())))
+                    .ok_or_else(|| Denial::Lacks(format!("{} has no role", who())))
             }
-            Need::On(database, needed) => {
+            AccessNeed::On(database, needed) => {
                 let granted =
                     user.role_on(database).filter(|_| only.is_none_or(|it| it == database));
                 granted.map(|role| role.min(role_max)).filter(|it| *it >= needed).ok_or_else(|| {
                     let databases = if database == ALL { "all databases" } else { database };
-                    Denied::Lacks(format!("{} lacks the role {needed} on {databases}", who()))
+                    Denial::Lacks(format!("{} lacks the role {needed} on {databases}", who()))
                 })
             }
         }
     }
 
-    fn identify(&self, caller: &Caller) -> Result<(&str, &User, Option<&Token>), Denied> {
-        let user = |name: &str| self.tables.users.get_key_value(name).ok_or(Denied::Invalid);
+    fn identify(&self, caller: &Caller) -> Result<(&str, &User, Option<&Token>), Denial> {
+        let user = |name: &str| self.tables.users.get_key_value(name).ok_or(Denial::Invalid);
         let ((name, user), token) = match &caller.proof {
-            Proof::None | Proof::Trusted(_) => return Err(Denied::Anonymous),
-            Proof::Certificate(name) => (user(name)?, None),
-            Proof::Token { id, hash } => {
+            CallerProof::None | CallerProof::Trusted(_) => return Err(Denial::Anonymous),
+            CallerProof::Certificate(name) => (user(name)?, None),
+            CallerProof::Token { id, hash } => {
                 let token = self.tables.tokens.get(id).filter(|it| it.hash.ct_eq(hash).into());
-                (user(&token.ok_or(Denied::Invalid)?.user)?, token)
+                (user(&token.ok_or(Denial::Invalid)?.user)?, token)
             }
-            Proof::Password { user: name, hash } => match user(name)? {
+            CallerProof::Password { user: name, hash } => match user(name)? {
                 found if found.1.password.as_ref() == Some(hash) => (found, None),
-                _ => return Err(Denied::Invalid),
+                _ => return Err(Denial::Invalid),
             },
         };
         Ok((name, user, token))
@@ -159,7 +159,7 @@ impl Rules {
     /// Returns the name of a caller with a valid proof.
     pub(crate) fn name_of<'a>(&'a self, caller: &'a Caller) -> Option<&'a str> {
         match &caller.proof {
-            Proof::Trusted(name) => Some(name),
+            CallerProof::Trusted(name) => Some(name),
             _ => self.identify(caller).ok().map(|(name, ..)| name),
         }
     }
@@ -184,17 +184,17 @@ impl Rules {
     }
 
     /// Returns the users as operators see them.
-    pub(crate) fn users(&self) -> Vec<answers::User> {
-        let mut tokens: BTreeMap<&str, Vec<answers::Token>> = BTreeMap::new();
+    pub(crate) fn users(&self) -> Vec<answers::UserInfo> {
+        let mut tokens: BTreeMap<&str, Vec<answers::TokenInfo>> = BTreeMap::new();
         for (id, Token { user, database, role, expires, .. }) in &self.tables.tokens {
-            tokens.entry(user).or_default().push(answers::Token {
+            tokens.entry(user).or_default().push(answers::TokenInfo {
                 id: id.clone(),
                 database: database.clone(),
                 role: role.map(|role| role.name().to_owned()),
                 expires: *expires,
             });
         }
-        let users = self.tables.users.iter().map(|(name, user)| answers::User {
+        let users = self.tables.users.iter().map(|(name, user)| answers::UserInfo {
             name: name.clone(),
             has_password: user.password.is_some(),
             roles: user.grants.iter().map(|(on, role)| (on.clone(), role.name().into())).collect(),
@@ -203,7 +203,7 @@ impl Rules {
         users.collect()
     }
 
-    pub(crate) fn access(&self) -> Access {
-        if self.is_open() { Access::Open } else { Access::Users }
+    pub(crate) fn access(&self) -> AccessMode {
+        if self.is_open() { AccessMode::Open } else { AccessMode::Users }
     }
 }

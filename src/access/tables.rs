@@ -4,7 +4,7 @@
 //! member reads only the changed rows. Followers get pages and not rows, so triggers record the key
 //! of each changed row in the table `rule_changes`. They also fire while an earlier build leads.
 //!
-//! *Invariant*: a value of [`Tables`] equals a complete reading of one version of the database.
+//! *Invariant*: a value of [`AccessTables`] equals a complete reading of one version of the database.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -22,7 +22,7 @@ pub(crate) const ALL: &str = "*";
 
 /// The tables whose changes are recorded, each with its `kind` in `rule_changes` and the column of
 /// its key. No statement changes such a column.
-const NOTED: [(&str, &str, &str); 3] =
+const TRACKED: [(&str, &str, &str); 3] =
     [("users", "user", "name"), ("grants", "user", "user"), ("tokens", "token", "id")];
 
 /// Rows that `rule_changes` keeps. A member that has missed more reads all rows.
@@ -31,7 +31,7 @@ const CHANGES_MAX: u32 = 1000;
 /// Returns the statements that create the index and the triggers of the tables, unless they exist.
 pub(super) fn index_and_triggers() -> Vec<String> {
     let mut all = vec!["CREATE INDEX IF NOT EXISTS tokens_by_expiry ON tokens(expires)".to_owned()];
-    for (table, kind, key) in NOTED {
+    for (table, kind, key) in TRACKED {
         for (event, row) in [("insert", "new"), ("update", "new"), ("delete", "old")] {
             all.push(format!(
                 "CREATE TRIGGER IF NOT EXISTS note_{event}_{table} AFTER {event} ON {table} BEGIN \
@@ -48,36 +48,36 @@ pub(super) fn index_and_triggers() -> Vec<String> {
 
 /// Which rows a query returns. It is one statement, so that all rows are of one version.
 #[derive(Clone, Copy)]
-enum Reading {
+enum RowSelection {
     /// All rows of a database that an earlier build has left without `rule_changes`.
-    WithoutNotes,
+    WithoutChanges,
     All,
     /// The small tables, and the users and tokens that `rule_changes` names after this number.
     After(i64),
 }
 
-impl Reading {
+impl RowSelection {
     fn query(self) -> String {
         let mut parts = Vec::new();
-        if let Reading::All | Reading::After(_) = self {
+        if let RowSelection::All | RowSelection::After(_) = self {
             parts.push(
                 "SELECT 'notes', (SELECT min(number) FROM rule_changes), NULL, NULL, NULL, NULL, \
                  (SELECT coalesce(max(number), 0) FROM rule_changes)"
                     .to_owned(),
             );
         }
-        if let Reading::After(seen) = self {
+        if let RowSelection::After(seen) = self {
             parts.push(format!(
                 "SELECT 'changed', kind, key, NULL, NULL, NULL, NULL FROM rule_changes \
                  WHERE number > {seen}"
             ));
         }
 
-        let noted = |column: &str, kind: &str| match self {
-            Reading::After(seen) => format!(
+        let changed = |column: &str, kind: &str| match self {
+            RowSelection::After(seen) => format!(
                 "{column} IN (SELECT key FROM rule_changes WHERE number > {seen} AND kind = '{kind}')"
             ),
-            Reading::All | Reading::WithoutNotes => "true".to_owned(),
+            RowSelection::All | RowSelection::WithoutChanges => "true".to_owned(),
         };
         parts.push(format!(
             "SELECT 'setting', key, value, NULL, NULL, NULL, NULL FROM settings \
@@ -86,22 +86,22 @@ impl Reading {
              UNION ALL SELECT 'token', id, user, database, role, hash, expires FROM tokens WHERE {} \
              UNION ALL SELECT 'invitation', NULL, NULL, NULL, NULL, hash, NULL FROM invitations \
              UNION ALL SELECT 'member', certificate, NULL, NULL, NULL, NULL, node FROM members",
-            noted("name", "user"),
-            noted("user", "user"),
-            noted("id", "token"),
+            changed("name", "user"),
+            changed("user", "user"),
+            changed("id", "token"),
         ));
         parts.join(" UNION ALL ")
     }
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Tables {
+pub(super) struct AccessTables {
     /// The copy of the database that was read. A repair or a snapshot makes another one.
     store: Weak<Store>,
     /// Its version, which is 0 without a database. `None` before the first reading.
     version: Option<u64>,
     /// Number of the last row of `rule_changes` that was read. `None` without that table.
-    last_note: Option<i64>,
+    last_change: Option<i64>,
     /// Stored setting: true for access control. `None` if the cluster has no setting.
     pub is_on: Option<bool>,
     pub users: SharedMap<String, User>,
@@ -151,13 +151,13 @@ impl User {
     }
 }
 
-impl Tables {
+impl AccessTables {
     /// Reads the tables from this member's copy. Returns `None` if they are the same as `self`.
-    pub(super) async fn read_newer(&self, member: &Member) -> Result<Option<Tables>, Failure> {
+    pub(super) async fn read_newer(&self, member: &Member) -> Result<Option<AccessTables>, Failure> {
         let now = member.env().clock.unix().as_secs().cast_signed();
         let Some(database) = member.find_database(&DatabaseName::system()) else {
             // It was never made, or a snapshot is replacing it. It is never dropped.
-            let empty = || Tables { version: Some(0), ..Tables::default() };
+            let empty = || AccessTables { version: Some(0), ..AccessTables::default() };
             return Ok(self.version.is_none().then(empty));
         };
         let store = Arc::downgrade(database.store());
@@ -168,12 +168,12 @@ impl Tables {
             return Ok(None);
         }
 
-        let known = if is_same_copy { self.clone() } else { Tables::default() };
+        let known = if is_same_copy { self.clone() } else { AccessTables::default() };
         let account = member.memory().open_account();
         // A session would wait for a leader after a restart. A plain reader does not.
         let read = move || known.update(now, |sql| database.read_all(&account, sql, &[]));
         let tables = member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??;
-        Ok(Some(Tables { store, version, ..tables }))
+        Ok(Some(AccessTables { store, version, ..tables }))
     }
 
     /// Brings the tables up to date. `run` runs a query, and returns no rows if a table is missing.
@@ -181,24 +181,24 @@ impl Tables {
         mut self,
         now: i64,
         run: impl Fn(&str) -> Result<Vec<Vec<Value>>, SqlError>,
-    ) -> Result<Tables, SqlError> {
-        if let Some(seen) = self.last_note {
-            let rows = run(&Reading::After(seen).query())?;
-            let has_all_notes = rows.first().is_some_and(|notes| match notes.get(1) {
+    ) -> Result<AccessTables, SqlError> {
+        if let Some(seen) = self.last_change {
+            let rows = run(&RowSelection::After(seen).query())?;
+            let has_all_changes = rows.first().is_some_and(|notes| match notes.get(1) {
                 Some(Value::Integer(first)) => *first <= seen + 1,
                 _ => seen == 0,
             });
-            if has_all_notes {
+            if has_all_changes {
                 self.apply(&rows, now);
                 return Ok(self);
             }
         }
 
-        let mut rows = run(&Reading::All.query())?;
+        let mut rows = run(&RowSelection::All.query())?;
         if rows.is_empty() {
-            rows = run(&Reading::WithoutNotes.query())?;
+            rows = run(&RowSelection::WithoutChanges.query())?;
         }
-        let mut tables = Tables::default();
+        let mut tables = AccessTables::default();
         tables.apply(&rows, now);
         Ok(tables)
     }
@@ -220,7 +220,7 @@ impl Tables {
         self.invitations.contains(hash)
     }
 
-    /// Adds a row of a [`Reading`]. A row that this build does not understand grants nothing.
+    /// Adds a row of a [`RowSelection`]. A row that this build does not understand grants nothing.
     fn add(&mut self, row: &[Value]) -> Option<()> {
         let text = |at: usize| match row.get(at)? {
             Value::Text(text) => text.as_str().map(str::to_owned),
@@ -229,7 +229,7 @@ impl Tables {
         let number = if let Value::Integer(number) = row.get(6)? { Some(*number) } else { None };
         let hash = if let Value::Blob(hash) = row.get(5)? { Some(hash.to_vec()) } else { None };
         match text(0)?.as_str() {
-            "notes" => self.last_note = number,
+            "notes" => self.last_change = number,
             // Later rows add the user or token again, if it still exists.
             "changed" if text(1)? == "user" => self.remove_user(&text(2)?),
             "changed" => self.remove_token(&text(2)?),

@@ -20,12 +20,12 @@ use quire_base::{DatabaseId, DatabaseName, DatabaseSet, Freshness, limits};
 use quire_store::pages::Snapshot;
 
 use quire_backup::encryption::Recipients;
-use quire_backup::history::Witness;
-use quire_backup::inventory::{Inventory, Listed};
-use quire_backup::listing::{self, Found};
+use quire_backup::history::ProbeFile;
+use quire_backup::inventory::{Inventory, InventoryEntry};
+use quire_backup::listing::{self, ListedBackup};
 use quire_backup::owner::{cluster_name, schedule_name};
 use quire_backup::retention::{NOT_REMOVED, Retention};
-use quire_backup::{DestinationError, Header, Place, blocking, is_sound};
+use quire_backup::{DestinationError, Header, StoragePath, blocking, is_sound};
 
 /// Failed databases that the error of a run names. The log has all.
 const NAMED_MAX: usize = 10;
@@ -35,10 +35,10 @@ const LISTINGS_MAX: usize = 4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Job {
+pub(super) enum BackupJob {
     Probe {
         destination: String,
-        /// The number of a [`Witness`] that the member must find, instead of the usual test.
+        /// The number of a [`ProbeFile`] that the member must find, instead of the usual test.
         witness: Option<u64>,
     },
     #[serde(rename = "own_backup")]
@@ -64,7 +64,7 @@ pub(crate) async fn answer(member: &Arc<Member>, body: &[u8]) -> Result<Bytes, P
 }
 
 /// Runs a job on the clients' runtime. Dropping the future ends the job.
-pub(super) async fn run(member: &Arc<Member>, job: Job) -> Result<(), String> {
+pub(super) async fn run(member: &Arc<Member>, job: BackupJob) -> Result<(), String> {
     if member.config().hosted.is_some() {
         // Each client could write files with the rights of the program that embeds the node.
         return Err("a node of libdqlite runs no schedules: use `quire backup`".to_owned());
@@ -79,10 +79,10 @@ pub(super) async fn run(member: &Arc<Member>, job: Job) -> Result<(), String> {
     }
 }
 
-async fn carry_out(member: &Member, job: Job) -> Result<()> {
+async fn carry_out(member: &Member, job: BackupJob) -> Result<()> {
     match job {
-        Job::Probe { destination, witness: Some(number) } => {
-            let witness = Witness::at(&Place::parse(&destination).await?, number);
+        BackupJob::Probe { destination, witness: Some(number) } => {
+            let witness = ProbeFile::at(&StoragePath::parse(&destination).await?, number);
             ensure!(
                 witness.is_there().await?,
                 "it does not see a file that the leader has just written there. Backups need \
@@ -90,11 +90,11 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
             );
             Ok(())
         }
-        Job::Probe { destination, witness: None } => {
+        BackupJob::Probe { destination, witness: None } => {
             let name = format!(".quire-probe-{}-{:x}", member.id(), member.env().random.next_u64());
-            listing::probe(&Place::parse(&destination).await?, &name).await
+            listing::probe(&StoragePath::parse(&destination).await?, &name).await
         }
-        Job::Backup { database, destination, keep, recent_ms, every_ms, except } => {
+        BackupJob::Backup { database, destination, keep, recent_ms, every_ms, except } => {
             let _one_at_a_time = member.backup_permit.acquire().await?;
             // The backups contain every write that was acknowledged before this moment.
             member.check_level(Freshness::default()).await?;
@@ -102,11 +102,11 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
             let set = DatabaseSet::parse(&database)?;
             let skips_unchanged = set.as_ref().is_some_and(|set| !set.is_all());
             let window = Duration::from_millis(every_ms.saturating_mul(keep));
-            let run = Run {
+            let run = ScheduleRun {
                 set,
                 except,
                 window: skips_unchanged.then_some(window),
-                destination: Place::parse(&destination).await?,
+                destination: StoragePath::parse(&destination).await?,
                 schedule: schedule_name(&destination),
                 retention: Retention { keep, of_any_cluster: false },
                 recent: Duration::from_millis(recent_ms),
@@ -123,20 +123,20 @@ pub(super) fn has_made_all(error: &str) -> bool {
 }
 
 /// One run of a schedule.
-struct Run {
+struct ScheduleRun {
     /// `None` for a schedule of one database.
     set: Option<DatabaseSet>,
     except: Vec<String>,
     /// Set if unchanged databases are skipped: the time that the backups reach back.
     window: Option<Duration>,
-    destination: Place,
+    destination: StoragePath,
     schedule: String,
     retention: Retention,
     recent: Duration,
     to: Recipients,
 }
 
-impl Run {
+impl ScheduleRun {
     /// Backs up `database`, or each one of the set, and removes their old backups.
     async fn back_up_each(&self, member: &Member, database: &str) -> Result<()> {
         let mut names = match &self.set {
@@ -216,7 +216,7 @@ impl Run {
         for store in member.catalog().all() {
             let (id, name) = (store.id(), store.name().to_string());
             let version = saved.get(&id).copied().unwrap_or(failed.contains(&name).into());
-            databases.extend(set.contains(&name).then_some(Listed { id, name, version }));
+            databases.extend(set.contains(&name).then_some(InventoryEntry { id, name, version }));
         }
         let now = member.env().clock.unix();
         let mut list = Inventory::new(cluster, set, now, log_index, databases);
@@ -252,7 +252,7 @@ impl Run {
         &self,
         member: &Member,
         name: &DatabaseName,
-    ) -> Result<Option<(Header, Vec<Found>)>> {
+    ) -> Result<Option<(Header, Vec<ListedBackup>)>> {
         let existing = || member.catalog().by_name(name).context("it does not exist");
         if existing()?.applied().page_count == 0 {
             // A client's Open may have created this empty database after a drop by mistake. Backups
@@ -292,13 +292,13 @@ impl Run {
 
     /// An unchanged database gets a new backup after half of the window, before a bucket's lifecycle
     /// rule can remove its last one.
-    fn needs_renewal(&self, member: &Member, newest: &Found) -> bool {
+    fn needs_renewal(&self, member: &Member, newest: &ListedBackup) -> bool {
         let age = now(member).duration_since(newest.backup.taken).ok();
         self.window.zip(age).is_none_or(|(window, age)| age >= window / 2)
     }
 
     /// Returns the position of this schedule's newest backup, if that backup is recent.
-    fn find_recent(&self, member: &Member, name: &DatabaseName, all: &[Found]) -> Option<usize> {
+    fn find_recent(&self, member: &Member, name: &DatabaseName, all: &[ListedBackup]) -> Option<usize> {
         let now = now(member);
         let cluster = cluster_name(member.network().cluster());
         let is_own = |header: &Header| {
@@ -316,7 +316,7 @@ impl Run {
         &self,
         member: &Member,
         newest: &Header,
-        earlier: Vec<Found>,
+        earlier: Vec<ListedBackup>,
     ) -> Result<()> {
         if !crate::member::copies::may_delete(member).await {
             return Ok(());

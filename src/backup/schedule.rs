@@ -14,17 +14,17 @@ use std::time::Duration;
 
 use crate::member::rows::{FromRow, params};
 use crate::member::tables::{self, BACKUP_SCHEDULES};
-use crate::member::{Concern, Failure, Member, Session};
+use crate::member::{Alarm, Failure, Member, Session};
 use crate::raft::calls::CallError;
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use crate::sqlite::{Cancel, Value};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet, MemberInfo, NodeId, ReadLevel};
 use quire_base::{limits, millis};
 use quire_client::wire::{Schedule, ScheduleStatus, Text};
 
-use super::job::{self, Job};
-use quire_backup::history::Witness;
-use quire_backup::{Place, destination};
+use super::job::{self, BackupJob};
+use quire_backup::history::ProbeFile;
+use quire_backup::{StoragePath, destination};
 
 const ADD: &str = "INSERT INTO backup_schedules(database, destination, every_ms, keep) \
     VALUES(?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET every_ms = ?3, keep = ?4";
@@ -44,7 +44,7 @@ const RESET: &str = "UPDATE backup_schedules SET succeeded_ms = 0, member = 0, e
     WHERE database IN (?1, ?2)";
 
 /// Interval between two checks for runs that are due, and the shortest interval of a schedule.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Longest pause before a failed run is repeated.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -102,7 +102,7 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     let Schedule { database, destination, every_ms, keep } = schedule;
     let to = destination.as_str().unwrap_or_default();
     check_destination(to)?;
-    if *every_ms < millis(LOOK) || !(1..=i64::MAX.cast_unsigned()).contains(keep) {
+    if *every_ms < millis(CHECK_EVERY) || !(1..=i64::MAX.cast_unsigned()).contains(keep) {
         return refuse("a schedule needs an interval of 1s or more, and keeps 1 or more".into());
     }
     let set = DatabaseSet::parse(&database.to_string_lossy());
@@ -155,25 +155,25 @@ pub(super) fn check_destination(to: &str) -> Result<(), Failure> {
 
 /// Fails if a member that answers cannot use the destination `to`.
 pub(super) async fn test_destination(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
-    probe_everywhere(member, &Job::Probe { destination: to.into(), witness: None }).await
+    probe_everywhere(member, &BackupJob::Probe { destination: to.into(), witness: None }).await
 }
 
 /// Fails if a member that answers has other storage at `to` than this one.
 pub(super) async fn test_sharing(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
     let refused = |error: anyhow::Error| Failure::Refused(format!("{error:#}"));
     let number = member.env().random.next_u64();
-    let witness = Witness::at(&Place::parse(to).await.map_err(refused)?, number);
+    let witness = ProbeFile::at(&StoragePath::parse(to).await.map_err(refused)?, number);
     witness.write().await.map_err(refused)?;
 
-    let probe = Job::Probe { destination: to.into(), witness: Some(number) };
+    let probe = BackupJob::Probe { destination: to.into(), witness: Some(number) };
     let seen = probe_everywhere(member, &probe).await;
     let removed = witness.remove().await.map_err(refused);
     seen.and(removed)
 }
 
-async fn probe_everywhere(member: &Arc<Member>, probe: &Job) -> Result<(), Failure> {
+async fn probe_everywhere(member: &Arc<Member>, probe: &BackupJob) -> Result<(), Failure> {
     let members = member.core().view().members;
-    let probes = members.iter().map(|runner| give(member, runner, probe, PROBE_MAX));
+    let probes = members.iter().map(|runner| run_on(member, runner, probe, PROBE_MAX));
     for (runner, probed) in members.iter().zip(futures::future::join_all(probes).await) {
         match probed {
             Err(JobError::Failed(why)) => {
@@ -247,10 +247,10 @@ enum JobError {
 }
 
 /// Has `runner` carry out a job, and waits for the result.
-async fn give(
+async fn run_on(
     member: &Arc<Member>,
     runner: &MemberInfo,
-    job: &Job,
+    job: &BackupJob,
     limit: Duration,
 ) -> Result<(), JobError> {
     let done = async {
@@ -259,7 +259,7 @@ async fn give(
         }
         let body = serde_json::to_vec(job).unwrap_or_default().into();
         let network = member.network();
-        match network.call_patiently(&runner.address, Question::Backup, body, RUN_MAX).await {
+        match network.call_patiently(&runner.address, PeerQuestion::Backup, body, RUN_MAX).await {
             Ok(_) => Ok(()),
             Err(CallError::Refused(refusal)) => Err(JobError::Failed(refusal.reason)),
             Err(error) => Err(JobError::Unreachable(error.to_string())),
@@ -278,7 +278,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
 async fn report_failures(member: Arc<Member>) {
     let mut seen = None;
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_EVERY).await;
         let store = member.catalog().by_name(&DatabaseName::system());
         let version = store.map(|store| (store.id(), store.applied().version));
         if version == seen {
@@ -292,7 +292,7 @@ async fn report_failures(member: Arc<Member>) {
             let database = &it.schedule.database;
             format!("the backup schedule for {database} fails: see `quire backup schedule list`")
         });
-        member.concerns().report(Concern::Backups, text);
+        member.alarms().report(Alarm::Backups, text);
     }
 }
 
@@ -302,7 +302,7 @@ async fn start_runs(member: Arc<Member>) {
     // because they cannot be written while the disks are full.
     let mut last_runs: BTreeMap<(String, String), LastRun> = BTreeMap::new();
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_EVERY).await;
         let Ok(term) = member.leading_term() else { continue };
         let Ok(schedules) = read(&member, ReadLevel::Local).await else { continue };
         let name = |it: &Schedule| (it.database.to_string(), it.destination.to_string());
@@ -320,7 +320,7 @@ async fn start_runs(member: Arc<Member>) {
             // A row that lacks the success which this leader has stored was removed, and added
             // again.
             let last =
-                last.filter(|last| last.outcome != Outcome::Noted || status.succeeded_ms > 0);
+                last.filter(|last| last.outcome != RunOutcome::Recorded || status.succeeded_ms > 0);
             if !is_due(&member, status, last) {
                 continue;
             }
@@ -338,7 +338,7 @@ async fn start_runs(member: Arc<Member>) {
                 outcome = run(&member, status, &schedules, failing_for) => outcome,
             };
 
-            let succeeded = outcome != Outcome::Failed;
+            let succeeded = outcome != RunOutcome::Failed;
             let at = if succeeded { began } else { member.env().clock.monotonic() };
             let failing_for =
                 (!succeeded).then(|| failing_for.unwrap_or_default() + at.saturating_sub(began));
@@ -360,16 +360,16 @@ async fn forget_failure(member: &Arc<Member>, status: &ScheduleStatus) {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Outcome {
+enum RunOutcome {
     Failed,
     /// The backups are made, but the schedule's row does not say so.
     Made,
-    Noted,
+    Recorded,
 }
 
 struct LastRun {
     term: u64,
-    outcome: Outcome,
+    outcome: RunOutcome,
     /// The result of [`holder`].
     database: Option<DatabaseId>,
     /// Start of a successful run or end of a failed one, on the monotonic clock.
@@ -397,7 +397,7 @@ async fn run(
     status: &ScheduleStatus,
     all: &[ScheduleStatus],
     failing_for: Option<Duration>,
-) -> Outcome {
+) -> RunOutcome {
     let Schedule { database, destination, every_ms, keep } = &status.schedule;
     let clock = &member.env().clock;
     let began = clock.monotonic();
@@ -416,15 +416,15 @@ async fn run(
         // Only a backup of an earlier attempt at this run counts. Its time has whole seconds.
         let since = failing_for.unwrap_or_default() + clock.monotonic().saturating_sub(began);
         let is_repeated = failing_for.is_some() || !error.is_empty();
-        let job = Job::Backup {
+        let job = BackupJob::Backup {
             database: database.to_string(),
             destination: destination.to_string(),
             keep: *keep,
-            recent_ms: if is_repeated { millis(since + LOOK).min(*every_ms) } else { 0 },
+            recent_ms: if is_repeated { millis(since + CHECK_EVERY).min(*every_ms) } else { 0 },
             every_ms: *every_ms,
             except: except.clone(),
         };
-        let why = match give(member, &runner, &job, RUN_MAX).await {
+        let why = match run_on(member, &runner, &job, RUN_MAX).await {
             Ok(()) => {
                 made_by = Some(runner.id);
                 error.clear();
@@ -442,10 +442,10 @@ async fn run(
         tracing::warn!(%database, %destination, error, "a scheduled backup failed on a member");
     }
 
-    let unnoted = if made_by.is_some() { Outcome::Made } else { Outcome::Failed };
+    let unrecorded = if made_by.is_some() { RunOutcome::Made } else { RunOutcome::Failed };
     // The result says nothing about a database that has taken the name meanwhile.
     if holder(member, &status.schedule) != first_holder {
-        return unnoted;
+        return unrecorded;
     }
     let (sql, row) = match made_by {
         Some(id) => (SUCCEEDED, params![database, destination, began_ms, id, error]),
@@ -458,9 +458,9 @@ async fn run(
     };
     if let Err(error) = write(member, sql, row).await {
         tracing::warn!(%database, %destination, %error, "cannot record the result of a backup");
-        return unnoted;
+        return unrecorded;
     }
-    if made_by.is_some() { Outcome::Noted } else { Outcome::Failed }
+    if made_by.is_some() { RunOutcome::Recorded } else { RunOutcome::Failed }
 }
 
 /// Returns the members in the order in which they get a run: followers by lag, then this node.

@@ -8,20 +8,20 @@ use anyhow::{Result, anyhow, ensure};
 use bytesize::ByteSize;
 
 use crate::member::session::PrivateCopy;
-use crate::sqlite::{ConnectionOptions, TempSpace, View};
+use crate::sqlite::{ConnectionOptions, TempSpace, DatabaseView};
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES};
 use quire_base::{DatabaseName, DeltaId, Executor, Memory, limits};
 use quire_cli::data::schema::rehearsal::NewCopy;
 use quire_disk::{Disk, RealDisk};
 use quire_schema::Database;
 use quire_store::pages::{
-    ApplyOutcome, Catalog, DeltaHeader, PAGE_SIZE, Place, Store, encode_whole, page_hash,
+    ApplyOutcome, Catalog, DeltaHeader, PAGE_SIZE, LogPosition, Store, encode_whole, page_hash,
 };
 
 /// The pages that stay in memory.
 const HEAP_BYTES_MAX: usize = 32 << 20;
 
-struct Filling {
+struct CopyBuilder {
     disk: Arc<dyn Disk>,
     catalog: Catalog,
     /// `None` until the file's header has told the size of a page.
@@ -40,16 +40,16 @@ pub(super) fn begin(dir: &Path, bytes: u64) -> Result<Box<dyn NewCopy>> {
     let catalog = Catalog::open(disk.clone())?;
     catalog.spill_space().set_heap_bytes_max(HEAP_BYTES_MAX);
     catalog.spill_space().set_bytes_max(u64::MAX);
-    Ok(Box::new(Filling { disk, catalog, store: None, rest: Vec::new() }))
+    Ok(Box::new(CopyBuilder { disk, catalog, store: None, rest: Vec::new() }))
 }
 
-impl Filling {
+impl CopyBuilder {
     fn create(&self, page_size: usize) -> Result<Arc<Store>> {
         Ok(self.catalog.create(1, DatabaseName::new("copy")?, page_size))
     }
 }
 
-impl NewCopy for Filling {
+impl NewCopy for CopyBuilder {
     fn append(&mut self, bytes: &[u8]) -> Result<()> {
         self.rest.extend_from_slice(bytes);
         if self.store.is_none() && self.rest.len() >= HEADER_BYTES {
@@ -69,7 +69,7 @@ impl NewCopy for Filling {
         ensure!(self.rest.is_empty(), "the file ends within a page");
         let store = self.store.clone().map_or_else(|| self.create(PAGE_SIZE), Ok)?;
         let options = ConnectionOptions {
-            view: View::Copy,
+            view: DatabaseView::Copy,
             shared: false,
             transaction_bytes_max: quire_config::Limits::default().transaction_bytes,
             cache_kib: limits::CACHE_KIB,
@@ -109,7 +109,7 @@ fn append_pages(store: &Store, pages: &[u8]) -> Result<()> {
     let mut delta = Vec::with_capacity(DeltaHeader::BYTES + encoded.len());
     header.encode(&mut delta);
     delta.append(&mut encoded);
-    let outcome = store.apply(&header, &delta, Place { index: 1 + version, ordinal: 1 })?;
+    let outcome = store.apply(&header, &delta, LogPosition { index: 1 + version, ordinal: 1 })?;
     ensure!(outcome == ApplyOutcome::Applied, "the copy has refused its pages");
     Ok(())
 }

@@ -25,7 +25,7 @@ use quire_cli::process::CommandError;
 
 pub(crate) use export::{ExportArgs, export};
 pub(crate) use import::{ImportArgs, import};
-use newest::Log;
+use newest::MemberDirectory;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CompareArgs {
@@ -43,9 +43,9 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<(), CommandError> {
     let is_quire = args.dirs.iter().any(|dir| HostDir::new(dir).data().exists());
     let read = |dir: &PathBuf| {
         if is_quire {
-            return Log::of_quire(dir);
+            return MemberDirectory::of_quire(dir);
         }
-        import::open(dir, args.drop_torn_end).map(|source| Log::of_dqlite(&source))
+        import::open(dir, args.drop_torn_end).map(|source| MemberDirectory::of_dqlite(&source))
     };
     let logs = args.dirs.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     newest::choose(&logs).map(drop)

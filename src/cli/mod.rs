@@ -155,10 +155,10 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
 
 fn check_accounts(file: &[u8]) -> anyhow::Result<()> {
     #[derive(serde::Deserialize)]
-    struct Saved {
+    struct AccountsFile {
         accounts: Accounts,
     }
-    Ok(serde_json::from_slice::<Saved>(file)?.accounts.check()?)
+    Ok(serde_json::from_slice::<AccountsFile>(file)?.accounts.check()?)
 }
 
 fn finish(outcome: Result<ExitCode, CommandError>) -> ExitCode {

@@ -17,12 +17,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::node::offline::Offline;
+use crate::node::offline::OfflineNode;
 use quire_base::address::for_members;
 use quire_base::{Env, NodeId};
 
 use crate::raft::connection::NodeDial;
-use crate::raft::names::{NamedDial, Names};
+use crate::raft::names::{NamedDial, HostNames};
 use quire_backup::owner::cluster_name;
 use quire_cli::cluster::members::RecoverArgs;
 use quire_cli::output::table::with_header;
@@ -59,7 +59,7 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), CommandError> {
         if found.iter().any(|(other, _)| *other == name) {
             return Err(CommandError::Usage(format!("{name} is named twice")));
         }
-        found.push((name, Offline::open(dir)?));
+        found.push((name, OfflineNode::open(dir)?));
     }
     let clusters: BTreeSet<u64> = found.iter().map(|(_, offline)| offline.cluster()).collect();
     // If several directories are equally new, the first one is chosen.
@@ -99,7 +99,7 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn show(found: &[(String, Offline)], newest: usize, json: bool) -> anyhow::Result<()> {
+fn show(found: &[(String, OfflineNode)], newest: usize, json: bool) -> anyhow::Result<()> {
     let lines = found.iter().enumerate().map(|(i, (dir, offline))| RecoveredLine {
         dir: dir.clone(),
         node: offline.node(),
@@ -137,9 +137,9 @@ fn show(found: &[(String, Offline)], newest: usize, json: bool) -> anyhow::Resul
 }
 
 /// Returns the members that accept a connection at their address.
-async fn alive(chosen: &Offline, within: Duration) -> BTreeSet<NodeId> {
+async fn alive(chosen: &OfflineNode, within: Duration) -> BTreeSet<NodeId> {
     // A slow name server must not make a living member look lost.
-    let names = Names::of_system();
+    let names = HostNames::of_system();
     let listed: Vec<String> = chosen.members.addresses.values().cloned().collect();
     names.wait_for(&listed).await;
 
@@ -151,7 +151,7 @@ async fn alive(chosen: &Offline, within: Duration) -> BTreeSet<NodeId> {
     futures::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
-fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), CommandError> {
+fn check_lost(chosen: &OfflineNode, alive: &BTreeSet<NodeId>) -> Result<(), CommandError> {
     if alive.is_empty() {
         return Ok(());
     }
@@ -175,7 +175,7 @@ fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), CommandE
 
 /// Asks the user to confirm the recovery, unless `--yes` is given. Fails instead of asking if stdin
 /// is not a terminal, or if `--json` is given.
-fn agree(args: &RecoverArgs, dir: &str, chosen: &Offline) -> Result<(), CommandError> {
+fn agree(args: &RecoverArgs, dir: &str, chosen: &OfflineNode) -> Result<(), CommandError> {
     if args.yes {
         return Ok(());
     }

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use clap::Args;
 
-use crate::node::salvage::{self, Salvaged};
+use crate::node::salvage::{self, SalvagedDatabase};
 
 use quire_cli::process::{CommandError, say};
 
@@ -56,7 +56,7 @@ pub(crate) fn run(args: &SalvageArgs) -> Result<(), CommandError> {
 }
 
 /// Writes a database to `file`. Returns the number of damaged pages.
-fn write(database: &Salvaged, file: &Path) -> Result<u32> {
+fn write(database: &SalvagedDatabase, file: &Path) -> Result<u32> {
     let mut out =
         BufWriter::new(OpenOptions::new().write(true).create_new(true).mode(0o600).open(file)?);
     let mut content = vec![0; database.page_size];
@@ -72,7 +72,7 @@ fn write(database: &Salvaged, file: &Path) -> Result<u32> {
     Ok(damaged)
 }
 
-fn report(database: &Salvaged, file: &Path, damaged: u32) -> String {
+fn report(database: &SalvagedDatabase, file: &Path, damaged: u32) -> String {
     let (pages, at) = (database.pages, file.display());
     let mut line = match damaged {
         0 => format!("{at}: all {pages} pages are undamaged"),

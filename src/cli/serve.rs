@@ -20,7 +20,7 @@ use crate::node::{Config, Node};
 use quire_cli::args::{LogArgs, NodeArgs};
 use quire_cli::logging;
 use quire_cli::process::CommandError;
-use quire_cli::run::signals::{StopSignals, Why, on};
+use quire_cli::run::signals::{StopSignals, StopRequest, listen_for};
 use quire_config::variables;
 
 /// Time limit of a stop. It includes the handover of leadership and the end of running requests.
@@ -87,7 +87,7 @@ async fn serve(
     load: impl Fn() -> Result<Config, CommandError>,
 ) -> Result<(), CommandError> {
     let mut stop = StopSignals::listen(parent_pipe)?;
-    let mut reload = on(SignalKind::hangup())?;
+    let mut reload = listen_for(SignalKind::hangup())?;
     let node = tokio::select! {
         started = Node::start(config.clone()) => started?,
         why = stop.requested() => {
@@ -107,15 +107,15 @@ async fn serve(
             _ = reload.recv() => config = reloaded(&node, config, &load),
         }
     };
-    let why = ended.as_ref().map_or_else(String::clone, Why::to_string);
+    let why = ended.as_ref().map_or_else(String::clone, StopRequest::to_string);
     tracing::info!(%why, "stopping");
     notify("STOPPING=1");
     let stopped = async {
         match &ended {
             // The parent process (such as `quire up`) runs a whole cluster. The other nodes are
             // stopping too, so none of them can take over leadership.
-            Ok(Why::ParentEnded) => node.stop_with_cluster().await,
-            Ok(Why::Signal(_)) | Err(_) => node.stop().await,
+            Ok(StopRequest::ParentEnded) => node.stop_with_cluster().await,
+            Ok(StopRequest::Signal(_)) | Err(_) => node.stop().await,
         }
     };
     tokio::select! {

@@ -72,12 +72,12 @@ pub(crate) struct AppliedEnd {
 
 /// An archiver that waits until its database changes.
 #[derive(Clone)]
-pub(crate) struct Parked {
+pub(crate) struct ParkedArchiver {
     /// The name and the version that the archive has.
     pub database: String,
     pub version: u64,
     /// The log has nothing for the archive before this.
-    pub quiet_until: Option<AppliedEnd>,
+    pub unchanged_until: Option<AppliedEnd>,
     pub has_changed: bool,
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct ArchiveState {
     pub replay: u64,
     /// At the last check, the archive had a backup that leads to its last version.
     pub has_backup: bool,
-    pub parked: Option<Parked>,
+    pub parked: Option<ParkedArchiver>,
     pub is_dropped: bool,
     /// Times at which the archive began again after a gap, in milliseconds since 1970.
     pub gaps: BTreeSet<u64>,

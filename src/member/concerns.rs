@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Concern {
+pub(crate) enum Alarm {
     /// The cluster lacks writes that it has acknowledged.
     LostWrites,
     /// Checkpoints fail, so the log grows.
@@ -33,77 +33,77 @@ pub(crate) enum Concern {
     Supervised,
 }
 
-impl Concern {
-    pub(crate) const ALL: [Concern; 11] = [
-        Concern::LostWrites,
-        Concern::Checkpoints,
-        Concern::Backups,
-        Concern::Archive,
-        Concern::Copied,
-        Concern::Certificates,
-        Concern::Build,
-        Concern::Release,
-        Concern::Members,
-        Concern::MemberDisks,
-        Concern::Supervised,
+impl Alarm {
+    pub(crate) const ALL: [Alarm; 11] = [
+        Alarm::LostWrites,
+        Alarm::Checkpoints,
+        Alarm::Backups,
+        Alarm::Archive,
+        Alarm::Copied,
+        Alarm::Certificates,
+        Alarm::Build,
+        Alarm::Release,
+        Alarm::Members,
+        Alarm::MemberDisks,
+        Alarm::Supervised,
     ];
 
     /// Label in the metrics.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Concern::LostWrites => "lost_writes",
-            Concern::Checkpoints => "checkpoints",
-            Concern::Backups => "backups",
-            Concern::Archive => "archive",
-            Concern::Copied => "copied",
-            Concern::Certificates => "certificates",
-            Concern::Build => "build",
-            Concern::Release => "release",
-            Concern::Members => "members",
-            Concern::MemberDisks => "member_disks",
-            Concern::Supervised => "supervised",
+            Alarm::LostWrites => "lost_writes",
+            Alarm::Checkpoints => "checkpoints",
+            Alarm::Backups => "backups",
+            Alarm::Archive => "archive",
+            Alarm::Copied => "copied",
+            Alarm::Certificates => "certificates",
+            Alarm::Build => "build",
+            Alarm::Release => "release",
+            Alarm::Members => "members",
+            Alarm::MemberDisks => "member_disks",
+            Alarm::Supervised => "supervised",
         }
     }
 
     /// True if the node fails its probes. The other alarms are warnings: a bucket that is down must
     /// not make an orchestrator take every member out of service.
     fn is_unhealthy(self) -> bool {
-        matches!(self, Concern::LostWrites | Concern::Checkpoints)
+        matches!(self, Alarm::LostWrites | Alarm::Checkpoints)
     }
 }
 
 #[derive(Debug)]
-struct Report {
+struct ActiveAlarm {
     text: String,
     is_unhealthy: bool,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Concerns(Mutex<BTreeMap<Concern, Report>>);
+pub(crate) struct Alarms(Mutex<BTreeMap<Alarm, ActiveAlarm>>);
 
-impl Concerns {
+impl Alarms {
     /// Sets the text of an alarm: what failed, why, and what to do. `None` withdraws it.
-    pub(crate) fn report(&self, concern: Concern, text: Option<String>) {
+    pub(crate) fn report(&self, alarm: Alarm, text: Option<String>) {
         let mut all = self.0.lock();
         match text {
             Some(text) => {
-                all.insert(concern, Report { text, is_unhealthy: concern.is_unhealthy() })
+                all.insert(alarm, ActiveAlarm { text, is_unhealthy: alarm.is_unhealthy() })
             }
-            None => all.remove(&concern),
+            None => all.remove(&alarm),
         };
     }
 
-    /// Like [`Concerns::report`], but the node passes its probes for any kind of alarm.
-    pub(crate) fn warn(&self, concern: Concern, text: String) {
-        self.0.lock().insert(concern, Report { text, is_unhealthy: false });
+    /// Like [`Alarms::report`], but the node passes its probes for any kind of alarm.
+    pub(crate) fn warn(&self, alarm: Alarm, text: String) {
+        self.0.lock().insert(alarm, ActiveAlarm { text, is_unhealthy: false });
     }
 
-    pub(crate) fn has(&self, concern: Concern) -> bool {
-        self.0.lock().contains_key(&concern)
+    pub(crate) fn has(&self, alarm: Alarm) -> bool {
+        self.0.lock().contains_key(&alarm)
     }
 
-    pub(crate) fn text(&self, concern: Concern) -> Option<String> {
-        self.0.lock().get(&concern).map(|it| it.text.clone())
+    pub(crate) fn text(&self, alarm: Alarm) -> Option<String> {
+        self.0.lock().get(&alarm).map(|it| it.text.clone())
     }
 
     /// Returns the gravest alarm that makes the node unhealthy.
@@ -115,14 +115,14 @@ impl Concerns {
         self.0.lock().values().filter(|it| !it.is_unhealthy).map(|it| it.text.clone()).collect()
     }
 
-    /// Like [`Concerns::warnings`], for a caller that may not read all databases.
+    /// Like [`Alarms::warnings`], for a caller that may not read all databases.
     pub(crate) fn warnings_without_names(&self) -> Vec<String> {
         let all = self.0.lock();
         let warnings = all.iter().filter(|(_, it)| !it.is_unhealthy);
-        let text = |(concern, it): (&Concern, &Report)| match concern {
-            Concern::Backups => "a backup schedule fails".to_owned(),
-            Concern::Archive => "an archive fails, lags or has a gap".to_owned(),
-            Concern::Supervised => "a supervised database has an alert".to_owned(),
+        let text = |(alarm, it): (&Alarm, &ActiveAlarm)| match alarm {
+            Alarm::Backups => "a backup schedule fails".to_owned(),
+            Alarm::Archive => "an archive fails, lags or has a gap".to_owned(),
+            Alarm::Supervised => "a supervised database has an alert".to_owned(),
             _ => it.text.clone(),
         };
         warnings.map(text).collect()

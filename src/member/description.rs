@@ -6,13 +6,13 @@ use super::Release;
 use quire_base::codec::{Malformed, Reader};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Description {
+pub struct MemberDescription {
     /// True while the member leads and accepts writes.
     pub leads: bool,
     /// True if the member would accept a handover of leadership.
     pub may_lead: bool,
     /// True if the member admits clients, and is not giving up its vote.
-    pub lets_in: bool,
+    pub admits_clients: bool,
     /// True if the member has started from a copy of its directory, and the cluster has neither
     /// vouched for it nor recorded that all voters are copies.
     pub(crate) is_copy: bool,
@@ -27,18 +27,18 @@ pub struct Description {
 /// Bits of the first byte of a description.
 const LEADS: u8 = 1;
 const MAY_LEAD: u8 = 2;
-const LETS_IN: u8 = 4;
+const ADMITS_CLIENTS: u8 = 4;
 const IS_COPY: u8 = 64;
 
 /// Without these bits, a member of 0.17 takes this one for an older release.
 const SINCE_0_16: u8 = 8 | 16 | 32;
 
-impl Description {
+impl MemberDescription {
     pub(crate) fn encode(self) -> Bytes {
         let bits = [
             (self.leads, LEADS),
             (self.may_lead, MAY_LEAD),
-            (self.lets_in, LETS_IN),
+            (self.admits_clients, ADMITS_CLIENTS),
             (self.is_copy, IS_COPY),
         ];
         let bits: u8 = bits.iter().filter(|(set, _)| *set).map(|(_, bit)| bit).sum();
@@ -53,14 +53,14 @@ impl Description {
     }
 
     /// Ignores the bytes that a later release appends.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Description, Malformed> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<MemberDescription, Malformed> {
         let mut reader = Reader::new(bytes);
         let bits = reader.u8()?;
         let has = |wanted: u8| bits & wanted == wanted;
-        Ok(Description {
+        Ok(MemberDescription {
             leads: has(LEADS),
             may_lead: has(MAY_LEAD),
-            lets_in: has(LETS_IN),
+            admits_clients: has(ADMITS_CLIENTS),
             is_copy: has(IS_COPY),
             failure_domain: reader.u64()?,
             weight: reader.u64()?,
@@ -82,30 +82,30 @@ mod tests {
     /// The bytes must match docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
-        let described = Description {
+        let described = MemberDescription {
             leads: false,
             may_lead: true,
-            lets_in: false,
+            admits_clients: false,
             is_copy: false,
             failure_domain: 2,
             weight: 3,
             release: Release { major: 1, minor: 4 },
         };
         assert_eq!(described.encode(), BYTES);
-        assert_eq!(Description::decode(&[BYTES, b"later"].concat()), Ok(described));
-        assert!(Description::decode(&BYTES[..16]).is_err());
+        assert_eq!(MemberDescription::decode(&[BYTES, b"later"].concat()), Ok(described));
+        assert!(MemberDescription::decode(&BYTES[..16]).is_err());
 
-        let leader = Description { leads: true, may_lead: false, lets_in: true, ..described };
+        let leader = MemberDescription { leads: true, may_lead: false, admits_clients: true, ..described };
         assert_eq!(leader.encode()[0], 61);
-        assert_eq!(Description::decode(&leader.encode()), Ok(leader));
+        assert_eq!(MemberDescription::decode(&leader.encode()), Ok(leader));
 
-        let copy = Description { is_copy: true, ..leader };
+        let copy = MemberDescription { is_copy: true, ..leader };
         assert_eq!(copy.encode()[0], 125);
-        assert_eq!(Description::decode(&copy.encode()), Ok(copy));
+        assert_eq!(MemberDescription::decode(&copy.encode()), Ok(copy));
     }
 
     #[test]
     fn a_member_of_0_17_reports_no_release() {
-        assert_eq!(Description::decode(&BYTES[..17]).map(|it| it.release), Ok(Release::OLDEST));
+        assert_eq!(MemberDescription::decode(&BYTES[..17]).map(|it| it.release), Ok(Release::OLDEST));
     }
 }

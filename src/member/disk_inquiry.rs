@@ -1,4 +1,4 @@
-//! [`Question::Disk`]: one member asks another to prove that its disk works, and tells whether its
+//! [`PeerQuestion::Disk`]: one member asks another to prove that its disk works, and tells whether its
 //! own is stalled. Heartbeats prove nothing, because they need no disk.
 
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Shared;
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use quire_base::NodeId;
 
 /// Time in which a disk must finish its probe.
@@ -45,7 +45,7 @@ impl Shared {
         let address = self.listed(id)?.address;
         let own = if self.disk_watch.is_stalled() { DiskState::Hangs } else { DiskState::Works };
         let body = own.encode();
-        let answer = self.network.call(id, &address, Question::Disk, body, ANSWER_MAX).await;
+        let answer = self.network.call(id, &address, PeerQuestion::Disk, body, ANSWER_MAX).await;
         DiskState::decode(&answer.ok()?)
     }
 

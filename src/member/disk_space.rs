@@ -30,7 +30,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// A voter that has not answered for this long counts neither as full nor as having free space. It
 /// still counts in the total number of voters.
-const SILENCE_MAX: Duration = Duration::from_secs(2);
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 
 /// Time that a leader with a full disk waits before it hands leadership over. The wait lets the
 /// other voters report their free space.
@@ -81,7 +81,7 @@ impl DiskSpace {
 
     pub(crate) async fn run(self: Arc<Self>) {
         let mut logged = FullDisks::default();
-        let (mut full_since, mut hindered) = (None, None);
+        let (mut full_since, mut last_failure) = (None, None);
         loop {
             if self.shared.core.view().fatal.is_some() {
                 return;
@@ -99,11 +99,11 @@ impl DiskSpace {
                     full_since = None;
                     let failure = self.lead_elsewhere().await.err();
                     if let Some(why) = &failure
-                        && failure != hindered
+                        && failure != last_failure
                     {
                         tracing::warn!(%why, "this leader's disk is full, and no other node could take over");
                     }
-                    hindered = failure;
+                    last_failure = failure;
                 }
             }
             tokio::time::sleep(CHECK_EVERY).await;
@@ -135,11 +135,11 @@ impl DiskSpace {
         Some(short)
     }
 
-    /// Returns the other voters that answered recently and for which `such` is true. `such` gets a
+    /// Returns the other voters that answered recently and for which `matches` is true. `matches` gets a
     /// voter's free bytes beyond its reserve, so 0 means a full disk.
-    fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
-        let mut others = self.shared.core.heard_lately(SILENCE_MAX);
-        others.retain(|id| such(self.shared.network.room_bytes(*id).unwrap_or(u64::MAX)));
+    fn others_with(&self, matches: impl Fn(u64) -> bool) -> Vec<NodeId> {
+        let mut others = self.shared.core.heard_lately(UNRESPONSIVE_AFTER);
+        others.retain(|id| matches(self.shared.network.room_bytes(*id).unwrap_or(u64::MAX)));
         others
     }
 

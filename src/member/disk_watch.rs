@@ -5,7 +5,7 @@
 //! Time is counted in ticks of a task, not by a clock. So a process that was paused does not blame
 //! its disk.
 //!
-//! *Invariant*: no lock of [`Calls`] is held during a call, and at most one probe runs.
+//! *Invariant*: no lock of [`DiskCalls`] is held during a call, and at most one probe runs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,7 +35,7 @@ pub(super) const TICK: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
-struct Calls {
+struct DiskCalls {
     /// Sum of all ticks. The other times are earlier values of it.
     now: Duration,
     next_number: u64,
@@ -45,7 +45,7 @@ struct Calls {
     stalled_at: Option<Duration>,
 }
 
-impl Calls {
+impl DiskCalls {
     fn is_stalled(&self) -> bool {
         self.longest_wait() > STALL_AFTER
     }
@@ -67,23 +67,23 @@ impl Calls {
 }
 
 /// Counts as a running call until it is dropped.
-struct Running<'a> {
-    calls: &'a Mutex<Calls>,
+struct DiskCallGuard<'a> {
+    calls: &'a Mutex<DiskCalls>,
     number: u64,
 }
 
-impl Running<'_> {
-    fn begin(calls: &Mutex<Calls>) -> Running<'_> {
+impl DiskCallGuard<'_> {
+    fn begin(calls: &Mutex<DiskCalls>) -> DiskCallGuard<'_> {
         let mut locked = calls.lock();
         let number = locked.next_number;
         let now = locked.now;
         locked.next_number += 1;
         locked.running.insert(number, now);
-        Running { calls, number }
+        DiskCallGuard { calls, number }
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for DiskCallGuard<'_> {
     fn drop(&mut self) {
         self.calls.lock().running.remove(&self.number);
     }
@@ -92,7 +92,7 @@ impl Drop for Running<'_> {
 /// The default has no disk, and watches only the queue of the log.
 #[derive(Default)]
 pub(crate) struct DiskWatch {
-    calls: Arc<Mutex<Calls>>,
+    calls: Arc<Mutex<DiskCalls>>,
     disk: Option<Arc<dyn Disk>>,
     probing: Arc<tokio::sync::Mutex<()>>,
 }
@@ -105,7 +105,7 @@ impl DiskWatch {
         if executor == Executor::Inline {
             return (watch, disk);
         }
-        let disk: Arc<dyn Disk> = Arc::new(Watched { inner: disk, calls: watch.calls.clone() });
+        let disk: Arc<dyn Disk> = Arc::new(WatchedIo { inner: disk, calls: watch.calls.clone() });
         watch.disk = Some(disk.clone());
         (watch, disk)
     }
@@ -153,7 +153,7 @@ impl DiskWatch {
         if log.last_queued_call().is_none() {
             return;
         }
-        let _running = Running::begin(&self.calls);
+        let _running = DiskCallGuard::begin(&self.calls);
         log_written(log).await;
     }
 
@@ -184,24 +184,24 @@ impl DiskWatch {
     }
 }
 
-/// A disk or a file whose writing calls are tracked in [`Calls`]. Reads are too many to track.
-struct Watched<T: ?Sized> {
+/// A disk or a file whose writing calls are tracked in [`DiskCalls`]. Reads are too many to track.
+struct WatchedIo<T: ?Sized> {
     inner: Arc<T>,
-    calls: Arc<Mutex<Calls>>,
+    calls: Arc<Mutex<DiskCalls>>,
 }
 
-impl<T: ?Sized> Watched<T> {
+impl<T: ?Sized> WatchedIo<T> {
     fn watch<R>(&self, call: impl FnOnce(&T) -> R) -> R {
-        let _running = Running::begin(&self.calls);
+        let _running = DiskCallGuard::begin(&self.calls);
         call(&self.inner)
     }
 
     fn file(&self, inner: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
-        Arc::new(Watched { inner, calls: self.calls.clone() })
+        Arc::new(WatchedIo { inner, calls: self.calls.clone() })
     }
 }
 
-impl Disk for Watched<dyn Disk> {
+impl Disk for WatchedIo<dyn Disk> {
     fn create(&self, path: &str) -> io::Result<Arc<dyn DiskFile>> {
         Ok(self.file(self.watch(|disk| disk.create(path))?))
     }
@@ -259,7 +259,7 @@ impl Disk for Watched<dyn Disk> {
     }
 }
 
-impl DiskFile for Watched<dyn DiskFile> {
+impl DiskFile for WatchedIo<dyn DiskFile> {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.inner.read_at(buf, offset)
     }
@@ -301,15 +301,15 @@ mod tests {
     fn only_a_call_that_hangs_is_a_stall() {
         let watch = DiskWatch::default();
         let pass = |seconds: u32| (0..2 * seconds).for_each(|_| watch.calls.lock().tick());
-        let mut call = Running::begin(&watch.calls);
+        let mut call = DiskCallGuard::begin(&watch.calls);
         for _ in 0..5 {
             pass(9);
-            drop(std::mem::replace(&mut call, Running::begin(&watch.calls)));
+            drop(std::mem::replace(&mut call, DiskCallGuard::begin(&watch.calls)));
         }
         assert!(!watch.has_stalled_recently());
 
         pass(11);
-        drop(Running::begin(&watch.calls));
+        drop(DiskCallGuard::begin(&watch.calls));
         assert!(watch.is_stalled());
 
         drop(call);

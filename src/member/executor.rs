@@ -18,7 +18,7 @@ use quire_base::{Executor, limits};
 
 /// Work that competes for the threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Job {
+pub(crate) enum SqlJobKind {
     Query,
     /// Any statement of a session that holds a write slot.
     Write,
@@ -68,14 +68,14 @@ impl SqlExecutor {
     /// displaced.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
-        job: Job,
+        job: SqlJobKind,
         mut permit: Option<SemaphorePermit<'_>>,
         cancel: &Cancel,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<(T, bool), Failure> {
         let _slice = match job {
-            Job::Query => self.slices.acquire().await.ok(),
-            Job::Write => None,
+            SqlJobKind::Query => self.slices.acquire().await.ok(),
+            SqlJobKind::Write => None,
         };
         let mut running = std::pin::pin!(self.executor.blocking(work));
         let done = match tokio::time::timeout(limits::LONG_STATEMENT_AFTER, &mut running).await {
@@ -90,8 +90,8 @@ impl SqlExecutor {
         Ok((done.ok_or(Failure::LeadershipLost)?, cancel.set_displaced(false)))
     }
 
-    fn take_permit(&self, job: Job) -> Option<SemaphorePermit<'_>> {
-        let reserved = if job == Job::Write { self.long_writes.try_acquire().ok() } else { None };
+    fn take_permit(&self, job: SqlJobKind) -> Option<SemaphorePermit<'_>> {
+        let reserved = if job == SqlJobKind::Write { self.long_writes.try_acquire().ok() } else { None };
         reserved.or_else(|| self.long.try_acquire().ok())
     }
 

@@ -11,27 +11,27 @@ use tokio::task::AbortHandle;
 
 use super::Release;
 use super::databases::{Databases, database::Database, write::SlotUse};
-use super::description::Description;
+use super::description::MemberDescription;
 use super::executor::SqlExecutor;
 use super::gate_commits::GateCommits;
 use super::health::builds::Builds;
 use super::health::diagnosis::{ClusterStatus, Diagnosis};
 use super::health::outage::Outage;
-use super::health::reach::Reach;
+use super::health::reach::DialCheck;
 use super::health::repair::Repair;
 use super::health::stalls::Stalls;
 use super::leader::propose::spawn_proposer;
-use super::membership::{JoinAnswer, Membership, Past};
+use super::membership::{JoinAnswer, Membership, JoinerHistory};
 use super::supervisors::Leases;
 use super::{
-    Archiving, Concerns, DiskSpace, DiskWatch, Failure, ImportTarget, Leader, Leadership, Reads,
+    Archiving, Alarms, DiskSpace, DiskWatch, Failure, ImportTarget, Leader, Leadership, Reads,
     Shared,
 };
 use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
-use crate::raft::messages::{PeerRefusal, Question};
+use crate::raft::messages::{PeerRefusal, PeerQuestion};
 use crate::raft::network::Network;
-use crate::raft::trust::Progress;
+use crate::raft::trust::LogProgress;
 use crate::raft::{ChangeFailure, Core};
 use crate::sqlite::{Cancel, TempSpace};
 use quire_base::quorum::Reachability;
@@ -51,7 +51,7 @@ pub(crate) struct MemberParts {
     pub memory: Arc<Memory>,
     /// Wakes the task that checks the leadership and allows writes again. The state machine
     /// notifies it when an entry has stopped a database's writes, or when a repair has ended.
-    pub disturbed: Arc<Notify>,
+    pub reconfirmation: Arc<Notify>,
     pub apply: Worker,
     pub lease: Arc<LeaseGuard>,
     /// Runtime that serves the clients.
@@ -69,7 +69,7 @@ pub struct Member {
     diagnosis: Arc<Diagnosis>,
     repair: Arc<Repair>,
     stalls: Arc<Stalls>,
-    reach: Arc<Reach>,
+    reach: Arc<DialCheck>,
     pub(crate) builds: Builds,
     pub(crate) gate_commits: GateCommits,
     pub(super) supervisor_leases: Leases,
@@ -85,7 +85,7 @@ impl Member {
     /// leadership for reads runs on the clients' runtime.
     pub(crate) fn start(parts: MemberParts, config: Config, disk_watch: DiskWatch) -> Arc<Member> {
         let MemberParts { id, env, core, log, network, catalog, memory, .. } = parts;
-        let (metrics, concerns) = (Metrics::default(), Concerns::default());
+        let (metrics, alarms) = (Metrics::default(), Alarms::default());
         let syncs = metrics.log_fsync_duration_seconds.clone();
         let on_sync = move |took: Duration| syncs.observe(took.as_secs_f64());
         log.metrics().on_sync.get_or_init(|| (env.clock.clone(), Box::new(on_sync)));
@@ -99,13 +99,13 @@ impl Member {
             config,
             metrics,
             memory,
-            concerns,
+            alarms,
             archiving: Archiving::default(),
             disk_watch,
         };
         let shared = Arc::new(shared);
         let executor = Arc::new(SqlExecutor::new(shared.env.executor));
-        let leader = Leader::new(shared.clone(), parts.disturbed, parts.apply, parts.lease);
+        let leader = Leader::new(shared.clone(), parts.reconfirmation, parts.apply, parts.lease);
         let reads = Reads::new(shared.clone(), leader.clone());
         let disk_space = DiskSpace::new(shared.clone(), leader.clone());
         let databases = Databases::new(
@@ -118,7 +118,7 @@ impl Member {
         );
         let membership = Membership::new(shared.clone(), leader.clone(), reads.clone());
         let stalls = Stalls::new(shared.clone(), leader.clone());
-        let reach = Reach::new(shared.clone(), leader.clone());
+        let reach = DialCheck::new(shared.clone(), leader.clone());
         let diagnosis = Diagnosis::new(
             shared.clone(),
             disk_space.clone(),
@@ -178,7 +178,7 @@ impl Member {
         self.tasks.lock().push(stop_after_fatal.abort_handle());
     }
 
-    pub(crate) fn waivers(&self) -> &super::reads::Waivers {
+    pub(crate) fn waivers(&self) -> &super::reads::LeaseWaivers {
         &self.reads.waivers
     }
 
@@ -215,8 +215,8 @@ impl Member {
         &self.shared.metrics
     }
 
-    pub(crate) fn concerns(&self) -> &Concerns {
-        &self.shared.concerns
+    pub(crate) fn alarms(&self) -> &Alarms {
+        &self.shared.alarms
     }
 
     pub(crate) fn archiving(&self) -> &Archiving {
@@ -274,9 +274,9 @@ impl Member {
     delegate! { shared:
         pub(crate) async fn releases(&self) -> Vec<(NodeId, Option<Release>)>;
         pub(crate) async fn check_release(&self, needed: Release, harm: &str) -> Result<(), Failure>;
-        pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<Description>);
-        pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description>;
-        pub(crate) async fn progress(&self) -> Option<Progress>;
+        pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<MemberDescription>);
+        pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<MemberDescription>;
+        pub(crate) async fn progress(&self) -> Option<LogProgress>;
         /// Copies all applied pages into the base files. Returns the last log index included.
         pub async fn checkpoint(&self) -> Result<Option<u64>, Failure>;
     }
@@ -309,7 +309,7 @@ impl Member {
         pub(crate) async fn confirm_for_follower(&self) -> Result<u64, Failure>;
         /// Waits a moment for the new leader, if the old one's process has just died.
         pub async fn outwait_election(&self);
-        /// Answers [`Question::Term`].
+        /// Answers [`PeerQuestion::Term`].
         pub(crate) fn answer_term(&self) -> Result<Bytes, PeerRefusal>;
         /// Waits until this node may answer a read at `level`.
         pub async fn check_level(&self, level: Freshness) -> Result<(), Failure>;
@@ -355,26 +355,26 @@ impl Member {
     }
 
     delegate! { membership:
-        pub fn description(&self) -> Description;
+        pub fn description(&self) -> MemberDescription;
         /// Sets this node's weight until it stops.
         pub fn set_weight(&self, weight: u64);
         pub fn is_removed(&self) -> bool;
         /// Records the leader's report that this node was removed, or is a member.
-        pub fn note_removed(&self, removed: bool);
+        pub fn set_removed(&self, removed: bool);
         /// Returns an error if this node was removed.
         pub(crate) fn check_belongs(&self) -> Result<(), Failure>;
-        /// Answers [`Question::Describe`].
-        pub(crate) fn answer_describe(&self, promises: &[u8]) -> Bytes;
-        /// Answers [`Question::Ping`] with a random number that this node chose at its start.
-        pub(crate) fn answer_there(&self) -> Bytes;
+        /// Answers [`PeerQuestion::Describe`].
+        pub(crate) fn answer_describe(&self, high_water_marks: &[u8]) -> Bytes;
+        /// Answers [`PeerQuestion::Ping`] with a random number that this node chose at its start.
+        pub(crate) fn answer_ping(&self) -> Bytes;
         /// On the leader: admits a node as a member, or stores its new address.
-        pub(crate) async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<JoinAnswer>;
+        pub(crate) async fn admit_node(&self, id: NodeId, past: JoinerHistory, address: &str) -> Option<JoinAnswer>;
         /// Returns true if the applied membership contains the node.
         pub(crate) async fn has_applied(&self, id: NodeId) -> bool;
         /// On the leader: stores its own new address in the membership.
         pub(crate) async fn move_self(&self, address: &str) -> Result<(), ChangeFailure>;
         /// Connects to member `id` at `address` from now on, even before the membership lists it.
-        pub(crate) async fn note_moved(&self, id: NodeId, address: &str);
+        pub(crate) async fn redirect_member(&self, id: NodeId, address: &str);
         /// Adds a member as a spare, which has no vote.
         pub(crate) async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure>;
         pub(crate) async fn assign_role(self: &Arc<Self>, id: NodeId, role: Role)
@@ -407,8 +407,8 @@ impl Member {
         /// Records that this node accepted an append from `leader`.
         pub(crate) fn heard_leader(&self, leader: NodeId);
         pub fn status(&self) -> ClusterStatus;
-        pub(crate) fn note_stopping(&self);
-        pub(crate) fn note_founders(&self, voices: Vec<(String, Reachability)>);
+        pub(crate) fn mark_stopping(&self);
+        pub(crate) fn set_founders(&self, voices: Vec<(String, Reachability)>);
         /// Returns the state of the other members, if this node lacks nothing but a leader.
         pub(crate) fn outage(&self) -> Option<Outage>;
         pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str;
@@ -431,7 +431,7 @@ impl Member {
     }
 
     delegate! { repair:
-        pub(crate) async fn answer_repair(&self, question: Question, body: &Bytes)
+        pub(crate) async fn answer_repair(&self, question: PeerQuestion, body: &Bytes)
             -> Result<Bytes, PeerRefusal>;
     }
 }

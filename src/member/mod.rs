@@ -43,7 +43,7 @@ pub mod session;
 mod shared;
 mod system;
 
-pub use databases::import::{ImportTarget, Replace};
+pub use databases::import::{ImportTarget, ReplacePolicy};
 pub use facade::Member;
 pub(crate) use facade::MemberParts;
 pub use failure::Failure;
@@ -52,10 +52,10 @@ pub(crate) use leader::drain::OpenTransaction;
 pub(crate) use releases::Release;
 pub use session::Session;
 
-pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, Parked};
-pub(crate) use concerns::{Concern, Concerns};
+pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, ParkedArchiver};
+pub(crate) use concerns::{Alarm, Alarms};
 pub(crate) use databases::{database, rows, write};
-pub(crate) use description::Description;
+pub(crate) use description::MemberDescription;
 pub(crate) use disk_watch::DiskWatch;
 pub(crate) use health::{contacts::trouble as trouble_of_call, diagnosis};
 pub(crate) use leader::STAMP_LEAD_MAX_MS;

@@ -13,7 +13,7 @@
 //! replaces the answer.
 //!
 //! A query writes its rows to a *sink* ([`RowSink`]). A large result is read in *slices*, each of
-//! which fills the sink. [`Session::query`] returns [`Answer::More`] when the sink is full, and
+//! which fills the sink. [`Session::query`] returns [`QueryAnswer::More`] when the sink is full, and
 //! [`Session::next_rows`] reads the next slice. Between slices no thread is held.
 //!
 //! *Invariant*: no answer leaves before its versions are applied. Only the holder of the write slot
@@ -43,31 +43,31 @@ mod work;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::sqlite::connection::Counters;
-use crate::sqlite::{Cancel, Connection, Ran, Request, RowSink, SqlText, Surplus, Value};
+use crate::sqlite::connection::SessionCounters;
+use crate::sqlite::{Cancel, Connection, ExecSummary, OnceRequest, RowSink, SqlText, ExtraParams, Value};
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 use quire_base::{Freshness, Permission, limits};
 use quire_schema::nodes::BACKGROUND_UPDATE;
 
-use super::database::{Borrowed, Database};
-use super::databases::queue::Writer;
+use super::database::{BorrowedConnection, Database};
+use super::databases::queue::WriterKind;
 use super::executor::InlinePermit;
 use super::leader::drain::OpenTransaction;
 use super::write::SlotGuard;
 use super::{Failure, Member};
 pub(crate) use client_transaction::ended_because;
-use client_transaction::{ClientTransaction, Ending};
+use client_transaction::{ClientTransaction, RequestEnding};
 use contention::Contention;
-pub(crate) use contention::Outlook;
-use dependencies::{Dependencies, Versions};
-use exit::{Answers, Draft, Drafted};
+pub(crate) use contention::Lookahead;
+use dependencies::{Dependencies, UsedVersions};
+use exit::{AnswerMode, Draft, DraftResult};
 use foreign_keys::ForeignKeyState;
 use no_rows::NoRows;
 use once::OnceTransaction;
 pub(crate) use private_copy::PrivateCopy;
 use route::Route;
-pub(crate) use usage::Usage;
+pub(crate) use usage::StatementCost;
 use work::Work;
 pub(crate) use work::shape_of;
 
@@ -75,27 +75,27 @@ pub(crate) use work::shape_of;
 pub const WAITED_TOO_LONG: &str = quire_base::phrases::WAITED_TOO_LONG;
 
 /// Answer to a query, with the sink that holds its rows.
-pub enum Answer<S> {
-    Done(Ran, S),
+pub enum QueryAnswer<S> {
+    Done(ExecSummary, S),
     /// The sink is full, and more rows follow.
     More(S),
 }
 
 /// Result of trying a statement on one kind of connection.
-enum Attempt<S> {
-    Finished(Draft<Answer<S>>),
+enum RouteResult<S> {
+    Finished(Draft<QueryAnswer<S>>),
     /// The statement has not run: SQLite says that it needs another connection.
     Elsewhere(Route, Box<Work<S>>),
 }
 
 /// A session's own connection. `borrowed` is declared first, so that a drop closes the connection
 /// before it releases the slot.
-struct Own {
-    borrowed: Borrowed,
+struct OwnConnection {
+    borrowed: BorrowedConnection,
     slot: Option<SlotGuard>,
 }
 
-impl Own {
+impl OwnConnection {
     #[inline]
     fn connection(&self) -> &Connection {
         &self.borrowed.connection
@@ -103,8 +103,8 @@ impl Own {
 }
 
 /// Connection of a query that has more rows.
-enum Reading {
-    Pooled(Borrowed),
+enum QueryConnection {
+    Pooled(BorrowedConnection),
     /// The session's own connection.
     Session,
 }
@@ -118,8 +118,8 @@ pub struct Session {
     permission: Permission,
     /// Memory account of the client.
     account: Arc<Account>,
-    counters: Counters,
-    own: Option<Own>,
+    counters: SessionCounters,
+    own: Option<OwnConnection>,
     /// Set while the own connection has state that outlives a transaction.
     has_client_state: bool,
     foreign_keys: ForeignKeyState,
@@ -128,10 +128,10 @@ pub struct Session {
     /// Set by [`Session::serve_single_request`].
     is_single_request: bool,
     busy_timeout: Duration,
-    answers: Answers,
+    answers: AnswerMode,
     dependencies: Dependencies,
     /// On whose behalf the running statement waits for the write slot.
-    writer: Writer,
+    writer: WriterKind,
     client_transaction: ClientTransaction,
     /// Makes a stopping leader wait for the open transaction.
     counted: Option<OpenTransaction>,
@@ -144,12 +144,12 @@ pub struct Session {
     is_long: bool,
     /// Set while the open transaction has no time limits.
     is_exempt: bool,
-    reading: Option<Reading>,
+    reading: Option<QueryConnection>,
     /// Request id of the running or next statement. The id lets the node detect a client's retry.
-    request: Option<Request>,
+    request: Option<OnceRequest>,
     /// Request id of the open transaction.
     once: Option<OnceTransaction>,
-    usage: Usage,
+    usage: StatementCost,
 }
 
 impl Session {
@@ -174,16 +174,16 @@ impl Session {
             level: Freshness::default(),
             permission,
             account,
-            counters: Counters::default(),
+            counters: SessionCounters::default(),
             own: None,
             has_client_state: false,
             foreign_keys: ForeignKeyState::default(),
             is_gate: false,
             is_single_request: false,
             busy_timeout,
-            answers: Answers::Sent,
+            answers: AnswerMode::Sent,
             dependencies: Dependencies::default(),
-            writer: Writer::Client,
+            writer: WriterKind::Client,
             client_transaction: ClientTransaction::default(),
             counted: None,
             state_lost: false,
@@ -193,7 +193,7 @@ impl Session {
             reading: None,
             request: None,
             once: None,
-            usage: Usage::default(),
+            usage: StatementCost::default(),
         }
     }
 
@@ -207,7 +207,7 @@ impl Session {
     pub fn set_permission(&mut self, permission: Permission) {
         self.permission = permission;
 
-        let writes = |own: &Own| own.slot.is_some() || own.connection().is_writing();
+        let writes = |own: &OwnConnection| own.slot.is_some() || own.connection().is_writing();
         if permission == Permission::Read && self.own.as_ref().is_some_and(writes) {
             self.expire("its user may no longer write");
         }
@@ -241,7 +241,7 @@ impl Session {
     }
 
     /// Returns what the statements have cost since the last call.
-    pub(crate) fn take_usage(&mut self) -> Usage {
+    pub(crate) fn take_usage(&mut self) -> StatementCost {
         std::mem::take(&mut self.usage)
     }
 
@@ -260,8 +260,8 @@ impl Session {
     }
 
     /// Announces the statements of a request that the caller runs one by one.
-    pub(crate) fn set_outlook(&mut self, outlook: Outlook) {
-        self.contention.set_outlook(outlook);
+    pub(crate) fn set_lookahead(&mut self, lookahead: Lookahead) {
+        self.contention.set_lookahead(lookahead);
     }
 
     pub(crate) fn permission(&self) -> Permission {
@@ -270,7 +270,7 @@ impl Session {
 
     #[inline]
     fn own_connection(&self) -> Option<&Connection> {
-        self.own.as_ref().map(Own::connection)
+        self.own.as_ref().map(OwnConnection::connection)
     }
 
     /// Returns the write slot, if the session holds it with its own connection.
@@ -331,15 +331,15 @@ impl Session {
         sql: &str,
         params: Vec<Value>,
         cancel: &Cancel,
-    ) -> Result<Ran, Failure> {
+    ) -> Result<ExecSummary, Failure> {
         let had_no_transaction = self.client_transaction.is_none();
         let draft = self.exec_all(sql, params, cancel).await;
-        let ran = self.deliver(draft, || Ending::of(sql, had_no_transaction)).await?;
+        let ran = self.deliver(draft, || RequestEnding::of(sql, had_no_transaction)).await?;
         Ok(self.with_counters(ran))
     }
 
     /// Runs `sql`, which is one statement or a script of several.
-    async fn exec_all(&mut self, sql: &str, params: Vec<Value>, cancel: &Cancel) -> Drafted<Ran> {
+    async fn exec_all(&mut self, sql: &str, params: Vec<Value>, cancel: &Cancel) -> DraftResult<ExecSummary> {
         self.check_request(sql)?;
         if sql::is_blank(sql) && !params.is_empty() {
             return Err(Failure::BindParameters.into());
@@ -348,14 +348,14 @@ impl Session {
         if let Ok(single) = only_statement(sql) {
             let single = SqlText::new(single);
             let sink = NoRows::of(single);
-            let work = Work::new(single, params, Surplus::Refused, self.request, cancel, sink);
-            return Ok(self.run(work).await?.map(|answer| answer.ran()));
+            let work = Work::new(single, params, ExtraParams::Refused, self.request, cancel, sink);
+            return Ok(self.run(work).await?.map(|answer| answer.summary()));
         }
 
         // A transaction that begins and commits within the script takes the slot at once.
-        self.set_outlook(Outlook::of(sql::pieces(sql).map(|piece| piece.text)));
+        self.set_lookahead(Lookahead::of(sql::pieces(sql).map(|piece| piece.text)));
         let ran = self.exec_script(sql, params, cancel).await;
-        self.set_outlook(Outlook::default());
+        self.set_lookahead(Lookahead::default());
         ran
     }
 
@@ -365,14 +365,14 @@ impl Session {
         sql: &str,
         params: Vec<Value>,
         cancel: &Cancel,
-    ) -> Drafted<Ran> {
-        let mut ran = Draft::new(Ran::default());
+    ) -> DraftResult<ExecSummary> {
+        let mut ran = Draft::new(ExecSummary::default());
         let mut pieces = sql::pieces(sql).peekable();
         let mut params = params.into_iter();
         while let Some(piece) = pieces.next() {
             // The last statement gets all remaining values, so that it can refuse a surplus.
             let is_last = pieces.peek().is_none();
-            let surplus = if is_last { Surplus::Refused } else { Surplus::Kept };
+            let surplus = if is_last { ExtraParams::Refused } else { ExtraParams::Kept };
             let taken = if is_last { usize::MAX } else { sql::parameters(piece.text) };
             let given = params.by_ref().take(taken).collect();
             let statement = SqlText::new(piece.text);
@@ -381,7 +381,7 @@ impl Session {
 
             // A long script must not hold the slot beyond the time limit of its transaction.
             self.expire_if_overdue();
-            ran = self.run(work).await?.map(|answer| answer.ran());
+            ran = self.run(work).await?.map(|answer| answer.summary());
         }
         Ok(ran)
     }
@@ -393,27 +393,27 @@ impl Session {
         params: Vec<Value>,
         cancel: &Cancel,
         sink: S,
-    ) -> Result<Answer<S>, Failure> {
+    ) -> Result<QueryAnswer<S>, Failure> {
         let had_no_transaction = self.client_transaction.is_none();
         let checked = self.check_query(sql);
         let request = self.request;
         let work = checked.map(|statement| {
-            let mut work = Work::new(statement, params, Surplus::Refused, request, cancel, sink);
+            let mut work = Work::new(statement, params, ExtraParams::Refused, request, cancel, sink);
             work.is_whole =
                 self.is_single_request && had_no_transaction && work.verb.counts_changes();
             work.keys.actions = self.foreign_keys.actions.clone();
             work
         });
 
-        self.answer(work, || Ending::of(sql, had_no_transaction)).await
+        self.answer(work, || RequestEnding::of(sql, had_no_transaction)).await
     }
 
     /// Runs `work`, unless its checks have failed, and ends the request in either case.
     async fn answer<S: RowSink + Send + 'static>(
         &mut self,
         work: Result<Box<Work<S>>, Failure>,
-        ending: impl FnOnce() -> Ending,
-    ) -> Result<Answer<S>, Failure> {
+        ending: impl FnOnce() -> RequestEnding,
+    ) -> Result<QueryAnswer<S>, Failure> {
         let draft = match work {
             Ok(work) => self.run(work).await,
             Err(failure) => Err(failure.into()),
@@ -421,22 +421,22 @@ impl Session {
         self.deliver(draft, ending).await
     }
 
-    /// Reads the next slice after [`Answer::More`].
+    /// Reads the next slice after [`QueryAnswer::More`].
     pub async fn next_rows<S: RowSink + Send + 'static>(
         &mut self,
         cancel: &Cancel,
         sink: S,
-    ) -> Result<Answer<S>, Failure> {
+    ) -> Result<QueryAnswer<S>, Failure> {
         let no_query = || Failure::Stopped("no query is in progress on this connection".to_owned());
         let draft = match self.reading.take() {
-            Some(Reading::Pooled(reader)) => self.read_on(reader, None, cancel, sink).await,
-            Some(Reading::Session) => match self.own.take() {
+            Some(QueryConnection::Pooled(reader)) => self.read_on(reader, None, cancel, sink).await,
+            Some(QueryConnection::Session) => match self.own.take() {
                 Some(own) => self.read_own(own, None, cancel, sink).await,
                 None => Err(Failure::NotLeader.into()),
             },
             None => Err(no_query().into()),
         };
-        self.deliver(draft, || Ending::None).await
+        self.deliver(draft, || RequestEnding::None).await
     }
 
     /// Checks that `sql` is one statement, and that it may carry the request id, if any.
@@ -453,14 +453,14 @@ impl Session {
     async fn run<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
-    ) -> Drafted<Answer<S>> {
+    ) -> DraftResult<QueryAnswer<S>> {
         let is_background = work.sql.starts_with(BACKGROUND_UPDATE);
-        self.writer = if is_background { Writer::Background } else { Writer::Client };
-        self.contention.note_statement(work.verb);
+        self.writer = if is_background { WriterKind::Background } else { WriterKind::Client };
+        self.contention.advance_lookahead(work.verb);
         self.begin_statement()?;
         if !self.client_transaction.admit(work.statement())? {
             // This is the ROLLBACK of a transaction that the node has rolled back already.
-            return Ok(Draft::new(Answer::Done(Ran::default(), work.sink)));
+            return Ok(Draft::new(QueryAnswer::Done(ExecSummary::default(), work.sink)));
         }
 
         self.follow_choice_of_keys(&mut work);
@@ -477,7 +477,7 @@ impl Session {
                 Route::Reader => self.run_on_reader(work).await?,
                 // A reader may write its temporary tables. That needs no slot.
                 Route::Slot if self.permission == Permission::Read => {
-                    Attempt::Elsewhere(Route::Own, work)
+                    RouteResult::Elsewhere(Route::Own, work)
                 }
                 // These two futures are large. The boxes keep the future of a short read small.
                 Route::Slot => Box::pin(self.run_in_slot(work)).await?,
@@ -486,8 +486,8 @@ impl Session {
                 }
             };
             match next {
-                Attempt::Finished(answer) => return Ok(answer),
-                Attempt::Elsewhere(other_route, returned_work) => {
+                RouteResult::Finished(answer) => return Ok(answer),
+                RouteResult::Elsewhere(other_route, returned_work) => {
                     route = other_route;
                     work = returned_work;
                 }
@@ -508,7 +508,7 @@ impl Session {
     async fn run_in_slot<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
-    ) -> Result<Attempt<S>, Draft<Failure>> {
+    ) -> Result<RouteResult<S>, Draft<Failure>> {
         // The window comes first, so that no session waits for a quorum while it holds the slot.
         self.wait_for_window(&work.cancel).await?;
         let slot = self.wait_for_slot(&work.cancel).await?;
@@ -522,14 +522,14 @@ impl Session {
             Some(_permit) if work.is_small() => {
                 let began = self.member.env().clock.monotonic();
                 let done = work.try_short_write(&connection);
-                self.note_held_up(&work, began);
+                self.mark_slow_if_blocked(&work, began);
                 done
             }
             _ => None,
         };
         let (work, done, versions) = match quick {
             Some(done) => {
-                let versions = Versions::take_from(&connection);
+                let versions = UsedVersions::take_from(&connection);
                 slot.keep_warm(epoch, connection);
                 drop(slot);
                 (work, done, versions)
@@ -540,25 +540,25 @@ impl Session {
                 let write = move || {
                     let began = clock.monotonic();
                     let done = work.write(&connection);
-                    let versions = Versions::take_from(&connection);
+                    let versions = UsedVersions::take_from(&connection);
                     slot.keep_warm(epoch, connection);
                     let took = clock.monotonic().saturating_sub(began);
                     (done, (work, versions, took))
                 };
                 let (done, (work, versions, took)) = self.offload_write(&cancel, write).await?;
-                self.note_short(took, || work.shape());
+                self.unmark_slow_if_short(took, || work.shape());
                 (work, done, versions)
             }
         };
 
         self.database.wake_proposer();
         if done.needs_own_connection {
-            return Ok(Attempt::Elsewhere(Route::Own, work));
+            return Ok(RouteResult::Elsewhere(Route::Own, work));
         }
         self.usage.add(&done);
         self.depend_on(versions);
-        self.count(work.verb, done.ran);
-        Ok(Attempt::Finished(Draft::new(Answer::Done(done.result?, work.sink))))
+        self.count(work.verb, done.counters);
+        Ok(RouteResult::Finished(Draft::new(QueryAnswer::Done(done.result?, work.sink))))
     }
 
     /// Takes a permit to run `work` on this thread, which also serves sockets. Returns `None` if no
@@ -574,23 +574,23 @@ impl Session {
     /// Marks the statement as slow if it blocked this thread for too long. That can happen despite
     /// the time limit for short statements: SQLite checks the limit only between two of its
     /// instructions, and one instruction can take seconds.
-    fn note_held_up<S: RowSink>(&self, work: &Work<S>, began: Duration) {
+    fn mark_slow_if_blocked<S: RowSink>(&self, work: &Work<S>, began: Duration) {
         let took = self.member.env().clock.monotonic().saturating_sub(began);
         if took > limits::SOCKETS_HELD_UP_MAX {
-            self.database.note_slow(work.shape(), true);
+            self.database.set_slow(work.shape(), true);
         }
     }
 
     /// Removes the mark "slow" if the statement was fast on a thread for SQL. An earlier run may
     /// have been slow only because the machine was busy.
-    fn note_short(&self, took: Duration, shape: impl FnOnce() -> u64) {
+    fn unmark_slow_if_short(&self, took: Duration, shape: impl FnOnce() -> u64) {
         if took <= limits::SHORT_STATEMENT_MAX {
-            self.database.note_slow(shape(), false);
+            self.database.set_slow(shape(), false);
         }
     }
 
     /// Updates the counters after a statement that may have changed rows, even if it failed.
-    fn count(&mut self, verb: Verb, ran: Option<Ran>) {
+    fn count(&mut self, verb: Verb, ran: Option<ExecSummary>) {
         let Some(ran) = ran else { return };
         self.counters.last_insert_rowid = ran.last_insert_rowid;
         // The second condition is for DROP TABLE. If a foreign key may reference the table, SQLite
@@ -602,29 +602,29 @@ impl Session {
     }
 
     /// Gives `ran` the session's `last_insert_rowid()` and `changes()`.
-    fn with_counters(&self, ran: Ran) -> Ran {
-        let Counters { last_insert_rowid, changes, .. } = self.counters;
-        Ran { last_insert_rowid, changes, ..ran }
+    fn with_counters(&self, ran: ExecSummary) -> ExecSummary {
+        let SessionCounters { last_insert_rowid, changes, .. } = self.counters;
+        ExecSummary { last_insert_rowid, changes, ..ran }
     }
 }
 
-impl<S> Answer<S> {
+impl<S> QueryAnswer<S> {
     pub fn into_sink(self) -> S {
         match self {
-            Answer::Done(_, sink) | Answer::More(sink) => sink,
+            QueryAnswer::Done(_, sink) | QueryAnswer::More(sink) => sink,
         }
     }
 
     pub fn sink(&self) -> &S {
         match self {
-            Answer::Done(_, sink) | Answer::More(sink) => sink,
+            QueryAnswer::Done(_, sink) | QueryAnswer::More(sink) => sink,
         }
     }
 
-    pub(crate) fn ran(&self) -> Ran {
+    pub(crate) fn summary(&self) -> ExecSummary {
         match self {
-            Answer::Done(ran, _) => *ran,
-            Answer::More(_) => Ran::default(),
+            QueryAnswer::Done(ran, _) => *ran,
+            QueryAnswer::More(_) => ExecSummary::default(),
         }
     }
 }

@@ -5,23 +5,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::description::Description;
-use super::{Archiving, Concerns, DiskWatch, Failure};
+use super::description::MemberDescription;
+use super::{Archiving, Alarms, DiskWatch, Failure};
 use crate::metrics::Metrics;
 use crate::raft::Core;
 use crate::raft::calls::CallError;
 use crate::raft::config::{RaftTimeouts, without_drift};
 use crate::raft::machine::{block_on_log, log_written};
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use crate::raft::network::Network;
-use crate::raft::trust::Progress;
+use crate::raft::trust::LogProgress;
 use quire_base::wake_pipe::woken_by_pipe;
 use quire_base::{Env, MemberInfo, Memory, NodeId};
 use quire_config::Config;
 use quire_store::log::Log;
-use quire_store::pages::{Catalog, Resolution, Store, Waiting};
+use quire_store::pages::{Catalog, Resolution, Store, VersionWait};
 
-/// Time limit of a member's answer to `Question::Describe` or `Question::Ping`.
+/// Time limit of a member's answer to `PeerQuestion::Describe` or `PeerQuestion::Ping`.
 pub(super) const ANSWER_MAX: Duration = Duration::from_millis(500);
 
 pub(crate) struct Shared {
@@ -34,7 +34,7 @@ pub(crate) struct Shared {
     pub config: Config,
     pub metrics: Metrics,
     pub memory: Arc<Memory>,
-    pub concerns: Concerns,
+    pub alarms: Alarms,
     pub archiving: Archiving,
     pub disk_watch: DiskWatch,
 }
@@ -64,22 +64,22 @@ impl Shared {
     }
 
     /// Asks a member for its description. The result is `None` if it does not answer.
-    pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<Description>) {
+    pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<MemberDescription>) {
         let Some(listed) = self.listed(id) else { return (id, None) };
         (id, self.describe_at(id, &listed.address).await)
     }
 
-    pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description> {
-        let asked = self.network.call(id, address, Question::Describe, Bytes::new(), ANSWER_MAX);
-        Description::decode(&asked.await.ok()?).ok()
+    pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<MemberDescription> {
+        let asked = self.network.call(id, address, PeerQuestion::Describe, Bytes::new(), ANSWER_MAX);
+        MemberDescription::decode(&asked.await.ok()?).ok()
     }
 
     /// Like [`Shared::describe`], but the member must accept a new connection.
-    pub(crate) async fn describe_anew(&self, id: NodeId) -> Option<Description> {
+    pub(crate) async fn describe_anew(&self, id: NodeId) -> Option<MemberDescription> {
         let at = self.network.present_address(id, &self.listed(id)?.address);
         let asked =
-            self.network.call_address(id, &at, Question::Describe, Bytes::new(), ANSWER_MAX);
-        Description::decode(&asked.await.ok()?).ok()
+            self.network.call_address(id, &at, PeerQuestion::Describe, Bytes::new(), ANSWER_MAX);
+        MemberDescription::decode(&asked.await.ok()?).ok()
     }
 
     /// Pings the member `id` on a new connection to `address`. Its answer identifies its process.
@@ -89,15 +89,15 @@ impl Shared {
         address: &str,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
-        self.network.call_address(id, address, Question::Ping, Bytes::new(), limit).await
+        self.network.call_address(id, address, PeerQuestion::Ping, Bytes::new(), limit).await
     }
 
     /// Returns the state of this member's log. `None` when consensus has ended.
-    pub(crate) async fn progress(&self) -> Option<Progress> {
+    pub(crate) async fn progress(&self) -> Option<LogProgress> {
         let state = self.log.state();
         let (term, committed) = (state.vote.map_or(0, |vote| vote.term), state.committed);
         let members = self.core.newest_members().await?;
-        Some(Progress { node: self.id, term, last: state.last, committed, members })
+        Some(LogProgress { node: self.id, term, last: state.last, committed, members })
     }
 
     /// Copies all applied pages into the base files. Returns the index of the last log entry that
@@ -115,7 +115,7 @@ impl Shared {
         let covered = done.ok_or_else(|| Failure::Stopped("the node is stopping".to_owned()))??;
         let index = covered.last.map(|last| last.index);
         self.log.set_purge_limit(index);
-        self.core.note_checkpoint().await;
+        self.core.report_checkpoint().await;
         Ok(index)
     }
 }
@@ -131,10 +131,10 @@ pub(crate) fn wait_durable(log: &Log) -> std::io::Result<()> {
 /// as progress. So the whole wait may be longer than `limit`.
 pub(super) async fn resolve(
     store: &Store,
-    waiting: Waiting,
+    waiting: VersionWait,
     limit: Duration,
 ) -> Option<Resolution> {
-    if let Waiting::Now(resolution) = waiting {
+    if let VersionWait::Now(resolution) = waiting {
         return Some(resolution);
     }
     let mut resolved = std::pin::pin!(waiting.resolved());

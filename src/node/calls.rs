@@ -13,22 +13,22 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::member::Member;
-use crate::member::membership::{JoinAnswer, Past};
+use crate::member::membership::{JoinAnswer, JoinerHistory};
 use crate::raft::clusters::Fingerprint;
-use crate::raft::messages::{PeerRefusal, Question, encode_entries};
+use crate::raft::messages::{PeerRefusal, PeerQuestion, encode_entries};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
 use crate::raft::view::IncomingSink;
 use crate::raft::{Command, command};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{Executor, NodeId, address, limits};
-use quire_disk::{Disk, Room};
+use quire_disk::{Disk, DiskRoom};
 use quire_store::log::{self, Log};
 
 use super::gate::NodeGate;
-use super::recovery::ended::{self, End};
+use super::recovery::ended::{self, ClusterEndNotice};
 use super::recovery::losses;
-use super::startup::founding::{ANSWER_MAX, Founding, FoundingState, NodeStatus};
+use super::startup::founding::{ANSWER_MAX, Founding, FoundingState, FoundingStatus};
 use super::startup::identity::StoredIdentity;
 
 const MEMBER: u8 = 0;
@@ -37,29 +37,29 @@ const REMOVED: u8 = 2;
 const REFUSED: u8 = 3;
 const RUNS: u8 = 4;
 
-pub(crate) fn encode_join(id: NodeId, past: Past, address: &str) -> Bytes {
+pub(crate) fn encode_join(id: NodeId, past: JoinerHistory, address: &str) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(id);
     out.put_u8(match past {
-        Past::Unknown => 0,
-        Past::Fresh => 1,
-        Past::Member => 2,
-        Past::Told => 3,
-        Past::Forgot => 4,
+        JoinerHistory::Unknown => 0,
+        JoinerHistory::Fresh => 1,
+        JoinerHistory::Member => 2,
+        JoinerHistory::Told => 3,
+        JoinerHistory::Forgot => 4,
     });
     out.put_slice(address.as_bytes());
     out.freeze()
 }
 
-fn decode_join(body: &[u8]) -> Result<(NodeId, Past, &str), Malformed> {
+fn decode_join(body: &[u8]) -> Result<(NodeId, JoinerHistory, &str), Malformed> {
     let mut reader = Reader::new(body);
     let id = reader.u64()?;
     let past = match reader.u8()? {
-        0 => Past::Unknown,
-        1 => Past::Fresh,
-        2 => Past::Member,
-        3 => Past::Told,
-        4 => Past::Forgot,
+        0 => JoinerHistory::Unknown,
+        1 => JoinerHistory::Fresh,
+        2 => JoinerHistory::Member,
+        3 => JoinerHistory::Told,
+        4 => JoinerHistory::Forgot,
         _ => return Err(MALFORMED),
     };
     let address = std::str::from_utf8(reader.rest()).map_err(|_| MALFORMED)?;
@@ -68,38 +68,38 @@ fn decode_join(body: &[u8]) -> Result<(NodeId, Past, &str), Malformed> {
 
 const MALFORMED: Malformed = Malformed::expected("a join");
 
-/// Answer to [`Question::Join`].
+/// Answer to [`PeerQuestion::Join`].
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Joined {
+pub(crate) enum JoinResponse {
     Answered(JoinAnswer),
     /// The caller must ask the leader at this address. The address is empty if the called node
     /// knows no leader, or is the leader but cannot answer yet.
     AskLeader(String),
 }
 
-fn encode_joined(joined: &Joined) -> Bytes {
+fn encode_join_response(joined: &JoinResponse) -> Bytes {
     let encode = |kind, text: &str| [&[kind], text.as_bytes()].concat().into();
     match joined {
-        Joined::Answered(JoinAnswer::Member { entries }) => encode(MEMBER, &entries.to_string()),
-        Joined::Answered(JoinAnswer::Removed) => encode(REMOVED, ""),
-        Joined::Answered(JoinAnswer::Refused(why)) => encode(REFUSED, why),
-        Joined::Answered(JoinAnswer::Runs(at)) => encode(RUNS, at),
-        Joined::AskLeader(leader) => encode(ASK_LEADER, leader),
+        JoinResponse::Answered(JoinAnswer::Member { entries }) => encode(MEMBER, &entries.to_string()),
+        JoinResponse::Answered(JoinAnswer::Removed) => encode(REMOVED, ""),
+        JoinResponse::Answered(JoinAnswer::Refused(why)) => encode(REFUSED, why),
+        JoinResponse::Answered(JoinAnswer::Runs(at)) => encode(RUNS, at),
+        JoinResponse::AskLeader(leader) => encode(ASK_LEADER, leader),
     }
 }
 
-pub(crate) fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
+pub(crate) fn decode_join_response(bytes: &[u8]) -> Result<JoinResponse, Malformed> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
     let text = std::str::from_utf8(reader.rest()).map_err(|_| MALFORMED)?.to_owned();
     Ok(match kind {
         MEMBER => {
-            Joined::Answered(JoinAnswer::Member { entries: text.parse().map_err(|_| MALFORMED)? })
+            JoinResponse::Answered(JoinAnswer::Member { entries: text.parse().map_err(|_| MALFORMED)? })
         }
-        REMOVED => Joined::Answered(JoinAnswer::Removed),
-        REFUSED => Joined::Answered(JoinAnswer::Refused(text)),
-        RUNS => Joined::Answered(JoinAnswer::Runs(text)),
-        ASK_LEADER => Joined::AskLeader(text),
+        REMOVED => JoinResponse::Answered(JoinAnswer::Removed),
+        REFUSED => JoinResponse::Answered(JoinAnswer::Refused(text)),
+        RUNS => JoinResponse::Answered(JoinAnswer::Runs(text)),
+        ASK_LEADER => JoinResponse::AskLeader(text),
         _ => return Err(MALFORMED),
     })
 }
@@ -116,7 +116,7 @@ pub(crate) struct Hooks {
     /// create the cluster together.
     list: Vec<String>,
     parts: OnceLock<AttachedParts>,
-    /// Time when another founder last sent [`Question::Found`] while this node had no cluster.
+    /// Time when another founder last sent [`PeerQuestion::Found`] while this node had no cluster.
     asked_at: Mutex<Option<Instant>>,
     /// In libdqlite: the address with which a leader has last called this node.
     inviter: Mutex<Option<String>>,
@@ -156,7 +156,7 @@ impl Hooks {
     }
 
     /// Returns this node's founding status, as it is sent to the node at address `to`.
-    pub(crate) fn status_for(&self, to: &str) -> NodeStatus {
+    pub(crate) fn status_for(&self, to: &str) -> FoundingStatus {
         let stored = self.stored.lock().clone();
         let standing = match stored.cluster_id() {
             0 => FoundingState::Empty,
@@ -169,38 +169,38 @@ impl Hooks {
             .find(|member| address::for_members(&member.address) == to)
             .map_or(0, |of| of.id);
         let (cluster, address) = (stored.cluster_id(), stored.address);
-        NodeStatus { standing, cluster, id, address, list: self.list.clone() }
+        FoundingStatus { state: standing, cluster, id, address, list: self.list.clone() }
     }
 
-    /// Answers [`Question::Found`] with this node's status. If the caller is founding a cluster
+    /// Answers [`PeerQuestion::Found`] with this node's status. If the caller is founding a cluster
     /// with the same list of founders, and this node has no cluster yet, this node takes part.
     async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let asked = NodeStatus::decode(body).map_err(PeerRefusal::new)?;
+        let asked = FoundingStatus::decode(body).map_err(PeerRefusal::new)?;
         let is_hosted = self.member().is_some_and(|member| member.config().hosted.is_some());
-        if is_hosted && asked.standing == FoundingState::Belongs {
+        if is_hosted && asked.state == FoundingState::Belongs {
             *self.inviter.lock() = Some(asked.address.clone());
         }
         let own = self.status_for(&asked.address);
         let founding = self.parts.get().and_then(|parts| parts.founding.upgrade());
         let agrees = !self.list.is_empty() && own.list == asked.list;
-        if agrees && own.standing == FoundingState::Empty {
+        if agrees && own.state == FoundingState::Empty {
             *self.asked_at.lock() = Some(Instant::now());
         }
         if let Some(founding) = founding
             && agrees
-            && (own.standing, asked.standing) == (FoundingState::Empty, FoundingState::Founds)
+            && (own.state, asked.state) == (FoundingState::Empty, FoundingState::Founds)
         {
             founding.take_part(asked.cluster).await.map_err(PeerRefusal::new)?;
         }
         let own = self.status_for(&asked.address);
         // The caller need not be a member, so the cluster's id is usually withheld. Only a founder
         // with the same list needs the id, and only until the cluster has a leader.
-        let cluster = match own.standing {
+        let cluster = match own.state {
             FoundingState::Founds if agrees => own.cluster,
             FoundingState::Belongs if !asked.address.is_empty() => Fingerprint::of(own.cluster).0,
             _ => 0,
         };
-        Ok(NodeStatus { cluster, ..own }.encode())
+        Ok(FoundingStatus { cluster, ..own }.encode())
     }
 
     /// Returns where a node in libdqlite can ask for the leader after it has lost its data.
@@ -218,7 +218,7 @@ impl Hooks {
 
     /// Records durably that this node is one of the founders of `cluster`.
     pub(crate) async fn begin_founding(self: &Arc<Hooks>, cluster: u64) -> io::Result<()> {
-        self.note(move |stored| {
+        self.update_identity(move |stored| {
             let founding = !stored.joined;
             StoredIdentity { founding, entries_needed: None, ..stored.in_cluster(cluster) }
         })
@@ -233,8 +233,8 @@ impl Hooks {
     /// Records durably that a leader has confirmed this node's membership. With this record the
     /// node cannot join as a new node after it was removed. `entries` is the number of log entries
     /// that the leader had applied at the confirmation.
-    pub(crate) async fn remember_joined(self: &Arc<Hooks>, entries: u64) -> io::Result<()> {
-        self.note(move |stored| stored.with_admission(entries)).await
+    pub(crate) async fn record_joined(self: &Arc<Hooks>, entries: u64) -> io::Result<()> {
+        self.update_identity(move |stored| stored.with_admission(entries)).await
     }
 
     /// Returns the number of log entries that this node must apply before it may campaign. `None`
@@ -244,8 +244,8 @@ impl Hooks {
     }
 
     /// Records durably that this node has applied [`Hooks::entries_needed`] entries.
-    pub(crate) async fn note_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
-        self.note(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
+    pub(crate) async fn record_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
+        self.update_identity(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
             .await
     }
 
@@ -258,7 +258,7 @@ impl Hooks {
     /// Removes a member from [`Hooks::old_members`]. The id of its cluster stays stored.
     pub(crate) async fn forget_old_member(self: &Arc<Hooks>, member: &str) -> io::Result<()> {
         let member = member.to_owned();
-        self.note(move |mut stored| {
+        self.update_identity(move |mut stored| {
             let cluster = member.split(' ').next().unwrap_or_default();
             stored.old_members.retain(|one| *one != member && one != cluster);
             stored.old_members.push(cluster.to_owned());
@@ -272,34 +272,34 @@ impl Hooks {
         (stored.cluster_id(), stored.address.clone())
     }
 
-    /// Answers [`Question::Ended`]: an operator has recovered a new cluster from the data of this
+    /// Answers [`PeerQuestion::Ended`]: an operator has recovered a new cluster from the data of this
     /// node's cluster. Records durably that the new cluster replaces the old one, and stops the
     /// node.
     async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let End { old, new, address } = End::decode(body).map_err(PeerRefusal::new)?;
+        let ClusterEndNotice { old, new, address } = ClusterEndNotice::decode(body).map_err(PeerRefusal::new)?;
         let own_cluster = self.cluster_and_address().0;
         if own_cluster == 0 || old != own_cluster || new == own_cluster {
             return Err(PeerRefusal::new("this node belongs to another cluster"));
         }
         // After an error the caller repeats the call later.
-        self.give_way(member, address).await.map(|()| Bytes::new()).map_err(PeerRefusal::new)
+        self.stop_as_replaced(member, address).await.map(|()| Bytes::new()).map_err(PeerRefusal::new)
     }
 
     /// Records durably that the cluster at `address` has replaced this node's cluster. Stops the
     /// node, even if that record cannot be written.
-    pub(crate) async fn give_way(
+    pub(crate) async fn stop_as_replaced(
         self: &Arc<Hooks>,
         member: &Member,
         address: String,
     ) -> io::Result<()> {
-        let why = ended::why(&address);
+        let why = ended::ended_message(&address);
         let noted =
-            self.note(|stored| StoredIdentity { recovered_at: Some(address), ..stored }).await;
+            self.update_identity(|stored| StoredIdentity { recovered_at: Some(address), ..stored }).await;
         member.catalog().node_end().fail(&why);
         noted
     }
 
-    /// Answers [`Question::Checkpoint`].
+    /// Answers [`PeerQuestion::Checkpoint`].
     async fn answer_checkpoint(&self, member: &Member) -> Result<Bytes, PeerRefusal> {
         let catalog = member.catalog().clone();
         let last = self.executor.blocking(move || catalog.recorded().last).await;
@@ -307,16 +307,16 @@ impl Hooks {
         Ok(Bytes::copy_from_slice(&index.to_le_bytes()))
     }
 
-    /// Answers [`Question::Progress`].
+    /// Answers [`PeerQuestion::Progress`].
     async fn answer_progress(&self, member: &Member) -> Result<Bytes, PeerRefusal> {
         // Such a node may have voted for or acknowledged more than its log shows.
-        if member.network().is_silent() || !self.has_history() {
+        if member.network().is_recovering() || !self.has_history() {
             return Err(PeerRefusal::new("this node has lost data"));
         }
         member.progress().await.map(|progress| progress.encode()).ok_or_else(stopping)
     }
 
-    /// Answers [`Question::Stop`].
+    /// Answers [`PeerQuestion::Stop`].
     async fn answer_stop(&self, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         // The directory may have been replaced since the leader compared the logs.
         let committed = member.network().identity().history().and_then(|it| it.committed());
@@ -325,13 +325,13 @@ impl Hooks {
         }
         let disk = self.disk.clone();
         let marked = self.executor.blocking(move || losses::mark(&*disk)).await;
-        member.catalog().node_end().fail(losses::HOLDS);
+        member.catalog().node_end().fail(losses::HOLDS_LOST_WRITES);
         marked.ok_or_else(stopping)?.map(|()| Bytes::new()).map_err(PeerRefusal::new)
     }
 
     /// Records durably whether this node is recovering: it may have forgotten its votes.
-    pub(crate) async fn remember_silence(self: &Arc<Hooks>, recovering: bool) -> io::Result<()> {
-        self.note(move |stored| {
+    pub(crate) async fn record_recovering(self: &Arc<Hooks>, recovering: bool) -> io::Result<()> {
+        self.update_identity(move |stored| {
             let begins = recovering && !stored.recovering;
             let stored = if begins { stored.with_entries_needed() } else { stored };
             StoredIdentity { recovering, ..stored }
@@ -340,7 +340,7 @@ impl Hooks {
     }
 
     /// Calls [`Hooks::change_stored`] on a thread that may block, if `change` has an effect.
-    async fn note(
+    async fn update_identity(
         self: &Arc<Hooks>,
         change: impl FnOnce(StoredIdentity) -> StoredIdentity + Clone + Send + 'static,
     ) -> io::Result<()> {
@@ -401,58 +401,58 @@ impl PeerHooks for Hooks {
             let Some(member) = member else {
                 return Err(PeerRefusal::new("this node is starting"));
             };
-            let Some(question) = Question::numbered(kind) else {
+            let Some(question) = PeerQuestion::numbered(kind) else {
                 return Err(PeerRefusal::new(format!(
                     "node {from} asked a question that this version does not know"
                 )));
             };
             let hooks = || own.upgrade().ok_or_else(stopping);
             match question {
-                Question::Join => join(&member, from, &body).await,
-                Question::ReadIndex => {
+                PeerQuestion::Join => join(&member, from, &body).await,
+                PeerQuestion::ReadIndex => {
                     let index = member.confirm_for_follower().await.map_err(|failure| {
                         PeerRefusal { reason: failure.to_string(), fate: failure.fate() }
                     })?;
                     Ok(Bytes::copy_from_slice(&index.to_le_bytes()))
                 }
-                Question::Describe => Ok(member.answer_describe(&body)),
-                Question::Change => member.answer_change(from, &body).await,
-                Question::Term => member.answer_term(),
-                Question::Entries => {
+                PeerQuestion::Describe => Ok(member.answer_describe(&body)),
+                PeerQuestion::Change => member.answer_change(from, &body).await,
+                PeerQuestion::Term => member.answer_term(),
+                PeerQuestion::Entries => {
                     let read = move |Range { start, end }: Range<u64>| {
                         log.read(start, end, limits::LOG_READ_BYTES_MAX)
                     };
                     entries(executor, body, read).await
                 }
-                Question::Upgraded => {
+                PeerQuestion::Upgraded => {
                     if let Some(gate) = gate {
-                        gate.note_upgraded();
+                        gate.wake_for_upgrade();
                     }
                     Ok(Bytes::new())
                 }
-                Question::UpdateFailed => {
+                PeerQuestion::UpdateFailed => {
                     if let Some(gate) = gate {
-                        gate.note_failure_of(from, &body);
+                        gate.record_failure_of(from, &body);
                     }
                     Ok(Bytes::new())
                 }
-                Question::View | Question::Hashes | Question::Pages | Question::Page => {
+                PeerQuestion::View | PeerQuestion::Hashes | PeerQuestion::Pages | PeerQuestion::Page => {
                     member.answer_repair(question, &body).await
                 }
-                Question::Backup => crate::backup::job::answer(&member, &body).await,
-                Question::Ping => Ok(member.answer_there()),
-                Question::Found => hooks()?.answer_founder(&body).await,
-                Question::Ended => hooks()?.end(&member, &body).await,
-                Question::Progress => hooks()?.answer_progress(&member).await,
-                Question::Abstention => Ok(member.answer_abstention(from).into()),
-                Question::Stop => hooks()?.answer_stop(&member, &body).await,
-                Question::Build => Ok(member.builds.answer_build(from, &body)),
-                Question::Waiver => member.waivers().answer(&body),
-                Question::Checkpoint => hooks()?.answer_checkpoint(&member).await,
-                Question::Archive => Ok(crate::backup::history::watch::answer(&member)),
-                Question::Disk => Ok(member.answer_disk(from, &body).await),
-                Question::Dial => member.answer_dial(from, &body).await,
-                Question::Promotion => Ok(member.answer_promotion(from).await),
+                PeerQuestion::Backup => crate::backup::job::answer(&member, &body).await,
+                PeerQuestion::Ping => Ok(member.answer_ping()),
+                PeerQuestion::Found => hooks()?.answer_founder(&body).await,
+                PeerQuestion::Ended => hooks()?.end(&member, &body).await,
+                PeerQuestion::Progress => hooks()?.answer_progress(&member).await,
+                PeerQuestion::Abstention => Ok(member.answer_abstention(from).into()),
+                PeerQuestion::Stop => hooks()?.answer_stop(&member, &body).await,
+                PeerQuestion::Build => Ok(member.builds.answer_build(from, &body)),
+                PeerQuestion::Waiver => member.waivers().answer(&body),
+                PeerQuestion::Checkpoint => hooks()?.answer_checkpoint(&member).await,
+                PeerQuestion::Archive => Ok(crate::backup::history::watch::answer(&member)),
+                PeerQuestion::Disk => Ok(member.answer_disk(from, &body).await),
+                PeerQuestion::Dial => member.answer_dial(from, &body).await,
+                PeerQuestion::Promotion => Ok(member.answer_promotion(from).await),
             }
         })
     }
@@ -479,7 +479,7 @@ impl PeerHooks for Hooks {
 
     fn lost_leader(&self) {
         if let Some(member) = self.member() {
-            member.waivers().note_disconnected();
+            member.waivers().probe_after_disconnect();
         }
     }
 
@@ -488,7 +488,7 @@ impl PeerHooks for Hooks {
     }
 
     fn is_founding(&self) -> bool {
-        // Also true if another founder has recently sent `Question::Found`. That founder may open a
+        // Also true if another founder has recently sent `PeerQuestion::Found`. That founder may open a
         // Raft connection before this node knows that the founding began. This node's empty log
         // must then not be taken for a sign of lost data.
         let was_asked = self.asked_at.lock().is_some_and(|at| at.elapsed() < ANSWER_MAX);
@@ -511,11 +511,11 @@ impl PeerHooks for Hooks {
     }
 
     fn room_bytes(&self) -> u64 {
-        self.member().map_or(Room::UNKNOWN, |member| member.catalog().room().beyond_bytes())
+        self.member().map_or(DiskRoom::UNKNOWN, |member| member.catalog().room().beyond_bytes())
     }
 }
 
-/// Answers [`Question::Entries`] with the wanted entries that `read` finds.
+/// Answers [`PeerQuestion::Entries`] with the wanted entries that `read` finds.
 pub(crate) async fn entries<E: ToString + Send + 'static>(
     executor: Executor,
     body: Bytes,
@@ -538,20 +538,20 @@ async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, 
     }
     // The pings below must not take a slow name server for an absent node.
     member.network().identity().wait_for_name(address).await;
-    if past != Past::Fresh {
+    if past != JoinerHistory::Fresh {
         // The caller may have a new address. Every node records it, not only the leader. If all
         // members have moved, they must reach each other before they can elect a leader.
-        member.note_moved(id, address).await;
+        member.redirect_member(id, address).await;
     }
     let leadership = member.leadership();
     let joined = match leadership.open_term {
         Some(_) => match member.admit_node(id, past, address).await {
-            Some(answer) => Joined::Answered(answer),
-            None => Joined::AskLeader(String::new()),
+            Some(answer) => JoinResponse::Answered(answer),
+            None => JoinResponse::AskLeader(String::new()),
         },
-        None => Joined::AskLeader(leadership.leader.unwrap_or_default().1),
+        None => JoinResponse::AskLeader(leadership.leader.unwrap_or_default().1),
     };
-    Ok(encode_joined(&joined))
+    Ok(encode_join_response(&joined))
 }
 
 #[cfg(test)]
@@ -562,22 +562,22 @@ mod tests {
     /// The bytes are those that docs/format.md shows.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
-        assert_eq!(encode_join(7, Past::Fresh, "a:1"), &b"\x07\0\0\0\0\0\0\0\x01a:1"[..]);
-        assert_eq!(encode_join(1, Past::Told, "")[8], 3);
-        for past in [Past::Unknown, Past::Fresh, Past::Member, Past::Told, Past::Forgot] {
+        assert_eq!(encode_join(7, JoinerHistory::Fresh, "a:1"), &b"\x07\0\0\0\0\0\0\0\x01a:1"[..]);
+        assert_eq!(encode_join(1, JoinerHistory::Told, "")[8], 3);
+        for past in [JoinerHistory::Unknown, JoinerHistory::Fresh, JoinerHistory::Member, JoinerHistory::Told, JoinerHistory::Forgot] {
             assert_eq!(decode_join(&encode_join(7, past, "a:1")), Ok((7, past, "a:1")));
         }
         for (bytes, joined) in [
-            (&b"\x0041"[..], Joined::Answered(JoinAnswer::Member { entries: 41 })),
-            (b"\x01b:2", Joined::AskLeader("b:2".to_owned())),
-            (b"\x02", Joined::Answered(JoinAnswer::Removed)),
-            (b"\x03no", Joined::Answered(JoinAnswer::Refused("no".to_owned()))),
-            (b"\x04b:2", Joined::Answered(JoinAnswer::Runs("b:2".to_owned()))),
+            (&b"\x0041"[..], JoinResponse::Answered(JoinAnswer::Member { entries: 41 })),
+            (b"\x01b:2", JoinResponse::AskLeader("b:2".to_owned())),
+            (b"\x02", JoinResponse::Answered(JoinAnswer::Removed)),
+            (b"\x03no", JoinResponse::Answered(JoinAnswer::Refused("no".to_owned()))),
+            (b"\x04b:2", JoinResponse::Answered(JoinAnswer::Runs("b:2".to_owned()))),
         ] {
-            assert_eq!(encode_joined(&joined), bytes);
-            assert_eq!(decode_joined(bytes), Ok(joined));
+            assert_eq!(encode_join_response(&joined), bytes);
+            assert_eq!(decode_join_response(bytes), Ok(joined));
         }
-        assert!(decode_joined(&[]).is_err() && decode_joined(&[5]).is_err());
+        assert!(decode_join_response(&[]).is_err() && decode_join_response(&[5]).is_err());
         assert_eq!(encode_entries_wanted(&(5..7)), &b"\x05\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0"[..]);
         let entry = log::Entry {
             id: log::LogId { term: 2, index: 5 },

@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::memory_limit::OverlayLimits;
-use crate::member::{Concern, Failure, Member};
+use crate::member::{Alarm, Failure, Member};
 use crate::raft::holds::PurgeHolds;
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use crate::sqlite::give_back_memory;
 use quire_base::{MemberInfo, limits};
 use quire_store::log::LogId;
@@ -30,11 +30,11 @@ const IDLE: Duration = Duration::from_secs(3);
 const DATABASES_PER_WAIT: usize = 5000;
 
 /// Time after which failed or blocked checkpoints raise an alarm.
-const LASTING: Duration = Duration::from_secs(5);
+const ALARM_AFTER: Duration = Duration::from_secs(5);
 
 /// Time without writes after which the node frees its caches, and purges the entries that no
 /// member needs.
-const QUIET: Duration = Duration::from_secs(30);
+const TRIM_AFTER: Duration = Duration::from_secs(30);
 
 /// Time limit of a member's answer about its checkpoint.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
@@ -52,7 +52,7 @@ struct Failures {
 
 impl Failures {
     /// Records the result of a checkpoint that began at `now`.
-    fn note(&mut self, member: &Member, error: Option<&Failure>, now: Duration) {
+    fn record(&mut self, member: &Member, error: Option<&Failure>, now: Duration) {
         let mut changed = member.catalog().changed().into_iter();
         let blocked = changed.find(|store| store.is_checkpoint_blocked());
         if error.is_none() && blocked.is_none() {
@@ -65,12 +65,12 @@ impl Failures {
             (Some(error), true) => tracing::debug!(%error, "a checkpoint failed again"),
             (None, _) => {}
         }
-        if now.saturating_sub(first) < LASTING {
+        if now.saturating_sub(first) < ALARM_AFTER {
             return;
         }
         if let Some(error) = error {
             let text = format!("its checkpoints fail, so its log grows: {error}");
-            member.concerns().report(Concern::Checkpoints, Some(text));
+            member.alarms().report(Alarm::Checkpoints, Some(text));
         } else if let Some(store) = blocked {
             // The node itself is sound, and the same program may run on every member's machine.
             let text = format!(
@@ -78,14 +78,14 @@ impl Failures {
                  the log grows: close that program",
                 store.name()
             );
-            member.concerns().warn(Concern::Checkpoints, text);
+            member.alarms().warn(Alarm::Checkpoints, text);
         }
     }
 
     /// Clears the alarm, because no database waits for a failed or blocked checkpoint.
     fn end(&mut self, member: &Member) {
-        if std::mem::take(self).times.is_some() && member.concerns().has(Concern::Checkpoints) {
-            member.concerns().report(Concern::Checkpoints, None);
+        if std::mem::take(self).times.is_some() && member.alarms().has(Alarm::Checkpoints) {
+            member.alarms().report(Alarm::Checkpoints, None);
             tracing::info!("checkpoints succeed again");
         }
     }
@@ -131,8 +131,8 @@ pub(crate) async fn keep(
         // Runs on a blocking thread, because the check takes the catalog's locks. The apply thread
         // may hold these locks while it reads pages.
         let of = member.clone();
-        let look = member.env().executor.blocking(move || Look::at(&of, tried, overlay));
-        let Some(Look { applied, due, has_dropped, databases }) = look.await else {
+        let look = member.env().executor.blocking(move || CheckpointNeed::at(&of, tried, overlay));
+        let Some(CheckpointNeed { applied, due, has_dropped, databases }) = look.await else {
             let why = "the system starts no more threads, or one of them panicked";
             return member.catalog().node_end().fail(why);
         };
@@ -152,7 +152,7 @@ pub(crate) async fn keep(
             if let Some(recorded) = member.catalog().recorded().last {
                 let (keep_bytes, held_bytes) = (limits.log_keep_bytes, limits::LOG_HELD_BYTES_MAX);
                 purge(&member, &holds, recorded.index, keep_bytes, held_bytes).await;
-                if now.saturating_sub(seen.1.max(trimmed)) > QUIET {
+                if now.saturating_sub(seen.1.max(trimmed)) > TRIM_AFTER {
                     trimmed = now;
                     let of = member.clone();
                     let free_caches = move || {
@@ -181,7 +181,7 @@ pub(crate) async fn keep(
 
         last_attempt = now;
         let done = member.checkpoint().await;
-        failures.note(&member, done.as_ref().err(), now);
+        failures.record(&member, done.as_ref().err(), now);
         if done.is_ok() {
             tried = applied;
         }
@@ -199,7 +199,7 @@ pub(crate) async fn keep(
 }
 
 /// What the catalog says about the next checkpoint.
-struct Look {
+struct CheckpointNeed {
     applied: Option<LogId>,
     due: bool,
     /// True if a dropped database still has files.
@@ -207,11 +207,11 @@ struct Look {
     databases: usize,
 }
 
-impl Look {
-    fn at(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> Look {
+impl CheckpointNeed {
+    fn at(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> CheckpointNeed {
         let catalog = member.catalog();
         let applied = catalog.applied().last;
-        Look {
+        CheckpointNeed {
             applied,
             due: is_due(member, tried, overlay),
             has_dropped: catalog.has_files_to_remove(),
@@ -233,7 +233,7 @@ fn record_wait(databases: usize) -> Duration {
 /// - A database does not count if it is damaged, or if another program has locked its base file.
 /// - The log counts only after `tried`, the last applied entry at the previous checkpoint.
 fn is_due(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> bool {
-    let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_foldable());
+    let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_reclaimable());
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
     let from = member.catalog().recorded().last.max(tried).map_or(0, |last| last.index + 1);
     heap > overlay.checkpoint_bytes
@@ -253,7 +253,7 @@ async fn needless_entries(member: &Member, covered: u64) -> Option<u64> {
         let asked = member.network().call(
             other.id,
             &other.address,
-            Question::Checkpoint,
+            PeerQuestion::Checkpoint,
             Bytes::new(),
             ANSWER_MAX,
         );

@@ -12,10 +12,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::member::{Concern, Failure, Leadership, Member, copies, naming};
+use crate::member::{Alarm, Failure, Leadership, Member, copies, naming};
 use quire_base::DatabaseName;
 
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const COPIED: &str = "all voters have started from copies of their directories, so nothing is \
     deleted at the destinations of archives and schedules. If the original cluster is gone for \
@@ -27,7 +27,7 @@ pub(super) async fn keep(member: Arc<Member>, replaced: Vec<u64>) {
 }
 
 async fn settle(member: &Arc<Member>) {
-    let trust = member.network().promises().trust();
+    let trust = member.network().high_water_marks().trust();
     let mut leadership = member.watch_leadership();
     while !trust.is_settled() {
         leadership.mark_unchanged();
@@ -54,7 +54,7 @@ async fn follow(member: &Arc<Member>, mut replaced: Vec<u64>) {
         // Members that join later must know these clusters too.
         if let Some(&cluster) = replaced.last()
             && member.leading_term().is_ok()
-            && naming::note_replaced(member, cluster).await.is_ok()
+            && naming::record_replaced(member, cluster).await.is_ok()
         {
             replaced.pop();
         }
@@ -72,16 +72,16 @@ async fn pause(leadership: &mut watch::Receiver<Leadership>) {
     tokio::select! {
         biased;
         Ok(()) = leadership.changed() => {}
-        () = tokio::time::sleep(LOOK) => {}
+        () = tokio::time::sleep(POLL_INTERVAL) => {}
     }
 }
 
 async fn read(member: &Member) -> Result<(), Failure> {
     naming::learn_ancestors(member).await?;
     let holds_files = copies::holds_files(member).await?;
-    if holds_files && !member.concerns().has(Concern::Copied) {
+    if holds_files && !member.alarms().has(Alarm::Copied) {
         tracing::warn!("{COPIED}");
     }
-    member.concerns().report(Concern::Copied, holds_files.then(|| COPIED.to_owned()));
+    member.alarms().report(Alarm::Copied, holds_files.then(|| COPIED.to_owned()));
     Ok(())
 }

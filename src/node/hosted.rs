@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::raft::names::Lookup;
+use crate::raft::names::NameService;
 use crate::server::Listener;
 use quire_base::{Env, MemberInfo, NodeId, address};
 use quire_client::Dial;
@@ -26,9 +26,9 @@ use quire_store::log::LogId;
 
 use self::founder::ELECTION_MAX;
 pub(crate) use self::founder::FOUNDERS;
-use super::offline::{Offline, open_at_rest, wrong};
+use super::offline::{OfflineNode, open_at_rest, wrong};
 use super::recovery::losses;
-use super::recovery::relist::{self, Pending};
+use super::recovery::relist::{self, PendingRecovery};
 use super::{Node, NodeError, StoredIdentity, Surroundings};
 
 const DATA: &str = "quire";
@@ -105,7 +105,7 @@ impl HostDir {
         mut config: Config,
         listener: Listener,
         dialer: Arc<dyn Dial>,
-        lookup: Option<Arc<dyn Lookup>>,
+        lookup: Option<Arc<dyn NameService>>,
     ) -> Result<Node, NodeError> {
         address::check_opaque(&config.address).map_err(NodeError::Configuration)?;
         self.refuse_dqlite()?;
@@ -178,13 +178,13 @@ impl HostDir {
         }
         let disk = self.at_rest()?;
         let has_cluster = StoredIdentity::load(&*disk)?.is_some_and(|it| it.cluster.is_some());
-        Ok(has_cluster.then(|| Offline::look_at(disk)).transpose()?.and_then(|it| it.last()))
+        Ok(has_cluster.then(|| OfflineNode::look_at(disk)).transpose()?.and_then(|it| it.last()))
     }
 
     /// Returns the log's last entry as the next start would leave it. A recovery appends one.
     pub(crate) fn last_entry_after_start(&self, last: LogId) -> Result<LogId, NodeError> {
         Ok(match relist::pending(&*self.at_rest()?)? {
-            Some((Pending { term, .. }, _)) if term > last.term => {
+            Some((PendingRecovery { term, .. }, _)) if term > last.term => {
                 LogId { term, index: last.index + 1 }
             }
             _ => last,
@@ -197,7 +197,7 @@ impl HostDir {
         if let Some((pending, members)) = relist::pending(&*disk)? {
             return Ok((pending.cluster, members));
         }
-        let offline = Offline::look_at(disk)?;
+        let offline = OfflineNode::look_at(disk)?;
         Ok((offline.cluster(), offline.listed))
     }
 

@@ -37,19 +37,19 @@ use crate::access::Access;
 use crate::backup::history::finish::finish as finish_archives;
 use crate::backup::schedule;
 use crate::member::{DiskWatch, Member, MemberParts};
-use crate::raft::clusters::Sought;
+use crate::raft::clusters::SoughtCluster;
 use crate::raft::config::{RaftTimeouts, raft_config};
-use crate::raft::connection::{Identity, MemberDial, NodeDial};
+use crate::raft::connection::{LocalIdentity, MemberDial, NodeDial};
 use crate::raft::holds::PurgeHolds;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::{Machine, applied_members, purge as purge_log};
-use crate::raft::names::{Lookup, NamedDial, Names};
+use crate::raft::names::{NameService, NamedDial, HostNames};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
 use crate::server::{
-    self, ConnectionContext, Listener, Listeners, OwnName, SessionRecords, Sockets,
+    self, ConnectionContext, Listener, Listeners, NameWatcher, SessionRecords, Sockets,
 };
 use crate::sqlite::TempSpace;
 use crate::tls::{Tls, marks};
@@ -63,7 +63,7 @@ use quire_store::pages::Catalog;
 
 use calls::Hooks;
 use error::{REJOIN_ADVICE, cannot_open, failed};
-use gate::{NodeGate, Program};
+use gate::{NodeGate, BuildSchema};
 use hosted::emptied;
 use hosted::founder::{self, Founder};
 use in_process::InProcess;
@@ -75,8 +75,8 @@ use startup::checks::{
 };
 use startup::founding::Founding;
 use startup::identity::StoredIdentity;
-use startup::registration::Registration;
-use startup::unsure::Verification;
+use startup::registration::MembershipTask;
+use startup::unsure::CopyVerification;
 use startup::{founding, log_repair, moves, registration, strangers, unsure};
 
 pub use error::NodeError;
@@ -97,7 +97,7 @@ pub struct Surroundings {
     pub listener: Listener,
     pub dialer: Arc<dyn Dial>,
     /// Resolves host names in the background. Without it, `dialer` gets the names.
-    pub lookup: Option<Arc<dyn Lookup>>,
+    pub lookup: Option<Arc<dyn NameService>>,
     pub disk: Arc<dyn Disk>,
     pub env: Env,
 }
@@ -116,18 +116,18 @@ pub struct Node {
     tls: Option<Arc<Tls>>,
     /// Declared before `running`, so that the file is removed while the directory is locked.
     control: Option<security::ControlFile>,
-    running: Running,
+    running: ThreadsGuard,
 }
 
 /// Guard that ends the node's threads and statements when the guard is dropped.
-struct Running {
+struct ThreadsGuard {
     /// `None` once the node has ended.
     member: Option<Arc<Member>>,
     /// `None` while the node starts, and in a simulation.
     threads: Option<Threads>,
 }
 
-impl Running {
+impl ThreadsGuard {
     /// Ends the node and waits until it has released everything.
     async fn end(mut self) {
         let Some(member) = self.member.take() else { return };
@@ -141,7 +141,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for ThreadsGuard {
     fn drop(&mut self) {
         let Some(member) = self.member.take() else { return };
         if member.env().executor == Executor::Inline {
@@ -191,10 +191,10 @@ impl Node {
         let wrong = |error: ConfigError| NodeError::Configuration(error.to_string());
         config.validate().map_err(wrong)?;
         on_own_threads(|clients| async move {
-            let names = Names::of_system();
+            let names = HostNames::of_system();
             let config = at_own_address(config, &names).await?;
             config.validate().map_err(wrong)?;
-            let program = Program::of(&config, updates)?;
+            let program = BuildSchema::of(&config, updates)?;
             security::check(&config)?;
             let (listener, disk) = claim(&config, &names).await?;
             let config = security::with_secret(config, &*disk, &names).await?;
@@ -215,8 +215,8 @@ impl Node {
     /// [`Config::validate`].
     #[doc(hidden)]
     pub async fn start_on(config: Config, on: Surroundings) -> Result<Node, NodeError> {
-        let names = on.lookup.clone().map(Names::new);
-        let program = Program::of(&config, None)?;
+        let names = on.lookup.clone().map(HostNames::new);
+        let program = BuildSchema::of(&config, None)?;
         if on.env.executor == Executor::Inline {
             return Node::assemble(config, program, on, names, None, false).await;
         }
@@ -233,9 +233,9 @@ impl Node {
     /// the real directory `config.data_dir`, which then gets a control socket.
     async fn assemble(
         mut config: Config,
-        program: Option<Program>,
+        program: Option<BuildSchema>,
         on: Surroundings,
-        names: Option<Names>,
+        names: Option<HostNames>,
         clients: Option<Handle>,
         has_directory: bool,
     ) -> Result<Node, NodeError> {
@@ -264,7 +264,7 @@ impl Node {
         losses::refuse_marked(&*disk)?;
         let is_new = known.is_none();
         if let Some(goes_on) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
-            return Err(NodeError::Configuration(ended::why(goes_on)));
+            return Err(NodeError::Configuration(ended::ended_message(goes_on)));
         }
         if let Some(known) = &known {
             check_id(&config, known)?;
@@ -317,7 +317,7 @@ impl Node {
         if let Some(covered) = covered_beyond_log(&log, &catalog) {
             let why =
                 format!("the log ends before entry {}, which the checkpoint covers", covered.index);
-            silence::fall_silent(&*disk, &mut stored, &config, &why)?;
+            silence::begin(&*disk, &mut stored, &config, &why)?;
             purge_log(&log, covered).map_err(failed("the log"))?;
         }
         check_log_reaches(&log, &catalog)?;
@@ -341,19 +341,19 @@ impl Node {
 
         // Peers learn from the identity whether this node may vote, so it is complete before
         // consensus runs.
-        let identity = Identity::new(stored.id, stored.cluster_id());
+        let identity = LocalIdentity::new(stored.id, stored.cluster_id());
         if !config.known_addresses().is_empty() {
-            identity.other_clusters().seek(Sought::NotFound);
+            identity.other_clusters().seek(SoughtCluster::NotFound);
         }
         if let Some(names) = names.clone() {
             identity.set_names(names);
         }
-        identity.promises().keep(log.clone());
-        silence::recall(&*disk, &identity).map_err(failed("promises"))?;
+        identity.high_water_marks().set_log(log.clone());
+        silence::load_high_water_marks(&*disk, &identity).map_err(failed("promises"))?;
         if stored.recovering {
-            identity.promises().fall_silent();
+            identity.high_water_marks().begin_recovering();
         }
-        let history = losses::recall(&*disk, &log, env.executor).map_err(failed("terms"))?;
+        let history = losses::load_history(&*disk, &log, env.executor).map_err(failed("terms"))?;
         identity.set_history(history.clone());
         identity.other_clusters().set_replaced(stored.replaced_clusters(), &stored.address);
         // A host program decides itself at which address its node is listed.
@@ -362,9 +362,9 @@ impl Node {
         }
 
         // A copied directory may lack entries that this node has acknowledged.
-        let unverified = unsure::examine(&*disk, &config, &log, identity.promises());
+        let unverified = unsure::examine(&*disk, &config, &log, identity.high_water_marks());
         let unverified = unverified.map_err(failed("stamp"))?;
-        let is_original = unverified.is_none() && identity.promises().trust().is_settled();
+        let is_original = unverified.is_none() && identity.high_water_marks().trust().is_settled();
         if is_original && !unsure::renew_stamp(&*disk) && has_directory {
             tracing::warn!(
                 "the file system stores no birth times, so this node cannot notice an older copy \
@@ -409,7 +409,7 @@ impl Node {
             catalog,
             space,
             memory: Memory::new(memory_limit::of_clients(&config.limits)),
-            disturbed,
+            reconfirmation: disturbed,
             apply: machine.worker().clone(),
             lease: lease.clone(),
             clients: clients.clone().unwrap_or_else(Handle::current),
@@ -417,7 +417,7 @@ impl Node {
         let member = Member::start(parts, config.clone(), disk_watch);
         // This guard comes before any further `await` or `?`: it stops the threads if the start is
         // cancelled or fails.
-        let running = Running { member: Some(member.clone()), threads: None };
+        let running = ThreadsGuard { member: Some(member.clone()), threads: None };
 
         // Consensus reports no members before it runs, so they come from the applied state.
         let applied = member.catalog().clone();
@@ -436,7 +436,7 @@ impl Node {
         let founding = Arc::new(Founding { member: member.clone(), hooks: hooks.clone() });
         hooks.attach(&member, gate.as_ref(), &founding);
         core.set_entries_needed(stored.entries_needed);
-        core.set_unsure(unverified.is_some());
+        core.set_unverified(unverified.is_some());
         let peers = Arc::new(PeerHandler {
             raft: Arc::new(core.raft().clone()),
             identity: identity.clone(),
@@ -478,7 +478,7 @@ impl Node {
         let (in_process, arriving) = InProcess::new(&config);
         // Only a listener that the node has bound itself may move.
         let at = security::widened_address(&config).unwrap_or(config.listens_at());
-        let name = OwnName::watch(at, names.filter(|_| has_directory));
+        let name = NameWatcher::watch(at, names.filter(|_| has_directory));
         let listeners =
             Listeners { public: listener, name, in_process: arriving, control: control_listener };
         let serving = tokio::spawn(server::serve(listeners, context, stopping.subscribe()));
@@ -492,7 +492,7 @@ impl Node {
         // Background tasks. A panic in any of them ends the node.
         let checkpoints = checkpoints::keep(member.clone(), holds, overlay, stopping.subscribe());
         let high_water_marks =
-            silence::remember(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
+            silence::keep_high_water_marks(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
         let mut tasks = vec![tokio::spawn(checkpoints), tokio::spawn(high_water_marks)];
         if listens_later {
             let founder = Founder { member: member.clone(), hooks: hooks.clone(), listen };
@@ -508,7 +508,7 @@ impl Node {
             tasks.push(tokio::spawn(founder::keep_calling(member.clone())));
             tasks.push(tokio::spawn(emptied::invite(member.clone())));
         }
-        let verification = Verification {
+        let verification = CopyVerification {
             cause: unverified,
             listen,
             member: member.clone(),
@@ -517,14 +517,14 @@ impl Node {
         };
         tasks.push(tokio::spawn(verification.keep(stopping.subscribe())));
         tasks.push(tokio::spawn(ended::listen(hooks.clone(), member.clone())));
-        let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
+        let telling = ended::notify_old_members(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
         tasks.push(tokio::spawn(telling));
         tasks.push(tokio::spawn(outdated::keep(member.clone(), identity.clone(), dialer.clone())));
         let address = config.address.clone();
         // These are recorded so that members who join later can tell an old member that its cluster
         // has ended. In libdqlite, an old member has no list that could lead it to them.
         let replaced = if is_hosted { Vec::new() } else { stored.replaced_clusters() };
-        let registration = Registration {
+        let registration = MembershipTask {
             id: stored.id,
             known: [config.known_addresses(), stored.others].concat(),
             would_found: config.bootstrap && config.known_addresses().is_empty() && !is_hosted,
@@ -608,7 +608,7 @@ impl Node {
     /// Stops the node: hands over leadership and role, answers clients, closes connections, and
     /// ends consensus. Then port, threads and directory are free.
     pub async fn stop(self) {
-        self.member.note_stopping();
+        self.member.mark_stopping();
         self.hand_over().await;
         self.stop_with_cluster().await;
     }

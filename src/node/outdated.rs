@@ -11,16 +11,16 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::member::{Concern, Description, Member, Release};
+use crate::member::{Alarm, MemberDescription, Member, Release};
 use crate::raft::calls::{CallClient, CallError};
-use crate::raft::connection::Identity;
-use crate::raft::messages::{PeerRequest, Question};
+use crate::raft::connection::LocalIdentity;
+use crate::raft::messages::{PeerRequest, PeerQuestion};
 use quire_base::{MemberInfo, NodeId};
 use quire_client::Dial;
 use quire_disk::Disk;
 
 use super::error::{NodeError, failed};
-use super::offline::Offline;
+use super::offline::OfflineNode;
 use super::startup::identity::StoredIdentity;
 
 /// File with the release that has last started in the directory.
@@ -49,10 +49,10 @@ pub(super) async fn check(
         return Ok(());
     }
     // A new directory lists no members, and a damaged log is repaired later.
-    let Ok(Offline { mut listed, .. }) = Offline::look_at(disk.clone()) else { return Ok(()) };
+    let Ok(OfflineNode { mut listed, .. }) = OfflineNode::look_at(disk.clone()) else { return Ok(()) };
     listed.retain(|member| member.id != stored.id);
 
-    let asker = Identity::new(stored.id, stored.cluster_id());
+    let asker = LocalIdentity::new(stored.id, stored.cluster_id());
     let outdated = ask_all(&listed, &asker, dialer).await.outdated;
     let remedy = format!("upgrade all members to {} first", Release::OLDEST);
     complaint(&outdated, &remedy).map_or(Ok(()), |text| Err(NodeError::Configuration(text)))
@@ -66,8 +66,8 @@ pub(super) fn record_start(disk: &dyn Disk) -> Result<(), NodeError> {
     quire_disk::replace(disk, PATH, own_line().as_bytes()).map_err(failed(PATH))
 }
 
-/// Keeps [`Concern::Release`] up to date. A member is asked until it has shown a current release.
-pub(super) async fn keep(member: Arc<Member>, identity: Arc<Identity>, dialer: Arc<dyn Dial>) {
+/// Keeps [`Alarm::Release`] up to date. A member is asked until it has shown a current release.
+pub(super) async fn keep(member: Arc<Member>, identity: Arc<LocalIdentity>, dialer: Arc<dyn Dial>) {
     let mut current = BTreeSet::from([identity.node()]);
     loop {
         sleep(ASK_EVERY).await;
@@ -78,10 +78,10 @@ pub(super) async fn keep(member: Arc<Member>, identity: Arc<Identity>, dialer: A
         let answers = ask_all(&members, &identity, &dialer).await;
         current.extend(answers.current);
         let text = complaint(&answers.outdated, "upgrade or stop it");
-        if let Some(text) = text.as_ref().filter(|_| !member.concerns().has(Concern::Release)) {
+        if let Some(text) = text.as_ref().filter(|_| !member.alarms().has(Alarm::Release)) {
             tracing::warn!("{text}");
         }
-        member.concerns().report(Concern::Release, text);
+        member.alarms().report(Alarm::Release, text);
     }
 }
 
@@ -92,17 +92,17 @@ fn complaint(outdated: &[NodeId], remedy: &str) -> Option<String> {
 
 /// The members that have answered.
 #[derive(Default)]
-struct Answers {
+struct ReleaseSurvey {
     current: Vec<NodeId>,
     outdated: Vec<NodeId>,
 }
 
-async fn ask_all(members: &[MemberInfo], asker: &Arc<Identity>, dialer: &Arc<dyn Dial>) -> Answers {
+async fn ask_all(members: &[MemberInfo], asker: &Arc<LocalIdentity>, dialer: &Arc<dyn Dial>) -> ReleaseSurvey {
     let ask = async |MemberInfo { id, address, .. }: &MemberInfo| {
         let calls = CallClient::new(dialer.clone(), asker.clone(), *id, address.clone());
         (*id, timeout(ANSWERS_MAX, is_outdated(&calls)).await)
     };
-    let mut answers = Answers::default();
+    let mut answers = ReleaseSurvey::default();
     for (id, answer) in join_all(members.iter().map(ask)).await {
         match answer {
             Ok(Some(true)) => answers.outdated.push(id),
@@ -116,13 +116,13 @@ async fn ask_all(members: &[MemberInfo], asker: &Arc<Identity>, dialer: &Arc<dyn
 /// Returns `None` if the member does not answer.
 async fn is_outdated(calls: &CallClient) -> Option<bool> {
     let ask = |question| calls.ask(PeerRequest::of(question, Bytes::new()), ANSWERS_MAX);
-    let describe = async || Description::decode(&ask(Question::Describe).await.ok()?).ok();
+    let describe = async || MemberDescription::decode(&ask(PeerQuestion::Describe).await.ok()?).ok();
     if describe().await?.release > Release::OLDEST {
         return Some(false);
     }
 
     // Earlier releases describe themselves like 0.17, but do not know this question.
-    match ask(Question::Disk).await {
+    match ask(PeerQuestion::Disk).await {
         Ok(_) => Some(false),
         // A node that is stopping refuses each question.
         Err(CallError::Refused(_)) => describe().await.map(|_| true),

@@ -12,11 +12,11 @@ use std::time::Duration;
 use tokio::net::UnixListener;
 
 use crate::access::{Access, PEERS_UNCHECKED};
-use crate::member::{Concern, Member};
+use crate::member::{Alarm, Member};
 use crate::raft::connection::NodeDial;
-use crate::raft::names::{NamedDial, Names};
+use crate::raft::names::{NamedDial, HostNames};
 use crate::tls::join::{self, JoinReply, JoinRequest};
-use crate::tls::{Files, Secret, Tls, random_text};
+use crate::tls::{TlsFiles, Secret, Tls, random_text};
 use quire_base::{address, limits};
 pub(crate) use quire_config::local::CONTROL_SOCKET;
 use quire_config::local::short_path;
@@ -42,7 +42,7 @@ fn has_peer_files(config: &Config) -> bool {
 }
 
 /// True when the node founds a cluster alone, on a network. It then generates a secret.
-fn draws_secret(config: &Config) -> bool {
+fn generates_secret(config: &Config) -> bool {
     let is_new = !config.data_dir.join("node.toml").exists();
     config.bootstrap
         && config.cluster.is_empty()
@@ -53,7 +53,7 @@ fn draws_secret(config: &Config) -> bool {
 
 fn has_tls(config: &Config) -> bool {
     let has_secret = config.data_dir.join(SECRET_FILE).exists() || config.invite_file.is_some();
-    has_peer_files(config) || has_secret || draws_secret(config)
+    has_peer_files(config) || has_secret || generates_secret(config)
 }
 
 /// True in a container whose operator has chosen no address. No published port reaches the default.
@@ -92,7 +92,7 @@ pub(super) fn check(config: &Config) -> Result<(), NodeError> {
 pub(super) async fn with_secret(
     config: Config,
     disk: &dyn Disk,
-    names: &Names,
+    names: &HostNames,
 ) -> Result<Config, NodeError> {
     if has_peer_files(&config) {
         return Ok(config);
@@ -100,7 +100,7 @@ pub(super) async fn with_secret(
     if !disk.exists(SECRET_FILE).map_err(failed(SECRET_FILE))? {
         let secret = match &config.invite_file {
             Some(file) => fetch_secret(&config, file, names).await?,
-            None if draws_secret(&config) => Secret::draw(),
+            None if generates_secret(&config) => Secret::draw(),
             None => return Ok(config),
         };
         quire_disk::replace(disk, SECRET_FILE, secret.as_bytes()).map_err(failed(SECRET_FILE))?;
@@ -109,7 +109,7 @@ pub(super) async fn with_secret(
 }
 
 /// Asks the members of `join` for the secret, until one of them answers.
-async fn fetch_secret(config: &Config, file: &Path, names: &Names) -> Result<String, NodeError> {
+async fn fetch_secret(config: &Config, file: &Path, names: &HostNames) -> Result<String, NodeError> {
     let wrong =
         |why: String| NodeError::Configuration(format!("invite_file {}: {why}", file.display()));
     let invitation =
@@ -137,7 +137,7 @@ async fn fetch_secret(config: &Config, file: &Path, names: &Names) -> Result<Str
             }
             Err(_) => {}
         }
-        names.note_not_admitted(&address);
+        names.mark_not_admitted(&address);
         tokio::time::sleep(limits::JOIN_PAUSE).await;
     }
     Err(wrong("an invited node needs --join ADDRESS".to_owned()))
@@ -159,7 +159,7 @@ pub(super) fn load(config: &Config) -> Result<Option<Arc<Tls>>, NodeError> {
     if !has_peer_files(config) && config.cert_file.is_none() {
         return Ok(None);
     }
-    let files = Files {
+    let files = TlsFiles {
         secret: config.secret_file.clone(),
         cert: config.cert_file.clone(),
         key: config.key_file.clone(),
@@ -190,7 +190,7 @@ pub(super) fn reload(tls: &Tls, member: &Member) {
             tracing::error!("{why}; the old certificates stay in use");
         }
     }
-    member.concerns().report(Concern::Certificates, tls.concern());
+    member.alarms().report(Alarm::Certificates, tls.alarm());
 }
 
 pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {

@@ -101,13 +101,13 @@ impl Campaigns {
         true
     }
 
-    pub(crate) fn note_storing(&self, vote: Vote) {
+    pub(crate) fn record_vote_storing(&self, vote: Vote) {
         let mut state = self.state.lock();
         state.wait = Some(Wait { term: vote.term, node: vote.node, until: None, open_requests: 0 });
         state.yields_until = None;
     }
 
-    pub(crate) fn note_stored(&self, vote: Vote) {
+    pub(crate) fn record_vote_stored(&self, vote: Vote) {
         let mut state = self.state.lock();
         let length = self.first_wait * 2_u32.pow(state.leaderless_terms.min(DOUBLINGS_MAX));
         if let Some(wait) = state.wait_in(vote.term) {
@@ -119,7 +119,7 @@ impl Campaigns {
 
     /// Records that the leader with this vote hands over. The next leader's request may have come
     /// first.
-    pub(crate) fn note_handover(&self, leader: Vote) {
+    pub(crate) fn record_handover(&self, leader: Vote) {
         let mut state = self.state.lock();
         let term = leader.term + 1;
         if state.wait.as_ref().is_none_or(|wait| wait.term < term) {
@@ -129,7 +129,7 @@ impl Campaigns {
     }
 
     /// Counts a request to a peer: for its vote in `term`, or that it become the leader of `term`.
-    pub(crate) fn note_asking(&self, term: u64) {
+    pub(crate) fn count_request(&self, term: u64) {
         if let Some(wait) = self.state.lock().wait_in(term).filter(|wait| wait.node == self.node) {
             wait.open_requests += 1;
         }
@@ -137,7 +137,7 @@ impl Campaigns {
 
     /// Counts the end of such a request. One denial shows another candidate or a living leader, so
     /// it ends the wait without the other answers, which a frozen member would never send.
-    pub(crate) fn note_answer(&self, term: u64, is_denied: bool) {
+    pub(crate) fn count_answer(&self, term: u64, is_denied: bool) {
         let mut state = self.state.lock();
         // A victory has begun a new wait, which has no requests.
         let Some(wait) = state.wait_in(term).filter(|wait| wait.open_requests > 0) else { return };
@@ -148,7 +148,7 @@ impl Campaigns {
     }
 
     /// Records that an append of the leader of `term` has arrived.
-    pub(crate) fn note_leader(&self, term: u64) {
+    pub(crate) fn record_leader(&self, term: u64) {
         let mut state = self.state.lock();
         // While a vote is being stored, the leader gets no answer, and so sends no next heartbeat.
         if state.wait.as_ref().is_none_or(|wait| wait.term <= term && wait.until.is_some()) {
@@ -167,8 +167,8 @@ mod tests {
 
     fn store(campaigns: &Campaigns, term: u64, node: NodeId, committed: bool) {
         let vote = Vote { term, node, committed };
-        campaigns.note_storing(vote);
-        campaigns.note_stored(vote);
+        campaigns.record_vote_storing(vote);
+        campaigns.record_vote_stored(vote);
     }
 
     async fn seconds_until_it_may_begin(campaigns: &Campaigns) -> u64 {
@@ -186,7 +186,7 @@ mod tests {
             store(&campaigns, term, 3, false);
             assert_eq!(seconds_until_it_may_begin(&campaigns).await, seconds);
         }
-        campaigns.note_leader(4);
+        campaigns.record_leader(4);
         store(&campaigns, 5, 3, false);
         assert_eq!(seconds_until_it_may_begin(&campaigns).await, 1);
     }
@@ -195,10 +195,10 @@ mod tests {
     async fn a_voter_helps_no_rival_of_its_candidate() {
         let campaigns = Campaigns::new(1, LEASE);
         store(&campaigns, 7, 3, false);
-        campaigns.note_leader(6);
+        campaigns.record_leader(6);
         assert!(!campaigns.grant_pre_vote(2));
         assert!(campaigns.grant_pre_vote(3));
-        campaigns.note_leader(7);
+        campaigns.record_leader(7);
         assert!(campaigns.grant_pre_vote(2));
     }
 
@@ -207,12 +207,12 @@ mod tests {
         for has_won in [false, true] {
             let campaigns = Campaigns::new(1, LEASE);
             store(&campaigns, 7, 1, false);
-            campaigns.note_asking(7);
-            campaigns.note_asking(7);
+            campaigns.count_request(7);
+            campaigns.count_request(7);
             if has_won {
                 store(&campaigns, 7, 1, true);
             }
-            campaigns.note_answer(7, true);
+            campaigns.count_answer(7, true);
             assert_eq!(campaigns.grant_pre_vote(2), !has_won);
         }
     }

@@ -26,7 +26,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use super::codec::messages::PeerRefusal;
-use super::contact::{is_lapse, silence_max};
+use super::contact::{is_lapse, answer_age_max};
 use super::core::Core;
 use super::joint::JointChange;
 use super::types::{Peer, TypeConfig, leading_term};
@@ -41,7 +41,7 @@ const COMMIT_MAX: Duration = Duration::from_secs(30);
 const TURN_MAX: Duration = Duration::from_secs(30);
 
 /// The wait for a member to catch up fails if the member does not answer for this long.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+const UNRESPONSIVE_MAX: Duration = Duration::from_secs(10);
 
 /// A member has caught up when one *round* takes less than this time. In a round the member
 /// receives all entries that the leader had at the start of the round. Each further round gets
@@ -52,7 +52,7 @@ const ROUND_MAX: Duration = Duration::from_millis(200);
 const ROUNDS_MAX: u32 = 100;
 
 /// Interval between two checks of a member's progress.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Reason why a change of the membership failed. The texts are dqlite's where dqlite has one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -119,8 +119,8 @@ impl ChangeFailure {
     }
 }
 
-type Change = ChangeMembers<NodeId, Peer>;
-type Changed = Result<(), ChangeFailure>;
+type MembershipChange = ChangeMembers<NodeId, Peer>;
+type MembershipResult = Result<(), ChangeFailure>;
 
 /// Behaviour of a new change while another change is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,14 +133,14 @@ pub enum ChangeTurn {
 
 impl Core {
     /// Adds a member as a spare.
-    pub async fn add(&self, id: NodeId, address: &str, turn: ChangeTurn) -> Changed {
+    pub async fn add(&self, id: NodeId, address: &str, turn: ChangeTurn) -> MembershipResult {
         let address = address.to_owned();
         self.in_turn(turn, move |core| async move {
             core.check_address_free(id, &address)?;
             if core.member(id).is_some() {
                 return Err(ChangeFailure::IdInUse);
             }
-            let change = Change::AddNodes(BTreeMap::from([(id, Peer::spare(&address))]));
+            let change = MembershipChange::AddNodes(BTreeMap::from([(id, Peer::spare(&address))]));
             core.change(change, true).await
         })
         .await
@@ -148,7 +148,7 @@ impl Core {
 
     /// Gives a member another role. A member catches up before it gets a vote, and other changes
     /// may run meanwhile.
-    pub async fn assign(&self, id: NodeId, role: Role, turn: ChangeTurn) -> Changed {
+    pub async fn assign(&self, id: NodeId, role: Role, turn: ChangeTurn) -> MembershipResult {
         if role == Role::Voter {
             self.leading()?;
             self.member_without(role, id)?;
@@ -159,8 +159,8 @@ impl Core {
             if role == Role::Voter {
                 // The member must also get the entries that the leader has appended while this
                 // change waited for its turn.
-                core.catch_up_to(id, core.leading()?, core.progress().0, SILENCE_MAX).await?;
-                return core.change(Change::AddVoterIds(BTreeSet::from([id])), true).await;
+                core.catch_up_to(id, core.leading()?, core.progress().0, UNRESPONSIVE_MAX).await?;
+                return core.change(MembershipChange::AddVoterIds(BTreeSet::from([id])), true).await;
             }
             core.demote(&member, Peer { address: member.address.clone(), role }).await
         })
@@ -169,46 +169,46 @@ impl Core {
 
     /// Gives `new` a vote and makes the voter `old` a spare, in one change of the voters. Two
     /// changes would leave one voter too few or too many in between.
-    pub async fn swap(&self, old: NodeId, new: NodeId, turn: ChangeTurn) -> Changed {
+    pub async fn swap(&self, old: NodeId, new: NodeId, turn: ChangeTurn) -> MembershipResult {
         self.leading()?;
         self.member_without(Role::Voter, new)?;
         self.catch_up(new).await?;
         self.in_turn(turn, move |core| async move {
             let address = core.member(old).ok_or(ChangeFailure::NotFound)?.address;
             core.member_without(Role::Voter, new)?;
-            core.catch_up_to(new, core.leading()?, core.progress().0, SILENCE_MAX).await?;
+            core.catch_up_to(new, core.leading()?, core.progress().0, UNRESPONSIVE_MAX).await?;
             let changes = vec![
-                Change::SetNodes(BTreeMap::from([(old, Peer::spare(&address))])),
-                Change::AddVoterIds(BTreeSet::from([new])),
-                Change::RemoveVoters(BTreeSet::from([old])),
+                MembershipChange::SetNodes(BTreeMap::from([(old, Peer::spare(&address))])),
+                MembershipChange::AddVoterIds(BTreeSet::from([new])),
+                MembershipChange::RemoveVoters(BTreeSet::from([old])),
             ];
-            core.change(Change::Batch(changes), true).await
+            core.change(MembershipChange::Batch(changes), true).await
         })
         .await
     }
 
     /// Lists `member` as `peer`, and removes its vote if it has one.
-    async fn demote(&self, member: &MemberInfo, peer: Peer) -> Changed {
-        let set = Change::SetNodes(BTreeMap::from([(member.id, peer)]));
+    async fn demote(&self, member: &MemberInfo, peer: Peer) -> MembershipResult {
+        let set = MembershipChange::SetNodes(BTreeMap::from([(member.id, peer)]));
         if !member.votes() {
             return self.change(set, true).await;
         }
         self.check_not_last(member.id)?;
         self.check_rest_answers(member.id).await?;
-        let remove = Change::RemoveVoters(BTreeSet::from([member.id]));
-        self.change(Change::Batch(vec![set, remove]), true).await
+        let remove = MembershipChange::RemoveVoters(BTreeSet::from([member.id]));
+        self.change(MembershipChange::Batch(vec![set, remove]), true).await
     }
 
-    pub async fn remove(&self, id: NodeId, turn: ChangeTurn) -> Changed {
+    pub async fn remove(&self, id: NodeId, turn: ChangeTurn) -> MembershipResult {
         self.in_turn(turn, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
             let only = BTreeSet::from([id]);
             if !member.votes() {
-                return core.change(Change::RemoveNodes(only), true).await;
+                return core.change(MembershipChange::RemoveNodes(only), true).await;
             }
             core.check_not_last(id)?;
             core.check_rest_answers(id).await?;
-            core.change(Change::RemoveVoters(only), false).await
+            core.change(MembershipChange::RemoveVoters(only), false).await
         })
         .await
     }
@@ -217,7 +217,7 @@ impl Core {
     /// spare. Writes a new log entry even if the member had no vote. The leader still counts the
     /// old acknowledgements, so without a new entry the member could look caught up although it has
     /// lost entries.
-    pub(crate) async fn take_vote(&self, id: NodeId, address: &str) -> Changed {
+    pub(crate) async fn remove_vote(&self, id: NodeId, address: &str) -> MembershipResult {
         let peer = Peer::spare(address);
         self.in_turn(ChangeTurn::Wait, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
@@ -229,7 +229,7 @@ impl Core {
     /// Stores the current address of a member. The caller must know that the member is at
     /// `address`. Does not check if another member is listed with that address: two members may
     /// have swapped addresses, and they are updated one at a time.
-    pub(crate) async fn set_address(&self, id: NodeId, address: &str) -> Changed {
+    pub(crate) async fn set_address(&self, id: NodeId, address: &str) -> MembershipResult {
         let address = address.to_owned();
         self.in_turn(ChangeTurn::Wait, move |core| async move {
             let role = match core.member(id).ok_or(ChangeFailure::IdNotValid)?.role {
@@ -237,13 +237,13 @@ impl Core {
                 Role::Voter | Role::Spare => Role::Spare,
             };
             let peer = Peer { address, role };
-            core.change(Change::SetNodes(BTreeMap::from([(id, peer)])), true).await
+            core.change(MembershipChange::SetNodes(BTreeMap::from([(id, peer)])), true).await
         })
         .await
     }
 
     /// Ends a change of the voters that a previous leader began.
-    pub(crate) async fn finish_change(&self) -> Changed {
+    pub(crate) async fn finish_change(&self) -> MembershipResult {
         if !self.is_joint() {
             return Ok(());
         }
@@ -265,16 +265,16 @@ impl Core {
 
     /// Waits until member `id` has all entries of this leader, or until this node does not lead.
     /// Returns at once if the member has acknowledged no entry yet.
-    pub async fn wait_level(&self, id: NodeId) {
+    pub async fn wait_caught_up(&self, id: NodeId) {
         let mut metrics = self.metrics.clone();
         while self.lags().get(&id).is_some_and(|lag| *lag > 0) && metrics.changed().await.is_ok() {}
     }
 
     /// Runs `change` to its end while no other change runs. First ends a joint membership, if there
     /// is any.
-    async fn in_turn<F>(&self, turn: ChangeTurn, change: impl FnOnce(Core) -> F) -> Changed
+    async fn in_turn<F>(&self, turn: ChangeTurn, change: impl FnOnce(Core) -> F) -> MembershipResult
     where
-        F: Future<Output = Changed> + Send + 'static,
+        F: Future<Output = MembershipResult> + Send + 'static,
     {
         let alone = self.take_turn(turn).await?;
         let core = self.clone();
@@ -323,14 +323,14 @@ impl Core {
         server.membership_config.membership().get_joint_config().len() > 1
     }
 
-    fn check_address_free(&self, id: NodeId, address: &str) -> Changed {
+    fn check_address_free(&self, id: NodeId, address: &str) -> MembershipResult {
         let same = |other: &str| address::for_members(other) == address::for_members(address);
         let taken = |member: &MemberInfo| member.id != id && same(&member.address);
         let is_taken = self.view().members.iter().any(taken);
         if is_taken { Err(ChangeFailure::AddressInUse) } else { Ok(()) }
     }
 
-    fn check_not_last(&self, id: NodeId) -> Changed {
+    fn check_not_last(&self, id: NodeId) -> MembershipResult {
         let others = |member: &MemberInfo| member.id != id && member.votes();
         let has_others = self.view().members.iter().any(others);
         if has_others { Ok(()) } else { Err(ChangeFailure::LastVoter(id)) }
@@ -338,45 +338,45 @@ impl Core {
 
     /// Checks that a majority of the voters other than `id` answers. Without such a majority, the
     /// removal of the vote of `id` could be neither committed nor undone.
-    pub(crate) async fn check_rest_answers(&self, id: NodeId) -> Changed {
+    pub(crate) async fn check_rest_answers(&self, id: NodeId) -> MembershipResult {
         if planted(Bug::MajorityUnchecked) {
             return Ok(());
         }
         let began = Instant::now();
         loop {
             self.leading()?;
-            // `waited` is measured before the call of `silences()`. In the other order, a delay
+            // `waited` is measured before the call of `answer_ages()`. In the other order, a delay
             // between the two could make an answer from before `began` pass the test below.
             let waited = began.elapsed();
-            let silences = self.silences();
+            let answer_ages = self.answer_ages();
             // Counts only answers to messages sent after `began`. An older answer may come from a
             // voter that has stopped since.
             let answers = |member: &MemberInfo| {
-                let silence = silences.get(&member.id).copied().flatten();
-                let heard = silence.is_some_and(|silence| silence < waited);
+                let answer_age = answer_ages.get(&member.id).copied().flatten();
+                let heard = answer_age.is_some_and(|answer_age| answer_age < waited);
                 self.is_self(member.id) || heard
             };
             let members = self.view().members;
             let rest = members.iter().filter(|member| member.votes() && member.id != id);
-            let (answering, silent): (Vec<_>, Vec<_>) = rest.partition(|member| answers(member));
-            if answering.len() > silent.len() {
+            let (answering, unresponsive): (Vec<_>, Vec<_>) = rest.partition(|member| answers(member));
+            if answering.len() > unresponsive.len() {
                 return Ok(());
             }
-            if began.elapsed() >= silence_max(self.raft.config()) {
-                let silent: Vec<String> =
-                    silent.iter().map(|member| member.id.to_string()).collect();
+            if began.elapsed() >= answer_age_max(self.raft.config()) {
+                let unresponsive: Vec<String> =
+                    unresponsive.iter().map(|member| member.id.to_string()).collect();
                 return Err(ChangeFailure::Refused(format!(
                     "without node {id}, the voters that answer are no majority (no answer from \
                      node {}): start these nodes, or remove them first",
-                    silent.join(", ")
+                    unresponsive.join(", ")
                 )));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Appends a change and waits until it is committed.
-    async fn change(&self, change: Change, retain: bool) -> Changed {
+    async fn change(&self, change: MembershipChange, retain: bool) -> MembershipResult {
         let term = self.leading()?;
         // Until a new leader has committed an entry of its own term, a change that an earlier
         // leader began may still replace its log.
@@ -427,13 +427,13 @@ impl Core {
     }
 
     /// Waits until a member has almost all entries of this leader.
-    async fn catch_up(&self, id: NodeId) -> Changed {
+    async fn catch_up(&self, id: NodeId) -> MembershipResult {
         let term = self.leading()?;
         for round in 1..=ROUNDS_MAX {
             let began = Instant::now();
             let last = self.progress().0;
             self.catch_up_to(id, term, last, limits::CATCH_UP_STALL_MAX).await?;
-            if began.elapsed() < (ROUND_MAX * round).min(silence_max(self.raft.config())) {
+            if began.elapsed() < (ROUND_MAX * round).min(answer_age_max(self.raft.config())) {
                 return Ok(());
             }
         }
@@ -448,7 +448,7 @@ impl Core {
         term: u64,
         target: Option<u64>,
         stall_max: Duration,
-    ) -> Changed {
+    ) -> MembershipResult {
         let began = Instant::now();
         let (mut most, mut moved) = (self.matched(id), began);
         loop {
@@ -472,11 +472,11 @@ impl Core {
                      receiving a snapshot, or if its disk is full. Try again afterwards",
                 ));
             }
-            let silence = self.silences().get(&id).copied().flatten();
-            if began.elapsed().min(silence.unwrap_or(Duration::MAX)) > SILENCE_MAX {
+            let answer_age = self.answer_ages().get(&id).copied().flatten();
+            if began.elapsed().min(answer_age.unwrap_or(Duration::MAX)) > UNRESPONSIVE_MAX {
                 return Err(ChangeFailure::NotCaughtUp(id, "it does not answer"));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -116,7 +116,7 @@ pub(crate) fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError
         // would panic.
         allow_log_reversion: Some(true),
         // openraft must not decide when to make a snapshot. This node reports each of its
-        // checkpoints to openraft as a snapshot (`Core::note_checkpoint`).
+        // checkpoints to openraft as a snapshot (`Core::report_checkpoint`).
         snapshot_policy: SnapshotPolicy::Never,
         // Stops openraft from purging by the number of entries. This node purges by bytes.
         max_in_snapshot_log_to_keep: u64::MAX,

@@ -28,7 +28,7 @@ pub(super) fn is_lapse(error: &ClientWriteError<TypeConfig>) -> bool {
 
 /// Time since the sending of the last request that a quorum has answered. `None` if this node does
 /// not lead, needs no answer, or has had none.
-pub(super) fn quorum_silence(metrics: &Metrics) -> Option<Duration> {
+pub(super) fn quorum_answer_age(metrics: &Metrics) -> Option<Duration> {
     leading_term(metrics)?;
     let acked = metrics.last_quorum_acked.as_ref()?;
     has_other_voters(metrics).then(|| acked.into_inner().elapsed())
@@ -40,7 +40,7 @@ fn has_other_voters(metrics: &Metrics) -> bool {
 
 /// Returns the longest time that a healthy quorum leaves the leader without an answer: two round
 /// trips.
-pub(super) fn silence_max(config: &openraft::Config) -> Duration {
+pub(super) fn answer_age_max(config: &openraft::Config) -> Duration {
     limits::QUORUM_WAIT_MAX.max(2 * Duration::from_millis(config.election_timeout_max))
 }
 
@@ -72,19 +72,19 @@ impl Core {
 
     /// True if this leader's lease may lapse before openraft handles the next request.
     pub(super) fn lease_may_lapse(&self) -> bool {
-        quorum_silence(&self.metrics.borrow_watched()).is_some_and(|age| age > self.lease() / 2)
+        quorum_answer_age(&self.metrics.borrow_watched()).is_some_and(|age| age > self.lease() / 2)
     }
 
     /// True if this leader's quorum has not answered for over two round trips. It may be cut off
     /// soon.
     pub(crate) fn is_quorum_late(&self) -> bool {
-        quorum_silence(&self.metrics.borrow_watched()).is_some_and(|age| age > 2 * self.lease())
+        quorum_answer_age(&self.metrics.borrow_watched()).is_some_and(|age| age > 2 * self.lease())
     }
 
     /// Waits until a quorum has renewed the lapsed lease. Returns false if that takes too long, or
     /// if this node does not lead in `term`.
     pub(super) async fn wait_for_lease(&self, term: u64) -> bool {
-        let silence_max = silence_max(self.raft.config());
+        let answer_age_max = answer_age_max(self.raft.config());
         let renewed = async {
             loop {
                 // The next heartbeat leaves after the answer to the last, but its lease runs from
@@ -93,29 +93,29 @@ impl Core {
                 sleep(RENEWAL_PAUSE).await;
                 match self.quorum_age(term) {
                     Some(age) if age < self.lease() => return true,
-                    Some(age) if age < silence_max => {}
+                    Some(age) if age < answer_age_max => {}
                     _ => return false,
                 }
             }
         };
-        timeout(silence_max, renewed).await.unwrap_or(false)
+        timeout(answer_age_max, renewed).await.unwrap_or(false)
     }
 
     fn time_until_cut_off(&self) -> Duration {
         let metrics = self.metrics.borrow_watched();
-        let silence = match &metrics.last_leader_contact {
-            _ if leading_term(&metrics).is_some() => quorum_silence(&metrics).unwrap_or_default(),
+        let answer_age = match &metrics.last_leader_contact {
+            _ if leading_term(&metrics).is_some() => quorum_answer_age(&metrics).unwrap_or_default(),
             Some(heard) => heard.into_inner().elapsed(),
             None => self.started.elapsed(),
         };
-        self.cut_off_after().saturating_sub(silence)
+        self.cut_off_after().saturating_sub(answer_age)
     }
 
     /// Writes that wait for the lease give up a moment earlier. So their clients learn that nothing
     /// was written, before the rewind leaves each other outcome unknown.
     pub(super) fn cut_off_after(&self) -> Duration {
         let config = self.raft.config();
-        silence_max(config) + Duration::from_millis(config.heartbeat_interval)
+        answer_age_max(config) + Duration::from_millis(config.heartbeat_interval)
     }
 
     /// True if this node has heard no leader for too long or, as the leader, no quorum.

@@ -28,18 +28,18 @@ use quire_base::{MemberInfo, NodeId, Role, limits};
 use quire_store::log::LogId;
 use quire_store::pages::Store;
 
-use super::codec::membership::Members;
-use super::contact::{is_lapse, silence_max};
+use super::codec::membership::MemberSet;
+use super::contact::{is_lapse, answer_age_max};
 use super::machine::Machine;
 use super::types::{
-    Command, Membership, Metrics, Outcome, Peer, RaftOf, ServerMetrics, TransferRequest,
-    TypeConfig, WriteResult, leading_term, log_id,
+    Command, Membership, Metrics, CommandOutcome, Peer, RaftOf, ServerMetrics, TransferRequest,
+    TypeConfig, RaftWriteResult, leading_term, log_id,
 };
 
 const RECOVERY_WAIT: Duration = Duration::from_secs(5);
 
 /// For a transfer of leadership, the leader prefers voters that answered within this time.
-const SUCCESSOR_SILENCE_MAX: Duration = Duration::from_secs(1);
+const NEXT_LEADER_ANSWER_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) type Raft = RaftOf<Machine>;
 
@@ -55,11 +55,11 @@ pub enum WriteFailure {
     Unknown,
 }
 
-pub struct Written(MaybeDone<OneshotReceiverOf<TypeConfig, WriteResult>>);
+pub struct PendingWrite(MaybeDone<OneshotReceiverOf<TypeConfig, RaftWriteResult>>);
 
-impl Written {
+impl PendingWrite {
     /// Waits until the command is applied here. Returns its outcomes.
-    pub async fn applied(mut self) -> Result<Vec<Outcome>, WriteFailure> {
+    pub async fn applied(mut self) -> Result<Vec<CommandOutcome>, WriteFailure> {
         (&mut self.0).await;
         match Pin::new(&mut self.0).take_output().and_then(Result::ok) {
             Some(Ok(response)) => Ok(response.data.outcomes),
@@ -122,7 +122,7 @@ pub struct Core {
     /// Runs changes of the membership to their end, even if the caller stops waiting.
     pub(super) runtime: Handle,
     pub(super) started: Instant,
-    against: Arc<Mutex<CampaignBlocks>>,
+    blocks: Arc<Mutex<CampaignBlocks>>,
 }
 
 /// Reasons why this node must not campaign.
@@ -134,12 +134,12 @@ struct CampaignBlocks {
     /// after this node has caught up.
     lacks: Option<u64>,
     /// Set while the log may be older than what this node has acknowledged ([`super::trust`]).
-    is_unsure: bool,
+    is_unverified: bool,
 }
 
 impl CampaignBlocks {
     fn any(&self) -> bool {
-        self.steps_back || self.lacks.is_some() || self.is_unsure
+        self.steps_back || self.lacks.is_some() || self.is_unverified
     }
 }
 
@@ -154,7 +154,7 @@ impl Core {
             changes: Arc::default(),
             runtime: Handle::current(),
             started: Instant::now(),
-            against: Arc::default(),
+            blocks: Arc::default(),
         }
     }
 
@@ -170,7 +170,7 @@ impl Core {
     /// together with all transactions executed on top of it. So near the end of the lease, this
     /// call waits for openraft's decision, and repeats a refused command when a quorum has renewed
     /// the lease.
-    pub async fn write(&self, command: Command, term: u64) -> Result<Written, WriteFailure> {
+    pub async fn write(&self, command: Command, term: u64) -> Result<PendingWrite, WriteFailure> {
         if !self.lease_may_lapse() {
             return self.submit(command, term).await;
         }
@@ -188,10 +188,10 @@ impl Core {
         repeated.unwrap_or(Err(WriteFailure::Unknown))
     }
 
-    async fn submit(&self, command: Command, term: u64) -> Result<Written, WriteFailure> {
+    async fn submit(&self, command: Command, term: u64) -> Result<PendingWrite, WriteFailure> {
         let (responder, completed) = ProgressResponder::complete_only();
         match self.raft.write(command).with_leader(term).responder(responder).await {
-            Ok(()) => Ok(Written(maybe_done(completed))),
+            Ok(()) => Ok(PendingWrite(maybe_done(completed))),
             Err(_) => Err(WriteFailure::Unknown),
         }
     }
@@ -200,7 +200,7 @@ impl Core {
     /// earlier commits are applied here. Returns the index that it waited for.
     pub(crate) async fn read_index(&self) -> Result<u64, WriteFailure> {
         let round = LinearizerOption::from(ReadPolicy::ReadIndex)
-            .with_wait_timeout(silence_max(self.raft.config()));
+            .with_wait_timeout(answer_age_max(self.raft.config()));
         let linearizer =
             self.raft.get_read_linearizer(round).await.map_err(|_| WriteFailure::NotAppended)?;
         let state =
@@ -236,7 +236,7 @@ impl Core {
 
     /// Time since each other member last answered this leader; `None` for a member that never did.
     /// Empty if this node does not lead.
-    pub fn silences(&self) -> BTreeMap<NodeId, Option<Duration>> {
+    pub fn answer_ages(&self) -> BTreeMap<NodeId, Option<Duration>> {
         let metrics = self.metrics.borrow_watched();
         let Some(heartbeat) = &metrics.heartbeat else { return BTreeMap::new() };
         let age = |acked: &Option<_>| acked.as_ref().map(age_of);
@@ -318,10 +318,10 @@ impl Core {
 
     /// Newest membership in the log. Unlike [`Core::view`], it never lags behind the log. `None`
     /// when the core has ended.
-    pub(crate) async fn newest_members(&self) -> Option<Members> {
+    pub(crate) async fn newest_members(&self) -> Option<MemberSet> {
         let read = self
             .raft
-            .with_raft_state(|state| Members::of(state.membership_state.effective().membership()));
+            .with_raft_state(|state| MemberSet::of(state.membership_state.effective().membership()));
         read.await.ok()
     }
 
@@ -375,7 +375,7 @@ impl Core {
 
     /// Tells openraft which entries the last durable checkpoint covers, so that it can purge them.
     /// openraft calls this a snapshot, but no data is copied.
-    pub(crate) async fn note_checkpoint(&self) {
+    pub(crate) async fn report_checkpoint(&self) {
         let _ = self.raft.trigger().snapshot().await;
     }
 
@@ -388,10 +388,10 @@ impl Core {
     /// others. Within each group, a voter with more of the log comes first. Empty if this node does
     /// not lead.
     pub fn successors(&self) -> Vec<NodeId> {
-        let silences = self.silences();
+        let answer_ages = self.answer_ages();
         let answers = |id: &NodeId| {
-            let silence = silences.get(id).copied().flatten();
-            silence.is_some_and(|silence| silence <= SUCCESSOR_SILENCE_MAX)
+            let answer_age = answer_ages.get(id).copied().flatten();
+            answer_age.is_some_and(|answer_age| answer_age <= NEXT_LEADER_ANSWER_AGE_MAX)
         };
         let metrics = self.metrics.borrow_watched();
         let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
@@ -407,7 +407,7 @@ impl Core {
 
     /// Allows or forbids campaigns of this node. The node votes in both cases.
     pub fn set_candidate(&self, candidate: bool) {
-        self.weigh(|against| against.steps_back = !candidate);
+        self.update_blocks(|blocks| blocks.steps_back = !candidate);
     }
 
     /// Forbids campaigns until this node has applied the log up to index `entries - 1`. `None`
@@ -416,7 +416,7 @@ impl Core {
     /// The ban is for a node that is new or has lost entries. While that node catches up, its log
     /// may end at an old membership. If the node is the only voter there, it could elect itself.
     pub(crate) fn set_entries_needed(&self, entries: Option<u64>) {
-        self.weigh(|against| against.lacks = entries);
+        self.update_blocks(|blocks| blocks.lacks = entries);
         let Some(entries) = entries else { return };
         let core = self.clone();
         // This task allows campaigns again once the entries are applied. It also ends when the core
@@ -424,24 +424,24 @@ impl Core {
         self.runtime.spawn(async move {
             let mut metrics = core.metrics.clone();
             while core.applied_index() < Some(entries.saturating_sub(1)) {
-                if metrics.changed().await.is_err() || core.against.lock().lacks != Some(entries) {
+                if metrics.changed().await.is_err() || core.blocks.lock().lacks != Some(entries) {
                     return;
                 }
             }
-            core.weigh(|against| against.lacks = against.lacks.filter(|now| *now != entries));
+            core.update_blocks(|blocks| blocks.lacks = blocks.lacks.filter(|now| *now != entries));
         });
     }
 
     /// Forbids or allows campaigns of a node that may run on an older copy. Refusing its requests
     /// for votes is not enough: in its own log it may be the only voter.
-    pub(crate) fn set_unsure(&self, is_unsure: bool) {
-        self.weigh(|against| against.is_unsure = is_unsure);
+    pub(crate) fn set_unverified(&self, is_unverified: bool) {
+        self.update_blocks(|blocks| blocks.is_unverified = is_unverified);
     }
 
-    fn weigh(&self, change: impl FnOnce(&mut CampaignBlocks)) {
-        let mut against = self.against.lock();
-        change(&mut against);
-        self.raft.runtime_config().elect(!against.any());
+    fn update_blocks(&self, change: impl FnOnce(&mut CampaignBlocks)) {
+        let mut blocks = self.blocks.lock();
+        change(&mut blocks);
+        self.raft.runtime_config().elect(!blocks.any());
     }
 
     /// Ends this follower's lease for the leader of `term`, for the rest of that term.
@@ -457,7 +457,7 @@ impl Core {
 
     /// Asks for pre-votes now, unless this node may not campaign.
     pub(crate) async fn campaign(&self) {
-        if !self.against.lock().any() {
+        if !self.blocks.lock().any() {
             let _ = self.raft.trigger().elect(true).await;
         }
     }

@@ -2,10 +2,10 @@
 //!
 //! Raft rules that out, unless voters have forgotten votes or acknowledgements. It would then
 //! overwrite the member's entries, or ignore them. So a member sends a summary of its committed
-//! entries ([`Claim`]) when it admits a leader, and the leader sends nothing to a member that it
+//! entries ([`CommitClaim`]) when it admits a leader, and the leader sends nothing to a member that it
 //! contradicts.
 //!
-//! The log alone cannot decide that, because it is purged. So each member keeps a [`Span`] for each
+//! The log alone cannot decide that, because it is purged. So each member keeps a [`TermSpan`] for each
 //! term. Log ids alone cannot decide it either, because forgetful voters can elect a second leader
 //! in a term. So checksums of commands are compared too.
 //!
@@ -52,7 +52,7 @@ fn differ(one: u32, other: u32) -> bool {
 
 /// Consecutive committed entries of one term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Span {
+struct TermSpan {
     term: u64,
     first: u64,
     last: u64,
@@ -60,15 +60,15 @@ struct Span {
     opening: u32,
 }
 
-impl Span {
+impl TermSpan {
     const BYTES: usize = 28;
 
-    fn of(id: LogId) -> Span {
-        Span { term: id.term, first: id.index, last: id.index, opening: UNKNOWN }
+    fn of(id: LogId) -> TermSpan {
+        TermSpan { term: id.term, first: id.index, last: id.index, opening: UNKNOWN }
     }
 
     /// True if no log can have both spans.
-    fn contradicts(&self, other: &Span) -> bool {
+    fn contradicts(&self, other: &TermSpan) -> bool {
         match self.term.cmp(&other.term) {
             Ordering::Less => self.last >= other.first,
             Ordering::Greater => other.last >= self.first,
@@ -77,39 +77,39 @@ impl Span {
     }
 }
 
-fn put_spans(out: &mut Vec<u8>, spans: &[Span]) {
+fn put_spans(out: &mut Vec<u8>, spans: &[TermSpan]) {
     for span in spans {
         [span.term, span.first, span.last].into_iter().for_each(|number| out.put_u64_le(number));
         out.put_u32_le(span.opening);
     }
 }
 
-fn take_spans(bytes: &[u8]) -> Vec<Span> {
-    let span = |mut bytes: &[u8]| Span {
+fn take_spans(bytes: &[u8]) -> Vec<TermSpan> {
+    let span = |mut bytes: &[u8]| TermSpan {
         term: bytes.get_u64_le(),
         first: bytes.get_u64_le(),
         last: bytes.get_u64_le(),
         opening: bytes.get_u32_le(),
     };
-    bytes.chunks_exact(Span::BYTES).map(span).collect()
+    bytes.chunks_exact(TermSpan::BYTES).map(span).collect()
 }
 
 /// Entries that a member knows to be committed.
 #[derive(Debug)]
-struct Claim {
+struct CommitClaim {
     /// Current term of the member.
     term: u64,
     committed: LogId,
     /// Checksum of the entry `committed`.
     sum: u32,
-    spans: Vec<Span>,
+    spans: Vec<TermSpan>,
 }
 
-impl Claim {
-    fn decode(bytes: Bytes) -> Result<Claim, Malformed> {
+impl CommitClaim {
+    fn decode(bytes: Bytes) -> Result<CommitClaim, Malformed> {
         let mut reader = Reader::shared(bytes);
         let (term, committed, sum) = (reader.u64()?, reader.log_id()?, reader.u32()?);
-        Ok(Claim { term, committed, sum, spans: take_spans(&reader.rest()) })
+        Ok(CommitClaim { term, committed, sum, spans: take_spans(&reader.rest()) })
     }
 }
 
@@ -122,21 +122,21 @@ pub(crate) struct Suspect {
     pub committed: LogId,
 }
 
-pub(crate) struct History {
+pub(crate) struct TermHistory {
     log: Log,
     executor: Executor,
-    spans: Mutex<Vec<Span>>,
+    spans: Mutex<Vec<TermSpan>>,
     /// Last committed entry at the start, and its checksum. Newer entries are in the log's cache.
     at_start: Option<(LogId, u32)>,
     suspects: Mutex<BTreeMap<NodeId, Suspect>>,
 }
 
-impl History {
-    /// Continues from `stored`, an earlier result of [`History::encode`]. Drops the spans beyond
+impl TermHistory {
+    /// Continues from `stored`, an earlier result of [`TermHistory::encode`]. Drops the spans beyond
     /// the committed entries, because the log may have lost its end. Blocks.
-    pub(crate) fn open(log: Log, executor: Executor, stored: &[u8]) -> History {
+    pub(crate) fn open(log: Log, executor: Executor, stored: &[u8]) -> TermHistory {
         let (spans, suspects) = (Mutex::default(), Mutex::default());
-        let history = History { log, executor, spans, at_start: None, suspects };
+        let history = TermHistory { log, executor, spans, at_start: None, suspects };
         let Some(committed) = history.committed() else { return history };
         let mut spans = take_spans(stored);
         spans.retain(|span| span.first <= committed.index && span.term <= committed.term);
@@ -147,7 +147,7 @@ impl History {
             }
         }
         let sum = history.entry(committed.index).map_or(UNKNOWN, |entry| checksum(&entry));
-        History { spans: Mutex::new(spans), at_start: Some((committed, sum)), ..history }
+        TermHistory { spans: Mutex::new(spans), at_start: Some((committed, sum)), ..history }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -172,11 +172,11 @@ impl History {
     pub(crate) fn learn(&self) -> io::Result<bool> {
         let Some(committed) = self.committed() else { return Ok(false) };
         let mut spans = self.spans.lock().clone();
-        let shape = |spans: &[Span]| spans.last().map(|span| (span.term, span.opening));
+        let shape = |spans: &[TermSpan]| spans.last().map(|span| (span.term, span.opening));
         let before = shape(&spans);
-        let extend = |spans: &mut Vec<Span>, first: LogId, last: u64| match spans.last_mut() {
+        let extend = |spans: &mut Vec<TermSpan>, first: LogId, last: u64| match spans.last_mut() {
             Some(span) if span.term == first.term => span.last = last,
-            _ => spans.push(Span { last, ..Span::of(first) }),
+            _ => spans.push(TermSpan { last, ..TermSpan::of(first) }),
         };
         let mut next = spans.last().map_or(0, |span| span.last + 1);
         if let Some(purged) = self.log.state().purged.filter(|purged| purged.index >= next) {
@@ -222,7 +222,7 @@ impl History {
         Ok(inside)
     }
 
-    fn opening_of(&self, span: &Span) -> Option<u32> {
+    fn opening_of(&self, span: &TermSpan) -> Option<u32> {
         // Only a leader's first entry is blank. Without it, earlier commands may be missing.
         self.entry(span.first).ok().filter(|entry| entry.kind == EntryKind::Blank)?;
         let indices = span.first + 1..=span.last.min(span.first + OPENING_WITHIN);
@@ -248,7 +248,7 @@ impl History {
     /// On the leader: returns true if the claim of `member` contradicts this log, and records the
     /// member as a suspect.
     pub(crate) async fn is_contradicted(&self, member: NodeId, claim: Bytes) -> bool {
-        let (state, Ok(claim)) = (self.log.state(), Claim::decode(claim)) else { return false };
+        let (state, Ok(claim)) = (self.log.state(), CommitClaim::decode(claim)) else { return false };
         let (term, committed) = (state.vote.map_or(0, |vote| vote.term), claim.committed);
         // A leader has all entries that were committed up to its own term, but no later ones.
         let is_lost = claim.term <= term && self.lacks(claim).await;
@@ -261,15 +261,15 @@ impl History {
         is_lost
     }
 
-    async fn lacks(&self, claim: Claim) -> bool {
-        let Claim { committed, sum, spans: mut theirs, .. } = claim;
+    async fn lacks(&self, claim: CommitClaim) -> bool {
+        let CommitClaim { committed, sum, spans: mut theirs, .. } = claim;
         let state = self.log.state();
         if state.last.is_none_or(|last| last.index < committed.index) {
             return true;
         }
-        theirs.push(Span::of(committed));
+        theirs.push(TermSpan::of(committed));
         let mut own = self.spans.lock().clone();
-        own.extend(state.purged.into_iter().chain(state.last).map(Span::of));
+        own.extend(state.purged.into_iter().chain(state.last).map(TermSpan::of));
         if own.iter().any(|own| theirs.iter().any(|span| span.contradicts(own))) {
             return true;
         }
@@ -307,7 +307,7 @@ mod tests {
 
     /// Makes a node with a committed log. A word of `entries` is a term and a command, such as
     /// `2a`. A term alone is a blank entry.
-    fn node(entries: &str) -> History {
+    fn node(entries: &str) -> TermHistory {
         let options = LogOptions { segment_bytes: 64 << 10, ..LogOptions::default() };
         let log = Log::open(Arc::new(FakeDisk::new()), Executor::Inline, options).unwrap();
         for (word, index) in entries.split(' ').zip(0..) {
@@ -319,15 +319,15 @@ mod tests {
             log.append(vec![entry], Box::new(|written| written.unwrap()));
             log.save_committed(Some(id));
         }
-        let history = History::open(log, Executor::Inline, &[]);
+        let history = TermHistory::open(log, Executor::Inline, &[]);
         assert!(history.learn().unwrap() && !history.learn().unwrap());
         history
     }
 
     /// Purges the whole log, and restarts the node.
-    fn purged(node: History) -> History {
+    fn purged(node: TermHistory) -> TermHistory {
         purge(&node.log, node.committed().unwrap()).unwrap();
-        History::open(node.log.clone(), Executor::Inline, &node.encode())
+        TermHistory::open(node.log.clone(), Executor::Inline, &node.encode())
     }
 
     #[tokio::test]
@@ -360,7 +360,7 @@ mod tests {
     #[tokio::test]
     async fn spans_beyond_the_log_are_dropped() {
         let stored = node("1 1a 1b 2 2c").encode();
-        let shortened = History::open(node("1 1a").log, Executor::Inline, &stored);
+        let shortened = TermHistory::open(node("1 1a").log, Executor::Inline, &stored);
         assert!(!node("1 1a 3 3x").is_contradicted(2, shortened.claim().into()).await);
     }
 

@@ -34,7 +34,7 @@ use super::types::{
     raft_entry, raft_log_id, raft_vote,
 };
 use quire_base::{Executor, limits};
-use quire_store::log::{Done, Log, LogId};
+use quire_store::log::{LogCallback, Log, LogId};
 
 /// The log as openraft uses it. Clones share the log.
 #[derive(Clone)]
@@ -90,7 +90,7 @@ impl LogStore {
     }
 
     /// Makes a call to the log and waits until its effect is durable.
-    async fn durable(&self, call: impl FnOnce(&Log, Done)) -> io::Result<()> {
+    async fn durable(&self, call: impl FnOnce(&Log, LogCallback)) -> io::Result<()> {
         let (tell, receiver) = oneshot::channel();
         call(&self.log, Box::new(move |result| drop(tell.send(result))));
         receiver.await.unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
@@ -225,9 +225,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
 /// Reports the result of an append to openraft. Reports an error when it is dropped without a
 /// result, for example in a panic.
-struct Flushed(Option<IOFlushed<TypeConfig>>);
+struct FlushCallback(Option<IOFlushed<TypeConfig>>);
 
-impl Flushed {
+impl FlushCallback {
     fn tell(mut self, result: io::Result<()>) {
         if let Some(flushed) = self.0.take() {
             flushed.io_completed(result);
@@ -235,7 +235,7 @@ impl Flushed {
     }
 }
 
-impl Drop for Flushed {
+impl Drop for FlushCallback {
     fn drop(&mut self) {
         if let Some(flushed) = self.0.take() {
             flushed.io_completed(Err(io::Error::other("the Raft log dropped an append")));
@@ -260,9 +260,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
         let vote = log_vote(vote);
-        self.campaigns.note_storing(vote);
+        self.campaigns.record_vote_storing(vote);
         self.durable(|log, done| log.save_vote(vote, done)).await?;
-        self.campaigns.note_stored(vote);
+        self.campaigns.record_vote_stored(vote);
         Ok(())
     }
 
@@ -281,7 +281,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().map(log_entry).collect();
-        let flushed = Flushed(Some(flushed));
+        let flushed = FlushCallback(Some(flushed));
         self.log.append(entries, Box::new(move |result| flushed.tell(result)));
         Ok(())
     }

@@ -27,18 +27,18 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, Executor, MemberInfo, Worker, limits};
 use quire_store::log::{self, Log, LogId};
 use quire_store::pages::{
-    Applied, ApplyOutcome, Catalog, Change, Changed, DeltaHeader, EndOnPanic, PagesError, Part,
-    Place, Ready, Store,
+    AppliedState, ApplyOutcome, Catalog, CatalogChange, CatalogOutcome, DeltaHeader, EndOnPanic, PagesError, DeltaPart,
+    LogPosition, ReadyTransfer, Store,
 };
 
-use super::codec::command::{Decoded, STAMP, decode};
+use super::codec::command::{DecodedCommand, STAMP, decode};
 use super::codec::membership::{put_stored_membership, read_stored_membership};
 use super::core::members_of;
 use super::snapshot::holds::PurgeHolds;
 use super::snapshot::view::ViewSource;
 use super::snapshot::{ReadySnapshot, SnapshotHandle};
 use super::types::{
-    EntryOutcomes, Outcome, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership,
+    EntryOutcomes, CommandOutcome, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership,
     TypeConfig, log_id, raft_log_id,
 };
 
@@ -93,7 +93,7 @@ impl Machine {
     /// it gives openraft a network error, and openraft asks again.
     fn current_snapshot(&self) -> io::Result<Option<Snapshot>> {
         let recorded = self.catalog.recorded();
-        let record = |state: &Applied| {
+        let record = |state: &AppliedState| {
             let meta = meta_of(state)?;
             Ok(state.last.map(|_| Snapshot { meta, snapshot: SnapshotHandle::Record }))
         };
@@ -115,7 +115,7 @@ impl Machine {
     }
 
     /// Installs a received snapshot. Blocks.
-    fn install(&self, ready: Ready) -> io::Result<()> {
+    fn install(&self, ready: ReadyTransfer) -> io::Result<()> {
         let log = &self.log;
         self.catalog.install(ready, |last| purge(log, last)).map_err(io_error)?;
         Ok(())
@@ -128,7 +128,7 @@ impl Machine {
             return Ok(());
         }
         let end = self.catalog.applied().last.map_or(0, |last| last.index + 1);
-        let mut next = store.place().index;
+        let mut next = store.log_position().index;
         if let Some(purged) = self.log.state().purged
             && purged.index >= next.max(1)
         {
@@ -187,10 +187,10 @@ impl Machine {
             return None;
         }
         let deltas = match decode(&command.0).ok()? {
-            Decoded::Deltas(deltas) => deltas,
-            Decoded::Discard { database: STAMP, .. } => {
+            DecodedCommand::Deltas(deltas) => deltas,
+            DecodedCommand::Discard { database: STAMP, .. } => {
                 applied.last = Some(id);
-                return Some(EntryOutcomes { outcomes: vec![Outcome::Applied] });
+                return Some(EntryOutcomes { outcomes: vec![CommandOutcome::Applied] });
             }
             _ => return None,
         };
@@ -203,7 +203,7 @@ impl Machine {
             return None;
         }
         applied.last = Some(id);
-        Some(EntryOutcomes { outcomes: vec![Outcome::Applied; headers.len()] })
+        Some(EntryOutcomes { outcomes: vec![CommandOutcome::Applied; headers.len()] })
     }
 
     /// Applies the entries in order and reports each result. Blocks.
@@ -244,7 +244,7 @@ impl Machine {
 
     /// Rewinds all databases at the first entry of a new term. Also discards each large delta of an
     /// older term that still waits for its last part.
-    fn end_other_terms(&self, applied: &Applied, id: LogId) {
+    fn end_other_terms(&self, applied: &AppliedState, id: LogId) {
         if applied.last.is_none_or(|last| last.term < id.term) {
             self.catalog.discard_stages_before(id.term);
             if planted(Bug::AppliedByVersion) {
@@ -260,63 +260,63 @@ impl Machine {
         &self,
         bytes: &[u8],
         entry: LogId,
-        before: &Applied,
-    ) -> io::Result<Vec<Outcome>> {
+        before: &AppliedState,
+    ) -> io::Result<Vec<CommandOutcome>> {
         let index = entry.index;
         match decode(bytes).map_err(io::Error::other)? {
-            Decoded::Deltas(deltas) => deltas
+            DecodedCommand::Deltas(deltas) => deltas
                 .into_iter()
                 .zip(1..)
-                .map(|(delta, ordinal)| self.apply_delta(delta, Place { index, ordinal }))
+                .map(|(delta, ordinal)| self.apply_delta(delta, LogPosition { index, ordinal }))
                 .collect(),
-            Decoded::Create { name, page_size } => {
+            DecodedCommand::Create { name, page_size } => {
                 Ok(vec![create(&self.catalog, entry, name, page_size)])
             }
-            Decoded::Change(change) => Ok(vec![match self.catalog.change(entry, &change) {
-                Changed::Done if matches!(change, Change::Create { .. }) => Outcome::Created(index),
-                Changed::Done => Outcome::Applied,
-                Changed::NameTaken(other) => Outcome::Exists(other),
-                Changed::Missing => Outcome::Missing,
+            DecodedCommand::Change(change) => Ok(vec![match self.catalog.change(entry, &change) {
+                CatalogOutcome::Done if matches!(change, CatalogChange::Create { .. }) => CommandOutcome::Created(index),
+                CatalogOutcome::Done => CommandOutcome::Applied,
+                CatalogOutcome::NameTaken(other) => CommandOutcome::Exists(other),
+                CatalogOutcome::Missing => CommandOutcome::Missing,
             }]),
-            Decoded::Part(part) => {
-                let outcome = self.apply_part(&part, Place { index, ordinal: 1 }, before)?;
+            DecodedCommand::Part(part) => {
+                let outcome = self.apply_part(&part, LogPosition { index, ordinal: 1 }, before)?;
                 Ok(vec![outcome])
             }
-            Decoded::Discard { database, id } => {
+            DecodedCommand::Discard { database, id } => {
                 if let Some(store) = self.catalog.by_id(database)
                     && !store.awaits_catching_up()
                 {
                     store.discard_stage_of(id);
                 }
-                Ok(vec![Outcome::Applied])
+                Ok(vec![CommandOutcome::Applied])
             }
         }
     }
 
-    fn apply_delta(&self, bytes: &[u8], place: Place) -> io::Result<Outcome> {
+    fn apply_delta(&self, bytes: &[u8], position: LogPosition) -> io::Result<CommandOutcome> {
         let store = database_of(bytes).and_then(|id| self.catalog.by_id(id));
-        let Some(store) = store else { return Ok(Outcome::Missing) };
-        if place <= store.place() && !planted(Bug::AppliedTwice) {
+        let Some(store) = store else { return Ok(CommandOutcome::Missing) };
+        if position <= store.log_position() && !planted(Bug::AppliedTwice) {
             // The database already has this delta. For example, the base can be ahead of the
             // replay of the log after a restart.
-            return Ok(Outcome::Applied);
+            return Ok(CommandOutcome::Applied);
         }
-        self.applied_to(&store, || store.apply(&store.decode_header(bytes)?, bytes, place))
+        self.applied_to(&store, || store.apply(&store.decode_header(bytes)?, bytes, position))
     }
 
-    fn apply_part(&self, part: &Part<'_>, place: Place, before: &Applied) -> io::Result<Outcome> {
-        let Some(store) = self.catalog.by_id(part.database) else { return Ok(Outcome::Missing) };
-        if place <= store.place() {
-            return Ok(Outcome::Applied);
+    fn apply_part(&self, part: &DeltaPart<'_>, position: LogPosition, before: &AppliedState) -> io::Result<CommandOutcome> {
+        let Some(store) = self.catalog.by_id(part.database) else { return Ok(CommandOutcome::Missing) };
+        if position <= store.log_position() {
+            return Ok(CommandOutcome::Applied);
         }
-        self.applied_to(&store, || store.apply_part(part, place, before))
+        self.applied_to(&store, || store.apply_part(part, position, before))
     }
 
     fn applied_to(
         &self,
         store: &Store,
         apply: impl FnOnce() -> Result<ApplyOutcome, PagesError>,
-    ) -> io::Result<Outcome> {
+    ) -> io::Result<CommandOutcome> {
         let open_before = store.open_term();
         let applied = apply();
         if store.open_term() != open_before {
@@ -333,23 +333,23 @@ fn database_of(delta: &[u8]) -> Option<DatabaseId> {
 }
 
 /// Applies the entry that creates a database. In a replay, the catalog may already include it.
-fn create(catalog: &Catalog, entry: LogId, name: DatabaseName, page_size: usize) -> Outcome {
+fn create(catalog: &Catalog, entry: LogId, name: DatabaseName, page_size: usize) -> CommandOutcome {
     match catalog.by_name(&name) {
-        Some(store) if store.id() != entry.index => Outcome::Exists(store.id()),
-        _ if catalog.includes(entry) => Outcome::Created(entry.index),
-        _ => Outcome::Created(catalog.create(entry.index, name, page_size).id()),
+        Some(store) if store.id() != entry.index => CommandOutcome::Exists(store.id()),
+        _ if catalog.includes(entry) => CommandOutcome::Created(entry.index),
+        _ => CommandOutcome::Created(catalog.create(entry.index, name, page_size).id()),
     }
 }
 
-fn outcome_of(applied: Result<ApplyOutcome, PagesError>) -> io::Result<Outcome> {
+fn outcome_of(applied: Result<ApplyOutcome, PagesError>) -> io::Result<CommandOutcome> {
     match applied {
-        Ok(ApplyOutcome::Applied) => Ok(Outcome::Applied),
-        Ok(ApplyOutcome::Staged) => Ok(Outcome::Staged),
-        Ok(ApplyOutcome::Refused) => Ok(Outcome::Refused),
+        Ok(ApplyOutcome::Applied) => Ok(CommandOutcome::Applied),
+        Ok(ApplyOutcome::Staged) => Ok(CommandOutcome::Staged),
+        Ok(ApplyOutcome::Refused) => Ok(CommandOutcome::Refused),
         // Only this node's copy is damaged, and the other replicas apply the delta. So the delta
         // counts as applied and later entries follow. The damaged copy is not served until it is
         // repaired.
-        Ok(ApplyOutcome::Skipped) | Err(PagesError::Damaged { .. }) => Ok(Outcome::Applied),
+        Ok(ApplyOutcome::Skipped) | Err(PagesError::Damaged { .. }) => Ok(CommandOutcome::Applied),
         Err(error) => Err(io_error(error)),
     }
 }
@@ -360,26 +360,26 @@ fn catch_up_command(
     store: &Arc<Store>,
     bytes: &[u8],
     index: u64,
-    before: &Applied,
+    before: &AppliedState,
 ) -> io::Result<()> {
     match decode(bytes).map_err(io::Error::other)? {
-        Decoded::Deltas(deltas) => {
+        DecodedCommand::Deltas(deltas) => {
             for (delta, ordinal) in deltas.into_iter().zip(1..) {
-                let place = Place { index, ordinal };
-                if database_of(delta) == Some(store.id()) && place > store.place() {
+                let position = LogPosition { index, ordinal };
+                if database_of(delta) == Some(store.id()) && position > store.log_position() {
                     let header = store.decode_header(delta).map_err(io_error)?;
-                    store.catch_up(&header, delta, place).map_err(io_error)?;
+                    store.apply_committed(&header, delta, position).map_err(io_error)?;
                 }
             }
         }
-        Decoded::Part(part) => {
-            let place = Place { index, ordinal: 1 };
-            if part.database == store.id() && place > store.place() {
-                store.catch_up_part(&part, place, before).map_err(io_error)?;
+        DecodedCommand::Part(part) => {
+            let position = LogPosition { index, ordinal: 1 };
+            if part.database == store.id() && position > store.log_position() {
+                store.apply_committed_part(&part, position, before).map_err(io_error)?;
             }
         }
-        Decoded::Discard { database, id } if database == store.id() => store.discard_stage_of(id),
-        Decoded::Discard { .. } | Decoded::Create { .. } | Decoded::Change(_) => {}
+        DecodedCommand::Discard { database, id } if database == store.id() => store.discard_stage_of(id),
+        DecodedCommand::Discard { .. } | DecodedCommand::Create { .. } | DecodedCommand::Change(_) => {}
     }
     Ok(())
 }
@@ -392,8 +392,8 @@ pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
         return Ok(());
     }
     match decode(&entry.payload).map_err(io::Error::other)? {
-        Decoded::Create { name, page_size } => _ = create(catalog, entry.id, name, page_size),
-        Decoded::Change(change) => _ = catalog.change(entry.id, &change),
+        DecodedCommand::Create { name, page_size } => _ = create(catalog, entry.id, name, page_size),
+        DecodedCommand::Change(change) => _ = catalog.change(entry.id, &change),
         _ => {}
     }
     for store in catalog.all().iter().filter(|store| store.damage().is_none()) {
@@ -414,7 +414,7 @@ pub fn purge(log: &Log, last: LogId) -> io::Result<()> {
 }
 
 /// Makes a call to the log, and blocks until its effect is durable.
-pub(crate) fn block_on_log(log: &Log, call: impl FnOnce(quire_store::log::Done)) -> io::Result<()> {
+pub(crate) fn block_on_log(log: &Log, call: impl FnOnce(quire_store::log::LogCallback)) -> io::Result<()> {
     let (tell, receiver) = mpsc::sync_channel(1);
     call(Box::new(move |result| drop(tell.send(result))));
     // A simulation has no other thread that could end a slow sync.
@@ -452,13 +452,13 @@ pub fn applied_members(catalog: &Catalog) -> Vec<MemberInfo> {
 }
 
 /// Applied state after the install of the snapshot `meta`.
-pub(super) fn applied_of(meta: &SnapshotMeta) -> Applied {
+pub(super) fn applied_of(meta: &SnapshotMeta) -> AppliedState {
     let mut membership = Vec::new();
     put_stored_membership(&mut membership, &meta.last_membership);
-    Applied { last: meta.last_log_id.as_ref().map(log_id), membership }
+    AppliedState { last: meta.last_log_id.as_ref().map(log_id), membership }
 }
 
-fn meta_of(state: &Applied) -> io::Result<SnapshotMeta> {
+fn meta_of(state: &AppliedState) -> io::Result<SnapshotMeta> {
     Ok(SnapshotMeta {
         last_log_id: state.last.map(raft_log_id),
         last_membership: stored_membership(&state.membership)?,
@@ -521,7 +521,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         };
         let wrong =
             |_| io::Error::other("cannot install a snapshot of an unknown type: this is a bug");
-        let ready: Box<Ready> = token.downcast().map_err(wrong)?;
+        let ready: Box<ReadyTransfer> = token.downcast().map_err(wrong)?;
         let machine = self.clone();
         let installed = self.executor.blocking(move || machine.install(*ready)).await;
         installed.unwrap_or_else(|| Err(io::Error::other("the node is stopping")))?;

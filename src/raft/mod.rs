@@ -52,6 +52,6 @@ pub use transport::connection;
 pub use transport::names;
 pub(crate) use transport::{calls, clusters, network, peers, terms};
 pub(crate) use types::Command;
-pub use types::Outcome;
+pub use types::CommandOutcome;
 #[cfg(test)]
 mod tests;

@@ -31,19 +31,19 @@ use quire_store::log::{Log, LogState};
 /// Progress of a member. Within a term its log only grows, and its term never falls. So the greater
 /// of two marks is the later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Promise {
+pub struct HighWaterMark {
     /// Last term in which the member voted or acknowledged a leader.
     pub term: u64,
     /// Number of entries of its log, including purged ones.
     pub entries: u64,
 }
 
-impl Promise {
+impl HighWaterMark {
     pub const BYTES: usize = 16;
 
-    pub fn of(state: &LogState) -> Promise {
+    pub fn of(state: &LogState) -> HighWaterMark {
         let term = state.vote.map_or(0, |vote| vote.term);
-        Promise { term, entries: state.next_index().unwrap_or(0) }
+        HighWaterMark { term, entries: state.next_index().unwrap_or(0) }
     }
 
     pub fn put(self, out: &mut impl BufMut) {
@@ -51,8 +51,8 @@ impl Promise {
         out.put_u64_le(self.entries);
     }
 
-    pub fn read(reader: &mut Reader<impl Input>) -> Result<Promise, Malformed> {
-        Ok(Promise { term: reader.u64()?, entries: reader.u64()? })
+    pub fn read(reader: &mut Reader<impl Input>) -> Result<HighWaterMark, Malformed> {
+        Ok(HighWaterMark { term: reader.u64()?, entries: reader.u64()? })
     }
 }
 
@@ -62,7 +62,7 @@ impl Promise {
     "node {0} may have forgotten votes or log entries, because its data directory is incomplete or \
      an older copy: it neither votes nor acknowledges until the leader removes its vote"
 )]
-pub struct Silent(pub NodeId);
+pub struct RecoveringError(pub NodeId);
 
 /// Largest accepted difference between a peer's term and this node's term. An election raises the
 /// term by only 1, so real differences are much smaller.
@@ -78,23 +78,23 @@ pub struct TermTooHigh {
 
 /// Marks that this node remembers of the members, and the flag that this node is recovering.
 #[derive(Default)]
-pub struct Promises {
+pub struct HighWaterMarks {
     log: OnceLock<Log>,
-    remembered: Mutex<BTreeMap<NodeId, Remembered>>,
-    is_silent: AtomicBool,
-    fell_silent: Notify,
+    remembered: Mutex<BTreeMap<NodeId, RememberedMark>>,
+    is_recovering: AtomicBool,
+    began_recovering: Notify,
     trust: Trust,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Remembered {
-    promise: Promise,
+struct RememberedMark {
+    mark: HighWaterMark,
     votes: bool,
 }
 
-impl Promises {
+impl HighWaterMarks {
     /// Sets the log from which this node reads its own mark.
-    pub fn keep(&self, log: Log) {
+    pub fn set_log(&self, log: Log) {
         // `set` fails only on a second call, which passes the same log.
         let _ = self.log.set(log);
     }
@@ -103,18 +103,18 @@ impl Promises {
         &self.trust
     }
 
-    pub fn note(&self, member: NodeId, promise: Promise) {
+    pub fn record(&self, member: NodeId, mark: HighWaterMark) {
         let mut remembered = self.remembered.lock();
         let known = remembered.entry(member).or_default();
-        known.promise = known.promise.max(promise);
+        known.mark = known.mark.max(mark);
     }
 
-    pub fn of(&self, member: NodeId) -> Promise {
-        self.remembered.lock().get(&member).copied().unwrap_or_default().promise
+    pub fn of(&self, member: NodeId) -> HighWaterMark {
+        self.remembered.lock().get(&member).copied().unwrap_or_default().mark
     }
 
     /// Forgets the mark of a member, because its vote was removed.
-    pub fn release(&self, member: NodeId) {
+    pub fn forget(&self, member: NodeId) {
         self.remembered.lock().remove(&member);
     }
 
@@ -137,22 +137,22 @@ impl Promises {
     pub fn encode(&self, own: NodeId) -> Bytes {
         let mut out = BytesMut::new();
         for (id, known) in self.remembered.lock().iter().filter(|(_, known)| known.votes) {
-            let promise = if *id == own { self.own_durable() } else { known.promise };
+            let mark = if *id == own { self.own_durable() } else { known.mark };
             out.put_u64_le(*id);
-            promise.put(&mut out);
+            mark.put(&mut out);
         }
         out.freeze()
     }
 
-    /// Reads the output of [`Promises::encode`], and skips this node's own mark. This node reads
+    /// Reads the output of [`HighWaterMarks::encode`], and skips this node's own mark. This node reads
     /// that from its log. A peer sends what it remembers of that mark when the two connect.
-    pub(crate) fn take_in(&self, own: NodeId, bytes: &[u8]) {
+    pub(crate) fn merge_encoded(&self, own: NodeId, bytes: &[u8]) {
         let mut reader = Reader::new(bytes);
         while let Ok(member) = reader.u64()
-            && let Ok(promise) = Promise::read(&mut reader)
+            && let Ok(mark) = HighWaterMark::read(&mut reader)
         {
             if member != own {
-                self.note(member, promise);
+                self.record(member, mark);
                 // The encoding contains voters only.
                 self.remembered.lock().entry(member).or_default().votes = true;
             }
@@ -160,15 +160,15 @@ impl Promises {
     }
 
     /// Returns this node's own mark, made from the last entry that is durable in its log.
-    fn own_durable(&self) -> Promise {
+    fn own_durable(&self) -> HighWaterMark {
         let last = self.log.get().and_then(Log::durable_last);
-        last.map_or(Promise::default(), |last| Promise { term: last.term, entries: last.index + 1 })
+        last.map_or(HighWaterMark::default(), |last| HighWaterMark { term: last.term, entries: last.index + 1 })
     }
 
     /// Fails for a term that no election of this cluster can have reached. Terms never fall, so
     /// accepting a huge term could leave the cluster without further term numbers.
     pub(crate) fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {
-        let own = self.log.get().map_or(0, |log| Promise::of(&log.state()).term);
+        let own = self.log.get().map_or(0, |log| HighWaterMark::of(&log.state()).term);
         // A new node (`own` is 0) has no term to compare with, so it accepts any term.
         let is_too_high = own > 0 && term > own.saturating_add(TERM_STEP_MAX);
         if is_too_high { Err(TermTooHigh { term, own }) } else { Ok(()) }
@@ -176,10 +176,10 @@ impl Promises {
 
     /// Checks `remembered`, the mark that a peer remembers of this node. This node begins
     /// recovering if its own log is below that mark. Fails while this node is recovering.
-    pub fn hear(&self, own: NodeId, remembered: Promise) -> Result<(), Silent> {
-        let kept = self.log.get().map(|log| Promise::of(&log.state()));
+    pub fn compare_own(&self, own: NodeId, remembered: HighWaterMark) -> Result<(), RecoveringError> {
+        let kept = self.log.get().map(|log| HighWaterMark::of(&log.state()));
         if let Some(kept) = kept.filter(|kept| remembered > *kept)
-            && !self.is_silent()
+            && !self.is_recovering()
         {
             tracing::warn!(
                 had = remembered.entries,
@@ -189,39 +189,39 @@ impl Promises {
                  incomplete or an older copy. This node neither votes nor acknowledges until the \
                  leader removes its vote. Then it receives the missing entries"
             );
-            self.fall_silent();
+            self.begin_recovering();
         }
         self.check(own)
     }
 
     /// Fails while this node is recovering.
-    pub fn check(&self, own: NodeId) -> Result<(), Silent> {
-        if self.is_silent() { Err(Silent(own)) } else { Ok(()) }
+    pub fn check(&self, own: NodeId) -> Result<(), RecoveringError> {
+        if self.is_recovering() { Err(RecoveringError(own)) } else { Ok(()) }
     }
 
-    pub fn is_silent(&self) -> bool {
-        self.is_silent.load(Ordering::Acquire)
+    pub fn is_recovering(&self) -> bool {
+        self.is_recovering.load(Ordering::Acquire)
     }
 
-    pub(crate) fn fall_silent(&self) {
-        self.is_silent.store(true, Ordering::Release);
-        self.fell_silent.notify_waiters();
+    pub(crate) fn begin_recovering(&self) {
+        self.is_recovering.store(true, Ordering::Release);
+        self.began_recovering.notify_waiters();
     }
 
     /// Ends the recovering, after the vote of this node was removed. No earlier vote or
     /// acknowledgement matters any more, so a copied directory needs no verification either.
-    pub(crate) fn end_silence(&self) {
-        self.trust.set(Certainty::Sure, None);
-        self.is_silent.store(false, Ordering::Release);
+    pub(crate) fn end_recovering(&self) {
+        self.trust.set(Certainty::Verified, None);
+        self.is_recovering.store(false, Ordering::Release);
     }
 
-    pub(crate) async fn wait_until_silent(&self) {
+    pub(crate) async fn wait_until_recovering(&self) {
         loop {
-            let fell = self.fell_silent.notified();
-            if self.is_silent() {
+            let began = self.began_recovering.notified();
+            if self.is_recovering() {
                 return;
             }
-            fell.await;
+            began.await;
         }
     }
 }

@@ -24,9 +24,9 @@ const QUIET_LEASES: u32 = 8;
 
 /// The term in which this node is a quiet leader, if any. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct Quiet(Arc<watch::Sender<Option<u64>>>);
+pub(crate) struct QuietPeriod(Arc<watch::Sender<Option<u64>>>);
 
-impl Quiet {
+impl QuietPeriod {
     /// Waits until the leader with this vote may send.
     pub(super) async fn wait_for_end(&self, vote: &RaftVote) {
         let term = Some(log_vote(vote).term);

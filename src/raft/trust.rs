@@ -1,8 +1,8 @@
 //! Rules for a node that cannot know that its data directory is current, such as a copy.
 //!
 //! Such a node is an *unverified copy*. It may have forgotten votes and acknowledgements, and the
-//! members that it can reach may not remember them either ([`super::promises`]). So it neither
-//! votes nor acknowledges until all voters have told it their [`Progress`]. Their answers give a
+//! members that it can reach may not remember them either ([`super::high_water_marks`]). So it neither
+//! votes nor acknowledges until all voters have told it their [`LogProgress`]. Their answers give a
 //! [`Floor`]: the node cannot have voted in a later term, or acknowledged a later entry. From then
 //! on the node acts as if it had gone that far.
 //!
@@ -18,25 +18,25 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::codec::fields::{ReadFields as _, put_log_id_option};
-use super::codec::membership::Members;
+use super::codec::membership::MemberSet;
 use super::codec::messages::PeerRequest;
 use super::types::{VoteRequest, log_id, log_vote};
 use quire_base::NodeId;
 use quire_base::codec::{Malformed, Reader};
 use quire_store::log::{LogId, LogState};
 
-/// State of a member's log: the answer to `Question::Progress`.
+/// State of a member's log: the answer to `Question::LogProgress`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Progress {
+pub(crate) struct LogProgress {
     pub node: NodeId,
     pub term: u64,
     pub last: Option<LogId>,
     pub committed: Option<LogId>,
     /// Newest membership in the log.
-    pub members: Members,
+    pub members: MemberSet,
 }
 
-impl Progress {
+impl LogProgress {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         out.put_u64_le(self.node);
@@ -47,11 +47,11 @@ impl Progress {
         out.into()
     }
 
-    pub(crate) fn decode(bytes: Bytes) -> Result<Progress, Malformed> {
+    pub(crate) fn decode(bytes: Bytes) -> Result<LogProgress, Malformed> {
         let mut reader = Reader::shared(bytes);
         let (node, term) = (reader.u64()?, reader.u64()?);
         let (last, committed) = (reader.log_id_option()?, reader.log_id_option()?);
-        Ok(Progress { node, term, last, committed, members: Members::of_entry(reader.rest())? })
+        Ok(LogProgress { node, term, last, committed, members: MemberSet::of_entry(reader.rest())? })
     }
 }
 
@@ -68,8 +68,8 @@ pub(crate) struct Floor {
 impl Floor {
     /// Computes the floor from the progress of this node and of the members that have answered. The
     /// newest log among them says who votes. An error lists the voters that have not answered.
-    pub(crate) fn of(answers: &[Progress]) -> Result<Floor, Members> {
-        let newest = answers.iter().max_by_key(|answer| answer.last).ok_or(Members::default())?;
+    pub(crate) fn of(answers: &[LogProgress]) -> Result<Floor, MemberSet> {
+        let newest = answers.iter().max_by_key(|answer| answer.last).ok_or(MemberSet::default())?;
         let votes = |id: &NodeId| newest.members.voters.iter().any(|voters| voters.contains(id));
         let mut missing = newest.members.clone();
         missing.addresses.retain(|id, _| votes(id) && answers.iter().all(|it| it.node != *id));
@@ -78,7 +78,7 @@ impl Floor {
         }
         // A member without a vote may have entries that no voter has stored. No candidate would
         // reach such a floor, so only its committed entries count.
-        let counts = |it: &Progress| if votes(&it.node) { it.last } else { it.committed };
+        let counts = |it: &LogProgress| if votes(&it.node) { it.last } else { it.committed };
         let last = answers.iter().filter_map(counts).max();
         let terms = answers.iter().filter(|it| votes(&it.node)).map(|it| it.term);
         Ok(Floor { term: terms.chain(last.map(|last| last.term)).max().unwrap_or(0), last })
@@ -94,7 +94,7 @@ impl Floor {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Certainty {
     #[default]
-    Sure,
+    Verified,
     /// Not all voters have answered yet.
     Unsure,
     /// The node takes part in Raft, but only above this floor.
@@ -104,7 +104,7 @@ pub(crate) enum Certainty {
 /// Error: the request may contradict a vote or an acknowledgement that this node has forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the data directory of this node may be an older copy")]
-pub(crate) struct Unsure;
+pub(crate) struct UnverifiedCopy;
 
 #[derive(Default)]
 pub(crate) struct Trust {
@@ -136,23 +136,23 @@ impl Trust {
     pub(crate) fn set(&self, certainty: Certainty, waits_for: Option<String>) {
         let mut state = self.state.lock();
         *state = (certainty, waits_for);
-        self.is_limited.store(certainty != Certainty::Sure, Ordering::Release);
+        self.is_limited.store(certainty != Certainty::Verified, Ordering::Release);
     }
 
     /// Like [`Trust::set`], but a verified node stays so.
     pub(crate) fn advance(&self, certainty: Certainty, waits_for: Option<String>) {
         let mut state = self.state.lock();
-        if state.0 != Certainty::Sure {
+        if state.0 != Certainty::Verified {
             *state = (certainty, waits_for);
         }
     }
 
     pub(crate) fn certainty(&self) -> Certainty {
-        if self.is_limited.load(Ordering::Acquire) { self.state.lock().0 } else { Certainty::Sure }
+        if self.is_limited.load(Ordering::Acquire) { self.state.lock().0 } else { Certainty::Verified }
     }
 
-    pub(crate) fn is_sure(&self) -> bool {
-        self.certainty() == Certainty::Sure
+    pub(crate) fn is_verified(&self) -> bool {
+        self.certainty() == Certainty::Verified
     }
 
     /// Text for the operator, while the node waits for other members.
@@ -161,20 +161,20 @@ impl Trust {
     }
 
     /// Fails unless this node may acknowledge a leader of `term`.
-    pub(crate) fn check_leader(&self, term: u64) -> Result<(), Unsure> {
+    pub(crate) fn check_leader(&self, term: u64) -> Result<(), UnverifiedCopy> {
         match self.certainty() {
-            Certainty::Sure => Ok(()),
+            Certainty::Verified => Ok(()),
             Certainty::Above(floor) if term >= floor.term => Ok(()),
-            _ => Err(Unsure),
+            _ => Err(UnverifiedCopy),
         }
     }
 
     /// Fails unless this node may send or answer `request`. A pre-vote passes in any term: it binds
     /// nobody, and its answer tells a candidate of a higher term.
-    pub(crate) fn check_election(&self, request: &PeerRequest) -> Result<(), Unsure> {
+    pub(crate) fn check_election(&self, request: &PeerRequest) -> Result<(), UnverifiedCopy> {
         let floor = match self.certainty() {
-            Certainty::Sure => return Ok(()),
-            Certainty::Unsure => return Err(Unsure),
+            Certainty::Verified => return Ok(()),
+            Certainty::Unsure => return Err(UnverifiedCopy),
             Certainty::Above(floor) => floor,
         };
         let has_log = |asked: &VoteRequest| asked.last_log_id.as_ref().map(log_id) >= floor.last;
@@ -183,7 +183,7 @@ impl Trust {
             PeerRequest::Vote(asked) => has_log(asked) && log_vote(&asked.vote).term > floor.term,
             PeerRequest::Transfer(_) | PeerRequest::Call { .. } => false,
         };
-        passes.then_some(()).ok_or(Unsure)
+        passes.then_some(()).ok_or(UnverifiedCopy)
     }
 }
 
@@ -197,15 +197,15 @@ mod tests {
         Some(LogId { term, index })
     }
 
-    fn progress(node: NodeId, term: u64, last: Option<LogId>, voters: &[&[NodeId]]) -> Progress {
+    fn progress(node: NodeId, term: u64, last: Option<LogId>, voters: &[&[NodeId]]) -> LogProgress {
         let addresses = (1..=4).map(|id| (id, format!("n:{id}"))).collect();
         let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
-        Progress { node, term, last, committed: id(1, 1), members: Members { addresses, voters } }
+        LogProgress { node, term, last, committed: id(1, 1), members: MemberSet { addresses, voters } }
     }
 
     #[test]
     fn all_voters_of_the_newest_log_must_answer() {
-        let missing = |answers: &[Progress]| {
+        let missing = |answers: &[LogProgress]| {
             Floor::of(answers).unwrap_err().addresses.into_keys().collect::<Vec<_>>()
         };
         let copy = progress(2, 1, id(1, 5), &[&[1, 2, 3]]);
@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn committed_entries_count_on_any_member() {
         let voter = progress(1, 1, id(1, 5), &[&[1]]);
-        let standby = Progress { committed: id(2, 8), ..progress(2, 2, id(2, 9), &[&[1]]) };
+        let standby = LogProgress { committed: id(2, 8), ..progress(2, 2, id(2, 9), &[&[1]]) };
         assert_eq!(Floor::of(&[voter, standby]), Ok(Floor { term: 2, last: id(2, 8) }));
     }
 
@@ -252,14 +252,14 @@ mod tests {
     /// The expected bytes are those of docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
-        let members = Members::alone(7, "a:1");
-        let progress = Progress { node: 7, term: 3, last: id(2, 9), committed: None, members };
+        let members = MemberSet::alone(7, "a:1");
+        let progress = LogProgress { node: 7, term: 3, last: id(2, 9), committed: None, members };
         let mut bytes = [7u64, 3].map(u64::to_le_bytes).concat();
         bytes.push(1);
         bytes.extend([2u64, 9].map(u64::to_le_bytes).concat());
         bytes.extend([0; 17]);
         bytes.extend(progress.members.encode().unwrap());
         assert_eq!(progress.encode(), bytes);
-        assert_eq!(Progress::decode(bytes.into()), Ok(progress));
+        assert_eq!(LogProgress::decode(bytes.into()), Ok(progress));
     }
 }

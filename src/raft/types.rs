@@ -42,7 +42,7 @@ impl fmt::Debug for Command {
 /// get the same outcome, with one exception: a node reports `Applied` if its copy of the database
 /// is damaged or already has the delta.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum CommandOutcome {
     Applied,
     /// One part of a large delta is stored. The delta is applied when its last part arrives.
     Staged,
@@ -60,7 +60,7 @@ pub enum Outcome {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EntryOutcomes {
     /// Empty for an entry without a command.
-    pub outcomes: Vec<Outcome>,
+    pub outcomes: Vec<CommandOutcome>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -112,7 +112,7 @@ pub(crate) type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
 pub(crate) type VoteAnswer = openraft::raft::VoteResponse<TypeConfig>;
 pub(crate) type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
 pub(crate) type TransferAnswer = openraft::raft::TransferLeaderResponse<TypeConfig>;
-pub(crate) type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
+pub(crate) type RaftWriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 
 /// Answer to an append, as it is sent. Only the leader knows which entries it refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]

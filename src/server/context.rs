@@ -14,7 +14,7 @@ use quire_client::Dial;
 
 use super::admin::schema::SchemaReporter;
 use super::client::records::SessionRecords;
-use super::net::closings::Closings;
+use super::net::closings::CloseLog;
 use super::net::sockets::Sockets;
 
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub struct ConnectionContext {
     pub schema: Option<Arc<SchemaReporter>>,
     pub sessions: Arc<SessionRecords>,
     pub sockets: Arc<Sockets>,
-    pub closings: Arc<Closings>,
+    pub closings: Arc<CloseLog>,
     /// Limits how many requests to change the cluster's members run at a time.
     pub changes: Arc<Semaphore>,
     /// Size limit of a frame after the client's Open request, and of the body of an HTTP request.

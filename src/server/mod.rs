@@ -23,5 +23,5 @@ pub use http::routes::paths as http_paths;
 pub(crate) use net::listen::Callers;
 pub use net::listen::Listener;
 pub(crate) use net::listen::{Listeners, serve};
-pub(crate) use net::own_name::OwnName;
+pub(crate) use net::own_name::NameWatcher;
 pub(crate) use net::sockets::Sockets;

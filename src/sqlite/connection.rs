@@ -24,7 +24,7 @@ use rusqlite::{TransactionState, ffi};
 use quire_base::memory::Account;
 use quire_base::phrases::NOT_AUTHORIZED;
 use quire_base::sql::{self, Verb};
-use quire_base::threads::note_blocking;
+use quire_base::threads::check_may_block;
 use quire_base::{Permission, limits};
 use quire_client::wire::{Value, ValueRef};
 use quire_schema::vector_index::CreateIndex;
@@ -53,15 +53,15 @@ pub(crate) mod statistics;
 mod whole;
 mod writes;
 
-use super::guard::{Guard, Notes, defines_reserved};
+use super::guard::{Guard, AuthorizerFindings, defines_reserved};
 use super::heap::{self, Heap};
 use super::inputs::Inputs;
-use super::link::{Link, Published, Seen, View};
-use super::query::{Prepared, Statement, StatementCache};
-use super::stop::{Cancel, Stop, TimeLimit};
+use super::link::{VfsLink, PublishedDelta, ReadVersion, DatabaseView};
+use super::query::{CachedStatement, Statement, StatementCache};
+use super::stop::{Cancel, StopCheck, TimeLimit};
 use super::temp::TempSpace;
 use super::{SqlText, pragma, tokens, vfs};
-use changes::Recorder;
+use changes::ChangeRecorder;
 use commit_veto::CommitVeto;
 use concurrent::targets::Numbering;
 use concurrent::transcript::Transcriber;
@@ -70,23 +70,23 @@ use cursor::Cursor;
 use error::{rewound, with_cause};
 use foreign_keys::KeyRules;
 use lost_rows::LostRows;
-use rows::{RefusalNotingSink, step_all, tell_columns};
+use rows::{WatchedSink, step_all, send_columns};
 
 pub use batch::BatchStatement;
 pub(crate) use changes::CHANGES_TABLES;
-pub(crate) use concurrent::replay::{OtherWriters, Replayed};
+pub(crate) use concurrent::replay::{OtherWriters, ReplayResult};
 pub use error::SqlError;
 pub use imported::AllRows;
-pub use invocation::{Budget, Invocation, Statements};
+pub use invocation::{StepBudget, Invocation, InvokedSql};
 pub(crate) use once::ID_TABLES;
 pub(crate) use once::RequestClock;
-pub use once::{Request, Retention};
-pub use ran::{Counters, Ran, Surplus};
+pub use once::{OnceRequest, Retention};
+pub use ran::{SessionCounters, ExecSummary, ExtraParams};
 pub(crate) use rows::Column;
 pub use rows::{Columns, Delivery, RowSink};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Described {
+pub struct StatementInfo {
     pub readonly: bool,
     pub explain: bool,
     /// Highest parameter number.
@@ -99,7 +99,7 @@ pub struct Described {
 
 #[derive(Clone)]
 pub struct ConnectionOptions {
-    pub view: View,
+    pub view: DatabaseView,
     /// True when several sessions use the connection.
     pub shared: bool,
     pub transaction_bytes_max: u64,
@@ -119,25 +119,25 @@ pub struct Connection {
     statements: RefCell<StatementCache>,
     raw: rusqlite::Connection,
     /// Declared after `raw`, because SQLite has its address.
-    recorder: Recorder,
+    recorder: ChangeRecorder,
     /// Declared after `raw` for the same reason.
     numbering: Numbering,
     transcriber: Transcriber,
     heap: Heap,
     /// Account that is charged for the connection's memory while no client uses the connection.
     idle: Option<Arc<Account>>,
-    link: Arc<Link>,
+    link: Arc<VfsLink>,
     guard: Guard,
     space: Arc<TempSpace>,
-    stop: Arc<Stop>,
+    stop: Arc<StopCheck>,
     requests: Arc<RequestClock>,
     counters: Arc<SeededCounters>,
     /// Counters after the last statement. `None` if that statement was read-only or did not run.
-    ran: Cell<Option<Ran>>,
+    last_write: Cell<Option<ExecSummary>>,
     /// Set once a client's statement has gone through a table or an index without a key.
     has_scanned: Cell<bool>,
     commit_veto: CommitVeto,
-    statistics: statistics::Statistics,
+    statistics: statistics::PlannerStatistics,
     /// SQLite's `PRAGMA schema_version` that the cached statements were prepared on.
     schema_version: AtomicI64,
     /// A schema version, and true if that schema has the conflict rule FAIL.
@@ -177,7 +177,7 @@ impl Connection {
     }
 
     /// Sets the account that is charged for the connection's memory while no client uses it.
-    pub(crate) fn shared_by(mut self, account: &Arc<Account>) -> Connection {
+    pub(crate) fn with_idle_account(mut self, account: &Arc<Account>) -> Connection {
         self.heap.charge(Some(account));
         self.idle = Some(account.clone());
         self
@@ -193,7 +193,7 @@ impl Connection {
 
     /// Stops charging the connection's memory to the client. Frees SQLite's page cache if the idle
     /// connections together use too much memory.
-    pub(crate) fn put_aside(&self) {
+    pub(crate) fn mark_idle(&self) {
         self.heap.charge(self.idle.as_ref());
         if self.idle.as_ref().is_some_and(|idle| idle.is_beyond_idle()) {
             self.release_cache();
@@ -206,7 +206,7 @@ impl Connection {
         }
     }
 
-    pub fn link(&self) -> &Arc<Link> {
+    pub fn link(&self) -> &Arc<VfsLink> {
         &self.link
     }
 
@@ -226,8 +226,8 @@ impl Connection {
         self.raw.total_changes()
     }
 
-    pub fn notes(&self) -> Notes {
-        self.guard.notes()
+    pub fn findings(&self) -> AuthorizerFindings {
+        self.guard.findings()
     }
 
     /// True once a client may have left a setting or a temporary object on this connection.
@@ -235,11 +235,11 @@ impl Connection {
         self.guard.has_client_state()
     }
 
-    pub fn take_seen(&self) -> Option<Seen> {
+    pub fn take_seen(&self) -> Option<ReadVersion> {
         self.link.take_seen()
     }
 
-    pub fn take_published(&self) -> Vec<Published> {
+    pub fn take_published(&self) -> Vec<PublishedDelta> {
         let published = self.link.take_published();
         self.announce_statistics(&published);
         published
@@ -264,7 +264,7 @@ impl Connection {
 
     /// Takes a client's statement from the cache, or compiles it. Fails if the client may not run
     /// it.
-    fn prepare(&self, sql: SqlText<'_>) -> Result<Prepared, SqlError> {
+    fn prepare(&self, sql: SqlText<'_>) -> Result<CachedStatement, SqlError> {
         let text = self.before_statement(sql)?;
         let cached = self.statements.borrow_mut().take(&text).filter(|it| it.is_reusable);
         let prepared = match cached {
@@ -280,7 +280,7 @@ impl Connection {
     }
 
     /// Lets SQLite prepare `sql`, and finds out which permission the statement needs.
-    fn compile(&self, sql: SqlText<'_>) -> Result<Prepared, SqlError> {
+    fn compile(&self, sql: SqlText<'_>) -> Result<CachedStatement, SqlError> {
         let is_check = pragma::checks_integrity(sql);
         if is_check {
             self.prepare_for_check()?;
@@ -298,7 +298,7 @@ impl Connection {
             Err(error) => Err(error),
         };
         let needed = self.guard.needed(sql, statement.is_readonly(), is_valid)?;
-        let mut prepared = Prepared::new(sql.text, statement, needed);
+        let mut prepared = CachedStatement::new(sql.text, statement, needed);
         prepared.is_reusable = !is_check;
         Ok(prepared)
     }
@@ -306,14 +306,14 @@ impl Connection {
     /// Prepares the connection for the next client statement. Returns the text to prepare.
     fn before_statement<'a>(&self, sql: SqlText<'a>) -> Result<Cow<'a, str>, SqlError> {
         self.begin_statement();
-        self.ran.set(None);
+        self.last_write.set(None);
 
         // After a rewind, SQLite may remember a schema that was never committed. In this order, a
         // rewind either fails the check, or drops the version that the answer will wait for.
         self.link.read_schema_for(sql);
         self.check_valid()?;
         if self.is_autocommit() {
-            self.numbering.note_no_transaction();
+            self.numbering.mark_schema_settled();
         }
         self.follow_statistics()?;
         self.follow_schema(sql)?;
@@ -338,7 +338,7 @@ impl Connection {
             }
             Verb::Create | Verb::Alter => {
                 if defines_reserved(text) && self.guard.permission() != Permission::Node {
-                    self.guard.note_denied("a definition with a reserved name (_quire_...)");
+                    self.guard.record_denial("a definition with a reserved name (_quire_...)");
                     return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
                 }
                 if let Some(index) = CreateIndex::parse(text) {
@@ -346,7 +346,7 @@ impl Connection {
                     return Ok(Cow::Owned(self.stop.uncounted(|| index.for_sqlite(&self.raw))?));
                 }
             }
-            Verb::Analyze => self.statistics.note_statement(sql),
+            Verb::Analyze => self.statistics.mark_if_analyzing(sql),
             // EXPLAIN does not keep a PRAGMA from taking effect.
             Verb::Pragma | Verb::Explain => return self.rewrite_pragma(sql),
             _ => {}
@@ -360,10 +360,10 @@ impl Connection {
         if let Some(instead) = self.switch_foreign_keys(text)? {
             return Ok(Cow::Borrowed(instead));
         }
-        if let Some(instead) = self.note_client_function(text)? {
+        if let Some(instead) = self.declare_client_function(text)? {
             return Ok(Cow::Borrowed(instead));
         }
-        self.statistics.note_statement(sql);
+        self.statistics.mark_if_analyzing(sql);
         if let Some(widened) = self.widen_optimize(text)? {
             return Ok(Cow::Owned(widened));
         }
@@ -372,7 +372,7 @@ impl Connection {
         }
         let Some(replaced) = pragma::replace(text) else { return Ok(Cow::Borrowed(text)) };
         if let Some(timeout) = replaced.busy_timeout {
-            self.guard.note_busy_timeout(timeout);
+            self.guard.record_busy_timeout(timeout);
             self.set_busy_timeout(timeout)?;
         }
         Ok(replaced.sql)
@@ -392,27 +392,27 @@ impl Connection {
     }
 
     /// Prepares `sql` without running it, and returns what SQLite knows about it.
-    pub fn describe(&self, sql: &str) -> Result<Described, SqlError> {
+    pub fn describe(&self, sql: &str) -> Result<StatementInfo, SqlError> {
         let described = self.with_prepared(SqlText::new(sql), |statement| {
-            Ok(Described {
+            Ok(StatementInfo {
                 readonly: statement.is_readonly(),
                 explain: statement.is_explain(),
                 parameters: statement.parameters(),
                 columns: statement.column_count(),
-                needs_own_connection: self.guard.notes().needs_own_connection,
+                needs_own_connection: self.guard.findings().needs_own_connection,
             })
         });
 
         described.or_else(|error| {
-            let notes = self.guard.notes();
-            let needs_own_connection = notes.needs_own_connection;
+            let findings = self.guard.findings();
+            let needs_own_connection = findings.needs_own_connection;
             // On a shared connection, the guard refuses a statement that needs the session's own
             // connection. That refusal is a result here, not an error. The guard's findings
             // identify it, because SQLite's error code depends on what was refused.
-            if self.guard.is_shared() && needs_own_connection && notes.denied.is_none() {
-                return Ok(Described { needs_own_connection, ..Described::default() });
+            if self.guard.is_shared() && needs_own_connection && findings.denied.is_none() {
+                return Ok(StatementInfo { needs_own_connection, ..StatementInfo::default() });
             }
-            Err(self.explain(error))
+            Err(self.add_details(error))
         })
     }
 
@@ -423,8 +423,8 @@ impl Connection {
         sink: &mut dyn RowSink,
     ) -> Result<(), SqlError> {
         let described =
-            self.with_prepared(SqlText::new(sql), |statement| tell_columns(statement, sink));
-        described.map(drop).map_err(|error| self.explain(error))
+            self.with_prepared(SqlText::new(sql), |statement| send_columns(statement, sink));
+        described.map(drop).map_err(|error| self.add_details(error))
     }
 
     pub(crate) fn set_last_insert_rowid(&self, rowid: i64) {
@@ -436,14 +436,14 @@ impl Connection {
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: Surplus,
+        surplus: ExtraParams,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        note_blocking();
+    ) -> Result<ExecSummary, SqlError> {
+        check_may_block();
         let ran = self.step_numbered(sql, params, surplus, sink);
         self.follow_transaction();
 
-        let ran = ran.map_err(|error| self.explain(error));
+        let ran = ran.map_err(|error| self.add_details(error));
         if ran.as_ref().is_err_and(|error| error.primary() == ffi::SQLITE_FULL) {
             self.shrink_temporary_databases();
         }
@@ -459,7 +459,7 @@ impl Connection {
         // The index 0 is `main`.
         for name in (1..).map_while(|index| self.raw.db_name(index).ok()) {
             let read = format!("PRAGMA {}.schema_version", tokens::quoted(&name));
-            if let Err(error) = self.unjudged(|| self.raw.query_row(&read, [], |_| Ok(()))) {
+            if let Err(error) = self.unguarded(|| self.raw.query_row(&read, [], |_| Ok(()))) {
                 tracing::debug!(%error, "cannot roll a temporary database back");
             }
         }
@@ -480,10 +480,10 @@ impl Connection {
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: Surplus,
+        surplus: ExtraParams,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        let mut numbered = self.number(sql, params)?;
+    ) -> Result<ExecSummary, SqlError> {
+        let mut numbered = self.assign_rowids(sql, params)?;
         let is_recorded = self.transcriber.add_step(sql, params, surplus, numbered.as_mut());
         let sql = numbered.as_ref().map_or(sql, |numbered| SqlText::new(&numbered.sql));
 
@@ -506,9 +506,9 @@ impl Connection {
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: Surplus,
+        surplus: ExtraParams,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
+    ) -> Result<ExecSummary, SqlError> {
         let step = |statement: &mut Statement| self.step(sql, statement, params, surplus, sink);
         if sql.control().is_some() {
             // A client that has used up its memory must still be able to end its transaction.
@@ -524,11 +524,11 @@ impl Connection {
         sql: SqlText<'_>,
         statement: &mut Statement,
         params: &[Value],
-        surplus: Surplus,
+        surplus: ExtraParams,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
+    ) -> Result<ExecSummary, SqlError> {
         let parameters = statement.parameters();
-        if surplus == Surplus::Refused && params.len() > parameters {
+        if surplus == ExtraParams::Refused && params.len() > parameters {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
         }
 
@@ -536,19 +536,19 @@ impl Connection {
         // `concurrent/order.rs`.
         self.report_statement(sql, params)?;
         let ran = statement.with_params(params, |statement| self.step_bound(sql, statement, sink));
-        self.note_scan(statement);
+        self.record_scan(statement);
         if let Some(reporter) = &self.numbering.reporter
             && (ran.is_err() || sql.verb == Verb::Rollback)
         {
-            reporter.note_undone();
+            reporter.mark_undone();
             if ran.as_ref().is_err_and(|error| error.primary() == ffi::SQLITE_CONSTRAINT) {
                 // The error reveals a row to the client, but the statement's footprint (the tables
                 // and rows that it uses) does not list that row.
-                reporter.note_statement(None, &[]);
+                reporter.report_statement(None, &[]);
             }
         }
 
-        Ok(Ran { parameters: parameters.min(params.len()), ..ran? })
+        Ok(ExecSummary { parameters: parameters.min(params.len()), ..ran? })
     }
 
     /// Steps a statement that has its parameters. A write gets the safeguards that it needs.
@@ -557,15 +557,15 @@ impl Connection {
         sql: SqlText<'_>,
         statement: &mut Statement,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
+    ) -> Result<ExecSummary, SqlError> {
         if statement.is_readonly() {
             // SQLite counts COMMIT as read-only, so this branch can commit a transaction too.
             let (columns, rows) = self.unless_committed(step_all(statement, sink))?;
-            return Ok(Ran { columns, rows, ..Ran::default() });
+            return Ok(ExecSummary { columns, rows, ..ExecSummary::default() });
         }
 
         if !sql.verb.counts_changes() && sql.verb != Verb::Begin {
-            self.numbering.note_schema_change();
+            self.numbering.mark_schema_changed();
         }
         self.protect_keys(sql)?;
         let step = || {
@@ -593,11 +593,11 @@ impl Connection {
 
     /// Takes the counters after the last statement, even if it failed. `None` if that statement was
     /// read-only or did not run.
-    pub(crate) fn take_ran(&self) -> Option<Ran> {
-        self.ran.take()
+    pub(crate) fn take_last_write(&self) -> Option<ExecSummary> {
+        self.last_write.take()
     }
 
-    fn note_scan(&self, statement: &mut Statement) {
+    fn record_scan(&self, statement: &mut Statement) {
         if statement.take_has_scanned() {
             self.has_scanned.set(true);
         }
@@ -613,12 +613,12 @@ impl Connection {
     }
 
     /// Runs the node's internal SQL, without the checks that `guard.rs` applies to clients' SQL.
-    fn internally(&self, sql: &str) -> Result<(), SqlError> {
-        Ok(self.unjudged(|| self.raw.execute_batch(sql))?)
+    fn execute_internal(&self, sql: &str) -> Result<(), SqlError> {
+        Ok(self.unguarded(|| self.raw.execute_batch(sql))?)
     }
 
     /// Runs `work` without the guard's checks, and without the client's limit of memory.
-    fn unjudged<T>(&self, work: impl FnOnce() -> T) -> T {
+    fn unguarded<T>(&self, work: impl FnOnce() -> T) -> T {
         self.enter();
         self.guard.set_internal(true);
         let done = heap::unlimited(work);
@@ -629,7 +629,7 @@ impl Connection {
     /// Rolls the open transaction back, if there is one. If that fails, the transaction stays open.
     pub fn roll_back(&self) {
         if !self.raw.is_autocommit()
-            && let Err(error) = self.internally("ROLLBACK")
+            && let Err(error) = self.execute_internal("ROLLBACK")
         {
             tracing::debug!(%error, "a rollback failed");
         }
@@ -638,7 +638,7 @@ impl Connection {
 
     /// Adds details to `error`: the database file's error, the exceeded memory limit, or the action
     /// that the guard refused.
-    fn explain(&self, error: SqlError) -> SqlError {
+    fn add_details(&self, error: SqlError) -> SqlError {
         let mut error = with_cause(&self.link, error);
         if error.primary() == ffi::SQLITE_NOMEM
             && let Some(exhausted) = self.heap.take_refused()
@@ -659,7 +659,7 @@ impl Connection {
             error = SqlError::new(ffi::SQLITE_CONSTRAINT_FOREIGNKEY, &self.commit_veto.reason());
         }
 
-        if let Some(what) = self.guard.notes().denied {
+        if let Some(what) = self.guard.findings().denied {
             // SQLite reports a refused function with a different code and text than a refused
             // action. The client gets the same code for both.
             error.code = ffi::SQLITE_AUTH;

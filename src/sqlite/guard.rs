@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use rusqlite::ffi::SQLITE_ATTACH;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
-use super::verdict::Verdict;
+use super::verdict::ActionVerdict;
 use super::{SqlText, pragma};
 use quire_base::Permission;
 use quire_base::sql::RESERVED_PREFIX;
@@ -32,7 +32,7 @@ use quire_base::sql::{self, Verb};
 /// is not prepared again, so the authorizer finds nothing. Statements that are denied or that set
 /// `keeps_connection` are never cached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Notes {
+pub struct AuthorizerFindings {
     pub needs_own_connection: bool,
     /// True when the statement changes state that outlives the transaction, such as a temp table.
     pub keeps_connection: bool,
@@ -49,33 +49,33 @@ const SESSION_FUNCTIONS: &[&str] = &["last_insert_rowid", "changes", "total_chan
 
 const DENIED_FUNCTIONS: &[&str] = &["load_extension", "fts3_tokenizer"];
 
-fn judge(action: &AuthAction<'_>, shared: bool) -> Verdict {
+fn judge(action: &AuthAction<'_>, shared: bool) -> ActionVerdict {
     match action {
         // SQLite passes no name unless it is a literal.
-        AuthAction::Unknown { code: SQLITE_ATTACH, .. } => Verdict::Deny(
+        AuthAction::Unknown { code: SQLITE_ATTACH, .. } => ActionVerdict::Deny(
             "ATTACH of a parameter or an expression: write ':memory:' or '', because no file can \
              be attached"
                 .to_owned(),
         ),
-        AuthAction::Unknown { code, .. } => Verdict::Deny(format!("action {code}")),
-        AuthAction::Attach { filename: "" | ":memory:" } => Verdict::Own { keeps: true },
+        AuthAction::Unknown { code, .. } => ActionVerdict::Deny(format!("action {code}")),
+        AuthAction::Attach { filename: "" | ":memory:" } => ActionVerdict::Own { keeps: true },
         // The reason is logged, and a file's name may hold a key. VACUUM INTO attaches its target.
-        AuthAction::Attach { .. } => Verdict::Deny(
+        AuthAction::Attach { .. } => ActionVerdict::Deny(
             "ATTACH or VACUUM INTO a file: for a copy of the database, run `quire dump`".to_owned(),
         ),
-        AuthAction::Detach { .. } => Verdict::Own { keeps: true },
+        AuthAction::Detach { .. } => ActionVerdict::Own { keeps: true },
         AuthAction::Transaction { .. } | AuthAction::Savepoint { .. } => {
-            Verdict::Own { keeps: false }
+            ActionVerdict::Own { keeps: false }
         }
         AuthAction::CreateTempTable { .. }
         | AuthAction::CreateTempView { .. }
         | AuthAction::CreateTempTrigger { .. }
-        | AuthAction::CreateTempIndex { .. } => Verdict::Own { keeps: true },
+        | AuthAction::CreateTempIndex { .. } => ActionVerdict::Own { keeps: true },
         AuthAction::Pragma { pragma_name, pragma_value } => {
             pragma::judge(pragma_name, *pragma_value, shared)
         }
         AuthAction::Function { function_name } => judge_function(function_name),
-        _ => Verdict::Allow,
+        _ => ActionVerdict::Allow,
     }
 }
 
@@ -198,29 +198,29 @@ fn creates(action: &AuthAction<'_>) -> bool {
     )
 }
 
-fn judge_function(name: &str) -> Verdict {
+fn judge_function(name: &str) -> ActionVerdict {
     let is = |list: &[&str]| is_any(name, list);
     if is(DENIED_FUNCTIONS) {
-        Verdict::Deny(format!("function {name}"))
+        ActionVerdict::Deny(format!("function {name}"))
     } else if is(SESSION_FUNCTIONS) {
-        Verdict::Own { keeps: false }
+        ActionVerdict::Own { keeps: false }
     } else {
-        Verdict::Allow
+        ActionVerdict::Allow
     }
 }
 
 #[derive(Clone)]
 pub(crate) struct Guard {
     shared: bool,
-    seen: Arc<SeenByAuthorizer>,
+    seen: Arc<AuthorizerState>,
 }
 
 #[derive(Default)]
-struct SeenByAuthorizer {
-    /// Set while `notes` is not empty. Most statements read only this flag and need not lock
-    /// `notes`.
-    noted: AtomicBool,
-    notes: Mutex<Notes>,
+struct AuthorizerState {
+    /// Set while `findings` is not empty. Most statements read only this flag and need not lock
+    /// `findings`.
+    has_findings: AtomicBool,
+    findings: Mutex<AuthorizerFindings>,
     internal: AtomicBool,
     /// Set, and never cleared, once a client may have left state on the connection.
     has_client_state: AtomicBool,
@@ -304,7 +304,7 @@ impl Guard {
     #[inline]
     pub(crate) fn allows(&self, needed: Permission) -> bool {
         if needed > self.permission() {
-            self.note_denied(&lacks(needed));
+            self.record_denial(&lacks(needed));
         }
         needed <= self.permission()
     }
@@ -319,20 +319,20 @@ impl Guard {
         self.seen.needed.set(Permission::Read);
         self.seen.writes_main.store(false, Ordering::Relaxed);
         self.seen.names_new_table.store(false, Ordering::Relaxed);
-        if self.has_notes() {
-            self.note(|notes| *notes = Notes::default());
-            self.seen.noted.store(false, Ordering::Relaxed);
+        if self.has_findings() {
+            self.update_findings(|findings| *findings = AuthorizerFindings::default());
+            self.seen.has_findings.store(false, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn notes(&self) -> Notes {
-        if self.has_notes() { self.seen.notes.lock().clone() } else { Notes::default() }
+    pub(crate) fn findings(&self) -> AuthorizerFindings {
+        if self.has_findings() { self.seen.findings.lock().clone() } else { AuthorizerFindings::default() }
     }
 
     /// True when the prepared statement changes state that outlives the transaction.
     #[inline]
     pub(crate) fn keeps_connection(&self) -> bool {
-        self.has_notes() && self.notes().keeps_connection
+        self.has_findings() && self.findings().keeps_connection
     }
 
     pub(crate) fn has_client_state(&self) -> bool {
@@ -346,29 +346,29 @@ impl Guard {
     }
 
     #[inline]
-    fn has_notes(&self) -> bool {
-        self.seen.noted.load(Ordering::Relaxed)
+    fn has_findings(&self) -> bool {
+        self.seen.has_findings.load(Ordering::Relaxed)
     }
 
-    fn note(&self, with: impl FnOnce(&mut Notes)) {
-        with(&mut self.seen.notes.lock());
-        self.seen.noted.store(true, Ordering::Relaxed);
+    fn update_findings(&self, with: impl FnOnce(&mut AuthorizerFindings)) {
+        with(&mut self.seen.findings.lock());
+        self.seen.has_findings.store(true, Ordering::Relaxed);
     }
 
     /// Records why the statement is refused. The first reason counts.
-    pub(crate) fn note_denied(&self, what: &str) {
-        self.note(|notes| {
-            notes.denied.get_or_insert(what.to_owned());
+    pub(crate) fn record_denial(&self, what: &str) {
+        self.update_findings(|findings| {
+            findings.denied.get_or_insert(what.to_owned());
         });
     }
 
-    pub(crate) fn note_busy_timeout(&self, timeout: Duration) {
-        self.note(|notes| notes.busy_timeout = Some(timeout));
+    pub(crate) fn record_busy_timeout(&self, timeout: Duration) {
+        self.update_findings(|findings| findings.busy_timeout = Some(timeout));
     }
 
     /// Makes SQLite leave out these tables if the next statement runs ANALYZE.
     pub(crate) fn skip_analysis_of(&self, tables: Vec<String>) {
-        self.note(|notes| notes.unanalyzed = tables);
+        self.update_findings(|findings| findings.unanalyzed = tables);
     }
 
     /// Allows everything while `internal` is set, for statements of the node itself.
@@ -395,22 +395,22 @@ impl Guard {
 
         let verdict = match judge(&context.action, self.shared) {
             _ if super::heap::is_stack_too_deep() => {
-                Verdict::Deny("a statement that is nested this deeply".to_owned())
+                ActionVerdict::Deny("a statement that is nested this deeply".to_owned())
             }
-            _ if needed > self.permission() => Verdict::Deny(lacks(needed)),
-            Verdict::Allow if self.is_unwanted_analysis(&context.action) => Verdict::Ignore,
+            _ if needed > self.permission() => ActionVerdict::Deny(lacks(needed)),
+            ActionVerdict::Allow if self.is_unwanted_analysis(&context.action) => ActionVerdict::Ignore,
             // SQLite reports `CREATE TABLE temp.t` as `CreateTable`, not as `CreateTempTable`.
-            Verdict::Allow if context.database_name == Some("temp") && creates(&context.action) => {
-                Verdict::Own { keeps: true }
+            ActionVerdict::Allow if context.database_name == Some("temp") && creates(&context.action) => {
+                ActionVerdict::Own { keeps: true }
             }
             verdict => verdict,
         };
         match verdict {
-            Verdict::Allow => Authorization::Allow,
-            Verdict::Ignore => Authorization::Ignore,
-            Verdict::Own { keeps } => self.own(keeps),
-            Verdict::Deny(what) => {
-                self.note_denied(&what);
+            ActionVerdict::Allow => Authorization::Allow,
+            ActionVerdict::Ignore => Authorization::Ignore,
+            ActionVerdict::Own { keeps } => self.require_own_connection(keeps),
+            ActionVerdict::Deny(what) => {
+                self.record_denial(&what);
                 Authorization::Deny
             }
         }
@@ -436,13 +436,13 @@ impl Guard {
 
     fn is_unwanted_analysis(&self, action: &AuthAction<'_>) -> bool {
         matches!(action, AuthAction::Analyze { table_name }
-            if self.notes().unanalyzed.iter().any(|it| it == table_name))
+            if self.findings().unanalyzed.iter().any(|it| it == table_name))
     }
 
-    pub(super) fn own(&self, keeps: bool) -> Authorization {
-        self.note(|notes| {
-            notes.needs_own_connection = true;
-            notes.keeps_connection |= keeps;
+    pub(super) fn require_own_connection(&self, keeps: bool) -> Authorization {
+        self.update_findings(|findings| {
+            findings.needs_own_connection = true;
+            findings.keeps_connection |= keeps;
         });
         if self.shared {
             return Authorization::Deny;
@@ -459,10 +459,10 @@ mod tests {
     #[test]
     fn only_nameless_databases_are_attached() {
         let attach = |filename| judge(&AuthAction::Attach { filename }, true);
-        assert_eq!(attach(":memory:"), Verdict::Own { keeps: true });
-        assert!(matches!(attach("x.db"), Verdict::Deny(_)));
+        assert_eq!(attach(":memory:"), ActionVerdict::Own { keeps: true });
+        assert!(matches!(attach("x.db"), ActionVerdict::Deny(_)));
         let unknown = AuthAction::Unknown { code: 24, arg1: None, arg2: None };
-        assert!(matches!(judge(&unknown, true), Verdict::Deny(_)));
+        assert!(matches!(judge(&unknown, true), ActionVerdict::Deny(_)));
     }
     #[test]
     fn reserved_names_in_definitions() {

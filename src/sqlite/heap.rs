@@ -26,17 +26,17 @@ use parking_lot::Mutex;
 use rusqlite::ffi;
 
 use quire_base::limits;
-use quire_base::memory::{Account, Exhausted};
+use quire_base::memory::{Account, MemoryExhausted};
 
 /// A heap takes bytes from its account in multiples of this size.
 const STEP_BYTES: u64 = 64 << 10;
 
-/// Value of `Usage::taken` (the bytes taken from the account) for a heap without an account.
+/// Value of `HeapUsage::taken` (the bytes taken from the account) for a heap without an account.
 const UNCOUNTED: u64 = u64::MAX;
 
-struct Usage {
-    /// Bytes allocated, plus 1 for each [`Heap`] and thread that refers to this `Usage`. So the
-    /// number is also a reference count: the `Usage` is freed when it reaches 0.
+struct HeapUsage {
+    /// Bytes allocated, plus 1 for each [`Heap`] and thread that refers to this `HeapUsage`. So the
+    /// number is also a reference count: the `HeapUsage` is freed when it reaches 0.
     used: AtomicU64,
     taken: AtomicU64,
     payer: Mutex<Payer>,
@@ -46,10 +46,10 @@ struct Usage {
 struct Payer {
     account: Option<Arc<Account>>,
     /// Reason of the last failed allocation.
-    refused: Option<Exhausted>,
+    refused: Option<MemoryExhausted>,
 }
 
-pub(crate) struct Heap(NonNull<Usage>);
+pub(crate) struct Heap(NonNull<HeapUsage>);
 
 // SAFETY: the counters are atomic or behind a lock.
 unsafe impl Send for Heap {}
@@ -57,9 +57,9 @@ unsafe impl Send for Heap {}
 unsafe impl Sync for Heap {}
 
 /// Heap in use on a thread.
-struct Current {
+struct ThreadHeap {
     /// Counters of the selected heap. Null if this thread has not entered a heap.
-    usage: Cell<*const Usage>,
+    usage: Cell<*const HeapUsage>,
     /// Set while the account's limit does not apply.
     unlimited: Cell<bool>,
     /// Countdown to the allocation that fails, for tests. 0: none fails.
@@ -70,8 +70,8 @@ struct Current {
 }
 
 thread_local! {
-    static CURRENT: Current = const {
-        Current {
+    static CURRENT: ThreadHeap = const {
+        ThreadHeap {
             usage: Cell::new(ptr::null()),
             unlimited: Cell::new(false),
             failing: Cell::new(0),
@@ -80,7 +80,7 @@ thread_local! {
     };
 }
 
-impl Usage {
+impl HeapUsage {
     /// Counts `bytes` before their allocation. Returns false when the account refuses them.
     fn add(&self, bytes: u64, unlimited: bool) -> bool {
         let used = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes;
@@ -124,7 +124,7 @@ impl Usage {
 ///
 /// # Safety
 /// The bytes must have been counted in `usage`. The caller must not use `usage` afterwards.
-unsafe fn remove(usage: *const Usage, bytes: u64) {
+unsafe fn remove(usage: *const HeapUsage, bytes: u64) {
     // SAFETY: the counters exist until the bytes are removed, below.
     let counters = unsafe { &*usage };
     let left = counters.used.load(Ordering::Relaxed).saturating_sub(bytes);
@@ -142,11 +142,11 @@ impl Heap {
     /// Creates counters for a connection that is about to be opened. They have no account yet.
     pub(crate) fn new() -> Heap {
         let (used, taken) = (AtomicU64::new(1), AtomicU64::new(UNCOUNTED));
-        let usage = Box::new(Usage { used, taken, payer: Mutex::default() });
+        let usage = Box::new(HeapUsage { used, taken, payer: Mutex::default() });
         Heap(NonNull::from(Box::leak(usage)))
     }
 
-    fn usage(&self) -> &Usage {
+    fn usage(&self) -> &HeapUsage {
         // SAFETY: this heap holds a reference in `used`, so the counters exist.
         unsafe { self.0.as_ref() }
     }
@@ -193,7 +193,7 @@ impl Heap {
     }
 
     /// Returns the reason of the last refused allocation since the previous call.
-    pub(crate) fn take_refused(&self) -> Option<Exhausted> {
+    pub(crate) fn take_refused(&self) -> Option<MemoryExhausted> {
         self.usage().payer.lock().refused.take()
     }
 }
@@ -206,10 +206,10 @@ impl Drop for Heap {
     }
 }
 
-impl Current {
+impl ThreadHeap {
     /// Switches this thread to the counters `to`, and releases the previous counters. Unless `to`
     /// is null, the caller must already have added 1 to its `used` for this thread.
-    fn leave(&self, to: *const Usage) {
+    fn leave(&self, to: *const HeapUsage) {
         let before = self.usage.replace(to);
         if !before.is_null() {
             // SAFETY: `Heap::enter` added 1 to `used` for this thread.
@@ -235,10 +235,10 @@ fn stack_address() -> usize {
 
 /// True when SQLite uses more of this thread's stack than a statement may.
 pub(crate) fn is_stack_too_deep() -> bool {
-    CURRENT.try_with(Current::is_too_deep).unwrap_or(false)
+    CURRENT.try_with(ThreadHeap::is_too_deep).unwrap_or(false)
 }
 
-impl Drop for Current {
+impl Drop for ThreadHeap {
     fn drop(&mut self) {
         self.leave(ptr::null());
     }
@@ -247,14 +247,14 @@ impl Drop for Current {
 /// Runs `work` without the memory limit. For example, COMMIT and ROLLBACK must work even when the
 /// client has reached its limit.
 pub(crate) fn unlimited<T>(work: impl FnOnce() -> T) -> T {
-    struct Before(bool);
+    struct LimitGuard(bool);
     let set = |unlimited| CURRENT.try_with(|current| current.unlimited.replace(unlimited));
-    impl Drop for Before {
+    impl Drop for LimitGuard {
         fn drop(&mut self) {
             let _ = CURRENT.try_with(|current| current.unlimited.set(self.0));
         }
     }
-    let _before = Before(set(true).unwrap_or(false));
+    let _before = LimitGuard(set(true).unwrap_or(false));
     work()
 }
 
@@ -268,15 +268,15 @@ pub fn fail_allocation(nth: u32) -> u32 {
 
 /// Header in front of each allocation.
 #[repr(C, align(16))]
-struct Head {
-    usage: *const Usage,
+struct AllocationHeader {
+    usage: *const HeapUsage,
     /// Bytes after the header.
     size: usize,
 }
 
 /// Returns the layout of an allocation with `size` bytes after its header.
 fn layout(size: usize) -> Option<Layout> {
-    Layout::from_size_align(size.checked_add(size_of::<Head>())?, align_of::<Head>()).ok()
+    Layout::from_size_align(size.checked_add(size_of::<AllocationHeader>())?, align_of::<AllocationHeader>()).ok()
 }
 
 fn rounded(size: c_int) -> Option<usize> {
@@ -287,9 +287,9 @@ fn rounded(size: c_int) -> Option<usize> {
 ///
 /// # Safety
 /// `memory` must come from [`x_malloc`] or [`x_realloc`] and must not be freed yet.
-unsafe fn head(memory: *mut c_void) -> *mut Head {
+unsafe fn head(memory: *mut c_void) -> *mut AllocationHeader {
     // SAFETY: by the contract above, a header precedes `memory`.
-    unsafe { memory.cast::<Head>().sub(1) }
+    unsafe { memory.cast::<AllocationHeader>().sub(1) }
 }
 
 unsafe extern "C" fn x_malloc(size: c_int) -> *mut c_void {
@@ -306,14 +306,14 @@ unsafe extern "C" fn x_malloc(size: c_int) -> *mut c_void {
     let Some(usage) = counted.unwrap_or(Some(ptr::null())) else { return ptr::null_mut() };
     // SAFETY: the layout is at least as large as a header, which is written at its start.
     unsafe {
-        let memory = alloc(layout).cast::<Head>();
+        let memory = alloc(layout).cast::<AllocationHeader>();
         if memory.is_null() {
             if !usage.is_null() {
                 remove(usage, layout.size() as u64);
             }
             return ptr::null_mut();
         }
-        memory.write(Head { usage, size });
+        memory.write(AllocationHeader { usage, size });
         memory.add(1).cast()
     }
 }
@@ -325,7 +325,7 @@ unsafe extern "C" fn x_free(memory: *mut c_void) {
     // SAFETY: SQLite frees each allocation of this allocator once.
     unsafe {
         let head = head(memory);
-        let Head { usage, size } = head.read();
+        let AllocationHeader { usage, size } = head.read();
         let Some(layout) = layout(size) else { return };
         dealloc(head.cast(), layout);
         if !usage.is_null() {
@@ -340,7 +340,7 @@ unsafe extern "C" fn x_realloc(memory: *mut c_void, size: c_int) -> *mut c_void 
     // as long as the allocation.
     unsafe {
         let head = head(memory);
-        let Head { usage, size } = head.read();
+        let AllocationHeader { usage, size } = head.read();
         let (Some(old), Some(new)) = (layout(size), layout(new_size)) else {
             return ptr::null_mut();
         };
@@ -351,7 +351,7 @@ unsafe extern "C" fn x_realloc(memory: *mut c_void, size: c_int) -> *mut c_void 
         if fails || !usage.is_null() && more > 0 && !(*usage).add(more, unlimited) {
             return ptr::null_mut();
         }
-        let moved = realloc(head.cast(), old, new.size()).cast::<Head>();
+        let moved = realloc(head.cast(), old, new.size()).cast::<AllocationHeader>();
         let less =
             if moved.is_null() { more } else { old.size().saturating_sub(new.size()) as u64 };
         if !usage.is_null() && less > 0 {

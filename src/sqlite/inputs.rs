@@ -53,14 +53,14 @@ impl Inputs {
     /// Runs a statement, or the next slice of it. It gets the inputs that are known, and adds
     /// others.
     pub(super) fn supply<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        struct Lent<'a>(&'a mut Inputs);
-        impl Drop for Lent<'_> {
+        struct SupplyGuard<'a>(&'a mut Inputs);
+        impl Drop for SupplyGuard<'_> {
             fn drop(&mut self) {
                 *self.0 = SUPPLIED.take().unwrap_or_default();
             }
         }
         SUPPLIED.set(Some(std::mem::take(self)));
-        let _lent = Lent(self);
+        let _lent = SupplyGuard(self);
         work()
     }
 

@@ -1,5 +1,5 @@
-//! State that a connection shares with its database file in the VFS. A `Link` has the store, the
-//! `View`, the permission to write, and the versions that the connection read and published.
+//! State that a connection shares with its database file in the VFS. A `VfsLink` has the store, the
+//! `DatabaseView`, the permission to write, and the versions that the connection read and published.
 //!
 //! A transaction *holds* the version that it reads. After a commit, it holds the new version.
 //!
@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use quire_base::planted::{Bug, planted};
-use quire_store::pages::{PagesError, Point, Snapshot, Store, Waiting};
+use quire_store::pages::{PagesError, Point, Snapshot, Store, VersionWait};
 
 use super::SqlText;
 use super::concurrent::loaded::LoadedPages;
@@ -29,7 +29,7 @@ pub(crate) fn schema_cookie(snapshot: &Snapshot) -> Result<i64, PagesError> {
 
 /// Version that a connection's transactions begin on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum View {
+pub enum DatabaseView {
     /// The head, which Raft may not have committed. Only this view can change the database.
     Head,
     /// The applied version. This view never writes.
@@ -40,63 +40,63 @@ pub enum View {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Seen {
+pub struct ReadVersion {
     pub epoch: u64,
     pub version: u64,
 }
 
-pub struct Published {
+pub struct PublishedDelta {
     pub point: Point,
     pub epoch: u64,
     /// Handle to wait until the delta is applied, or dropped by a rewind.
-    pub waiting: Waiting,
+    pub waiting: VersionWait,
 }
 
 #[derive(Default)]
-struct LinkNotes {
-    /// Newest version that was read since [`Link::take_seen`]. A replay can return to an older one.
-    seen: Option<Seen>,
+struct VfsLinkState {
+    /// Newest version that was read since [`VfsLink::take_seen`]. A replay can return to an older one.
+    seen: Option<ReadVersion>,
     /// Last version that the connection held. Unlike `seen`, this field is never cleared.
-    held: Option<Seen>,
+    held: Option<ReadVersion>,
     /// Version for which the connection's cached schema is valid.
-    schema: Option<Seen>,
-    published: Vec<Published>,
+    schema: Option<ReadVersion>,
+    published: Vec<PublishedDelta>,
     error: Option<PagesError>,
-    /// Snapshot on its way out of a transaction or into one: see `Link::moves_snapshot`.
+    /// Snapshot on its way out of a transaction or into one: see `VfsLink::moves_snapshot`.
     moved: Option<Snapshot>,
 }
 
-pub struct Link {
+pub struct VfsLink {
     store: Arc<Store>,
     /// Value of [`Store::names_lost`] when the connection was opened.
     names_lost: u64,
-    view: View,
+    view: DatabaseView,
     may_write: AtomicBool,
     is_private: AtomicBool,
     /// Set while a connection of the head runs a query outside of a transaction.
     reads_applied: AtomicBool,
-    /// Set while the file takes its snapshot from `LinkNotes::moved`, and leaves it there. So a
+    /// Set while the file takes its snapshot from `VfsLinkState::moved`, and leaves it there. So a
     /// replay can return to the snapshot of a transaction that it has rolled back.
     moves_snapshot: AtomicBool,
     transaction_bytes_max: u64,
     /// Set when a transaction has passed that limit, until its error is made.
     is_too_large: AtomicBool,
-    notes: Mutex<LinkNotes>,
-    /// Copy of the epoch of `LinkNotes::held`, or 0. Each statement checks it without a lock.
+    state: Mutex<VfsLinkState>,
+    /// Copy of the epoch of `VfsLinkState::held`, or 0. Each statement checks it without a lock.
     held_epoch: AtomicU64,
     /// Set while the connection's transaction holds a version.
     holds: AtomicBool,
-    /// Set while `LinkNotes::error` has an error.
+    /// Set while `VfsLinkState::error` has an error.
     failed: AtomicBool,
     /// Set when the running statement has committed and published a new version.
     committed: AtomicBool,
     pub(super) loaded: LoadedPages,
 }
 
-impl Link {
-    /// Creates a link to `store`. The link may write only after [`Link::allow_write`].
-    pub fn new(store: Arc<Store>, view: View, transaction_bytes_max: u64) -> Arc<Link> {
-        Arc::new(Link {
+impl VfsLink {
+    /// Creates a link to `store`. The link may write only after [`VfsLink::allow_write`].
+    pub fn new(store: Arc<Store>, view: DatabaseView, transaction_bytes_max: u64) -> Arc<VfsLink> {
+        Arc::new(VfsLink {
             names_lost: store.names_lost(),
             store,
             view,
@@ -106,7 +106,7 @@ impl Link {
             moves_snapshot: AtomicBool::new(false),
             transaction_bytes_max,
             is_too_large: AtomicBool::new(false),
-            notes: Mutex::default(),
+            state: Mutex::default(),
             held_epoch: AtomicU64::new(0),
             holds: AtomicBool::new(false),
             failed: AtomicBool::new(false),
@@ -126,7 +126,7 @@ impl Link {
         self.store.node_end().has_ended() || self.store.names_lost() != self.names_lost
     }
 
-    pub fn view(&self) -> View {
+    pub fn view(&self) -> DatabaseView {
         self.view
     }
 
@@ -172,7 +172,7 @@ impl Link {
     }
 
     fn reads_head(&self) -> bool {
-        self.view == View::Head && !self.is_private() && !self.reads_applied.load(Ordering::Relaxed)
+        self.view == DatabaseView::Head && !self.is_private() && !self.reads_applied.load(Ordering::Relaxed)
     }
 
     /// Returns the snapshot for a new transaction.
@@ -186,7 +186,7 @@ impl Link {
         self.moves_snapshot.store(true, Ordering::Relaxed);
         end();
         self.moves_snapshot.store(false, Ordering::Relaxed);
-        self.notes.lock().moved.take()
+        self.state.lock().moved.take()
     }
 
     /// Runs `read`, the first read of a transaction. The transaction gets `snapshot`.
@@ -195,25 +195,25 @@ impl Link {
         snapshot: Option<Snapshot>,
         read: impl FnOnce() -> T,
     ) -> T {
-        self.notes.lock().moved = snapshot;
+        self.state.lock().moved = snapshot;
         self.moves_snapshot.store(true, Ordering::Relaxed);
         let done = read();
         self.taking_snapshot(|| ());
         done
     }
 
-    /// While [`Link::taking_snapshot`] or [`Link::beginning_on`] runs, swaps the file's snapshot
+    /// While [`VfsLink::taking_snapshot`] or [`VfsLink::beginning_on`] runs, swaps the file's snapshot
     /// with the one that they move.
     #[inline]
     pub(super) fn move_snapshot(&self, of_file: Option<Snapshot>) -> Option<Snapshot> {
         let moves = self.moves_snapshot.load(Ordering::Relaxed);
-        moves.then(|| std::mem::replace(&mut self.notes.lock().moved, of_file)).flatten()
+        moves.then(|| std::mem::replace(&mut self.state.lock().moved, of_file)).flatten()
     }
 
     /// Records that a transaction began on this snapshot.
-    pub(crate) fn note_seen(&self, snapshot: &Snapshot) {
-        let seen = Seen { version: snapshot.point().version, epoch: snapshot.epoch() };
-        self.hold(&mut self.notes.lock(), seen);
+    pub(crate) fn record_snapshot(&self, snapshot: &Snapshot) {
+        let seen = ReadVersion { version: snapshot.point().version, epoch: snapshot.epoch() };
+        self.hold(&mut self.state.lock(), seen);
     }
 
     /// Counts the version that `sql` is about to begin on as read. SQLite can answer from its
@@ -221,24 +221,24 @@ impl Link {
     #[inline]
     pub(super) fn read_schema_for(&self, sql: SqlText<'_>) {
         // A snapshot was recorded when it was taken, and a reader has only applied versions.
-        if self.view == View::Applied || self.holds_version() || sql.control().is_some() {
+        if self.view == DatabaseView::Applied || self.holds_version() || sql.control().is_some() {
             return;
         }
         let newest = Some(self.newest()).filter(|_| !planted(Bug::CachedSchemaUnread));
-        let mut notes = self.notes.lock();
-        notes.seen = notes.seen.max(newest);
+        let mut state = self.state.lock();
+        state.seen = state.seen.max(newest);
     }
 
-    pub(crate) fn note_published(&self, snapshot: &Snapshot, waiting: Waiting) {
+    pub(crate) fn record_published(&self, snapshot: &Snapshot, waiting: VersionWait) {
         let (point, epoch) = (snapshot.point(), snapshot.epoch());
-        let mut notes = self.notes.lock();
+        let mut state = self.state.lock();
         // A cached schema that was valid before the commit is also valid for the new version,
         // because this connection made all the changes itself.
-        if notes.schema.is_some() && notes.schema == notes.held {
-            notes.schema = Some(Seen { version: point.version, epoch });
+        if state.schema.is_some() && state.schema == state.held {
+            state.schema = Some(ReadVersion { version: point.version, epoch });
         }
-        self.hold(&mut notes, Seen { version: point.version, epoch });
-        notes.published.push(Published { point, epoch, waiting });
+        self.hold(&mut state, ReadVersion { version: point.version, epoch });
+        state.published.push(PublishedDelta { point, epoch, waiting });
         self.committed.store(true, Ordering::Relaxed);
     }
 
@@ -248,9 +248,9 @@ impl Link {
         self.committed.load(Ordering::Relaxed)
     }
 
-    fn hold(&self, notes: &mut LinkNotes, seen: Seen) {
-        notes.seen = notes.seen.max(Some(seen));
-        notes.held = Some(seen);
+    fn hold(&self, state: &mut VfsLinkState, seen: ReadVersion) {
+        state.seen = state.seen.max(Some(seen));
+        state.held = Some(seen);
         self.holds.store(true, Ordering::Relaxed);
         self.held_epoch.store(seen.epoch, Ordering::Relaxed);
     }
@@ -274,12 +274,12 @@ impl Link {
     /// while the head may have another schema.
     pub(super) fn has_schema_beyond(&self, cookie: i64) -> bool {
         let of_head = || self.store.snapshot_head().and_then(|head| schema_cookie(&head));
-        self.view == View::Head && !self.reads_head() && of_head().ok() != Some(cookie)
+        self.view == DatabaseView::Head && !self.reads_head() && of_head().ok() != Some(cookie)
     }
 
     /// True when the open transaction no longer reads the newest version. It can commit a write
     /// only after a replay has moved it to head.
-    pub(crate) fn is_overtaken(&self) -> bool {
+    pub(crate) fn is_behind_head(&self) -> bool {
         self.holds_version() && self.held() != Some(self.newest())
     }
 
@@ -290,71 +290,71 @@ impl Link {
     #[inline]
     pub fn was_rewound(&self) -> bool {
         // Applied versions are never dropped. Neither are versions of the current epoch.
-        self.view == View::Head
+        self.view == DatabaseView::Head
             && self.held_epoch.load(Ordering::Relaxed) != self.store.epoch()
-            && self.held().is_some_and(|held| !self.store.stands(held.epoch, held.version))
+            && self.held().is_some_and(|held| !self.store.survives(held.epoch, held.version))
             && !planted(Bug::ConnectionReused)
     }
 
     /// Records why a call to the database file failed. The VFS can give SQLite only an error code.
-    pub(crate) fn note_error(&self, error: PagesError) {
-        let noted = &mut self.notes.lock().error;
+    pub(crate) fn record_error(&self, error: PagesError) {
+        let recorded = &mut self.state.lock().error;
         // A later error must not replace `Ended` (the node stopped during a commit). That error
         // tells the client that the outcome of the commit is unknown.
-        if !matches!(noted, Some(PagesError::Ended)) {
-            *noted = Some(error);
+        if !matches!(recorded, Some(PagesError::Ended)) {
+            *recorded = Some(error);
         }
         self.failed.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the newest version that was read since [`Link::take_seen`] was called.
-    pub fn seen(&self) -> Option<Seen> {
-        self.notes.lock().seen
+    /// Returns the newest version that was read since [`VfsLink::take_seen`] was called.
+    pub fn seen(&self) -> Option<ReadVersion> {
+        self.state.lock().seen
     }
 
     /// Returns the newest version that was read since the previous call.
-    pub fn take_seen(&self) -> Option<Seen> {
-        self.notes.lock().seen.take()
+    pub fn take_seen(&self) -> Option<ReadVersion> {
+        self.state.lock().seen.take()
     }
 
     /// Returns the last version that the connection held. The connection loaded its schema from
     /// this version or from one of its ancestors.
-    pub fn held(&self) -> Option<Seen> {
-        self.notes.lock().held
+    pub fn held(&self) -> Option<ReadVersion> {
+        self.state.lock().held
     }
 
     /// Returns the version that a new transaction would begin on.
-    pub(super) fn newest(&self) -> Seen {
+    pub(super) fn newest(&self) -> ReadVersion {
         let epoch = self.store.epoch();
         let point = if self.reads_head() { self.store.head() } else { self.store.applied() };
-        Seen { version: point.version, epoch }
+        ReadVersion { version: point.version, epoch }
     }
 
     /// True when the cached schema is known to be valid for the version that the next statement
     /// reads.
     pub(crate) fn knows_schema(&self) -> bool {
         let (schema, held) = {
-            let notes = self.notes.lock();
-            (notes.schema, notes.held)
+            let state = self.state.lock();
+            (state.schema, state.held)
         };
         let next = if self.holds_version() { held } else { Some(self.newest()) };
         schema == next
     }
 
     /// Records that the cached schema is valid for the last version that the connection held.
-    pub(crate) fn note_schema(&self) {
-        let mut notes = self.notes.lock();
-        notes.schema = notes.held;
+    pub(crate) fn mark_schema_valid(&self) {
+        let mut state = self.state.lock();
+        state.schema = state.held;
     }
 
-    pub fn take_published(&self) -> Vec<Published> {
-        std::mem::take(&mut self.notes.lock().published)
+    pub fn take_published(&self) -> Vec<PublishedDelta> {
+        std::mem::take(&mut self.state.lock().published)
     }
 
     /// Returns the last error of the file since the previous call.
     pub(crate) fn take_error(&self) -> Option<PagesError> {
         self.failed.store(false, Ordering::Relaxed);
-        self.notes.lock().error.take()
+        self.state.lock().error.take()
     }
 
     /// Clears the state of the previous statement.
@@ -372,6 +372,6 @@ impl Link {
     pub fn stop_node(&self, what: &str) {
         let damaged = self.store.set_damaged(format!("{what}: this is a bug"));
         self.store.node_end().fail(&damaged.to_string());
-        self.note_error(PagesError::Ended);
+        self.record_error(PagesError::Ended);
     }
 }

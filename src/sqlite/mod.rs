@@ -35,21 +35,21 @@ mod verdict;
 mod vfs;
 mod vtab;
 
-pub(crate) use concurrent::rowids::{Counting, Rowids};
+pub(crate) use concurrent::rowids::{RowidsGuard, Rowids};
 pub use connection::{
-    AllRows, BatchStatement, Budget, Columns, Connection, ConnectionOptions, Delivery, Invocation,
-    Ran, Request, Retention, RowSink, SqlError, Statements, Surplus,
+    AllRows, BatchStatement, StepBudget, Columns, Connection, ConnectionOptions, Delivery, Invocation,
+    ExecSummary, OnceRequest, Retention, RowSink, SqlError, InvokedSql, ExtraParams,
 };
 pub(crate) use connection::{CHANGES_TABLES, RequestClock};
 pub(crate) use heap::ensure_installed as install_allocator;
 pub use heap::fail_allocation;
-pub use link::View;
-pub(crate) use link::{Link, Published, Seen};
+pub use link::DatabaseView;
+pub(crate) use link::{VfsLink, PublishedDelta, ReadVersion};
 pub(crate) use quire_base::sql::classified::SqlText;
 pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};
 pub use stop::{Cancel, TimeLimit};
-pub use stored::Stored;
+pub use stored::StoredResult;
 pub use temp::TempSpace;
 pub(crate) use vfs::give_back_memory;
 pub use vfs::set_thread_clock;

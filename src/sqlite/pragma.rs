@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use super::SqlText;
 use super::tokens::{is_any, quoted};
-use super::verdict::Verdict;
+use super::verdict::ActionVerdict;
 use quire_base::limits;
 use quire_base::sql::Verb;
 use quire_base::sql::pragma::Pragma;
@@ -92,7 +92,7 @@ pub(crate) const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
 pub(crate) const SECURE_DELETE: &str = "secure_delete";
 
 /// Boolean PRAGMAs that each session may set for itself, with their value on a new connection. The
-/// order must stay, because Hrana's batons (the tokens of streams) carry [`Setting::bit`].
+/// order must stay, because Hrana's batons (the tokens of streams) carry [`SessionSetting::bit`].
 const SESSION: &[(&str, bool)] = &[
     ("case_sensitive_like", false),
     (DEFER_FOREIGN_KEYS, false),
@@ -112,35 +112,35 @@ fn find<T: Copy>(list: &[(&str, T)], name: &str) -> Option<T> {
 }
 
 /// Returns the authorizer's verdict on a PRAGMA. `shared`: several sessions use the connection.
-pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
+pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> ActionVerdict {
     let is = |list: &[&str]| is_any(name, list);
-    let deny = || Verdict::Deny(format!("PRAGMA {}", name.to_ascii_lowercase()));
+    let deny = || ActionVerdict::Deny(format!("PRAGMA {}", name.to_ascii_lowercase()));
     if is(INFORMING) || is(WRITING) {
-        return Verdict::Allow;
+        return ActionVerdict::Allow;
     }
     if name.eq_ignore_ascii_case("auto_vacuum") {
-        return if value.is_some() { Verdict::Own { keeps: true } } else { Verdict::Allow };
+        return if value.is_some() { ActionVerdict::Own { keeps: true } } else { ActionVerdict::Allow };
     }
     if name.eq_ignore_ascii_case("busy_timeout") {
         // The timeout differs between sessions, so reading it needs an unshared connection. A
         // new timeout takes effect through `replace`. A value that `replace` cannot parse arrives
         // here and is ignored.
-        return if value.is_some() { Verdict::Ignore } else { Verdict::Own { keeps: false } };
+        return if value.is_some() { ActionVerdict::Ignore } else { ActionVerdict::Own { keeps: false } };
     }
     let (decided, fixed, session) =
         (find(DECIDED, name).is_some(), find(FIXED, name), find(SESSION, name));
     let Some(value) = value else {
         let known = decided || fixed.is_some() || session.is_some() || is(READ_ONLY);
-        return if known { Verdict::Allow } else { deny() };
+        return if known { ActionVerdict::Allow } else { deny() };
     };
     match (fixed, session) {
-        (Some(position), _) if switch(value) == Some(position) => Verdict::Ignore,
-        (_, Some(position)) if shared && switch(value) == Some(position) => Verdict::Ignore,
-        (_, Some(_)) => Verdict::Own { keeps: true },
+        (Some(position), _) if switch(value) == Some(position) => ActionVerdict::Ignore,
+        (_, Some(position)) if shared && switch(value) == Some(position) => ActionVerdict::Ignore,
+        (_, Some(_)) => ActionVerdict::Own { keeps: true },
         _ if !shared && name.eq_ignore_ascii_case("cache_size") && is_small_cache(value) => {
-            Verdict::Own { keeps: true }
+            ActionVerdict::Own { keeps: true }
         }
-        _ if decided => Verdict::Ignore,
+        _ if decided => ActionVerdict::Ignore,
         _ => deny(),
     }
 }
@@ -167,7 +167,7 @@ fn is_small_cache(value: &str) -> bool {
 
 /// Statement that is prepared in place of a client's PRAGMA.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Replaced {
+pub(crate) struct PragmaRewrite {
     pub sql: Cow<'static, str>,
     /// Value of `PRAGMA busy_timeout = N`: the longest time the session waits for the write slot.
     pub busy_timeout: Option<Duration>,
@@ -176,7 +176,7 @@ pub(crate) struct Replaced {
 /// Replaces `PRAGMA busy_timeout = N`, or a PRAGMA for a setting that the node decides, by a query
 /// that returns the effective value. Returns `None` if `sql` needs no replacement. The query's row
 /// is discarded if the client's request expects no rows.
-pub(crate) fn replace(sql: &str) -> Option<Replaced> {
+pub(crate) fn replace(sql: &str) -> Option<PragmaRewrite> {
     // After a forgotten semicolon, the next statement is part of the text. SQLite must refuse that.
     let pragma = Pragma::parse_exact(sql)?;
     if pragma.is("busy_timeout") {
@@ -185,37 +185,37 @@ pub(crate) fn replace(sql: &str) -> Option<Replaced> {
         let millis = if is_negative { 0 } else { pragma.unsigned_number()? };
         let timeout = Duration::from_millis(millis).min(limits::BUSY_TIMEOUT_MAX);
         let sql = Cow::Owned(format!("SELECT {} AS timeout", timeout.as_millis()));
-        return Some(Replaced { sql, busy_timeout: Some(timeout) });
+        return Some(PragmaRewrite { sql, busy_timeout: Some(timeout) });
     }
     let question = find(DECIDED, pragma.name).filter(|question| !question.is_empty())?;
-    Some(Replaced { sql: Cow::Borrowed(question), busy_timeout: None })
+    Some(PragmaRewrite { sql: Cow::Borrowed(question), busy_timeout: None })
 }
 
 /// A `PRAGMA optimize` that looks at all tables. By default, SQLite looks only at those that its
 /// own connection has queried. But queries run on other connections of the pool.
-pub(super) struct Optimize {
+pub(super) struct OptimizePragma {
     /// The statement up to its argument.
     head: String,
     mask: u64,
 }
 
-impl Optimize {
+impl OptimizePragma {
     const DEFAULT: u64 = 0xfffe;
     const ONLY_LISTS: u64 = 1;
     const ALL_TABLES: u64 = 0x1_0000;
 
-    pub(super) fn parse(sql: &str) -> Option<Optimize> {
+    pub(super) fn parse(sql: &str) -> Option<OptimizePragma> {
         let pragma = Pragma::parse_exact(sql).filter(|pragma| pragma.is("optimize"))?;
-        let mask = pragma.argument.map_or(Some(Optimize::DEFAULT), |_| pragma.unsigned_number())?;
+        let mask = pragma.argument.map_or(Some(OptimizePragma::DEFAULT), |_| pragma.unsigned_number())?;
         let schema = pragma.schema.map(|name| quoted(name) + ".").unwrap_or_default();
-        Some(Optimize {
+        Some(OptimizePragma {
             head: format!("PRAGMA {schema}optimize"),
-            mask: mask | Optimize::ALL_TABLES,
+            mask: mask | OptimizePragma::ALL_TABLES,
         })
     }
 
     pub(super) fn only_lists(&self) -> bool {
-        self.mask & Optimize::ONLY_LISTS != 0
+        self.mask & OptimizePragma::ONLY_LISTS != 0
     }
 
     pub(super) fn text(&self) -> String {
@@ -224,7 +224,7 @@ impl Optimize {
 
     /// Returns the statement that answers with each ANALYZE that this one would run.
     pub(super) fn listing(&self) -> String {
-        format!("{} = {}", self.head, self.mask | Optimize::ONLY_LISTS)
+        format!("{} = {}", self.head, self.mask | OptimizePragma::ONLY_LISTS)
     }
 
     /// Returns the statement that does nothing.
@@ -258,16 +258,16 @@ pub(crate) fn deletes_database(statement: &str) -> bool {
 
 /// A value for one of the PRAGMAs that each session may set for itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Setting {
+pub(crate) struct SessionSetting {
     /// Index in [`SESSION`].
     at: usize,
     pub is_on: bool,
 }
 
-impl Setting {
+impl SessionSetting {
     /// Returns each setting with the opposite of its default.
-    pub(crate) fn all_changed() -> impl Iterator<Item = Setting> {
-        SESSION.iter().enumerate().map(|(at, (_, default))| Setting { at, is_on: !default })
+    pub(crate) fn all_changed() -> impl Iterator<Item = SessionSetting> {
+        SESSION.iter().enumerate().map(|(at, (_, default))| SessionSetting { at, is_on: !default })
     }
 
     pub(crate) fn name(self) -> &'static str {
@@ -287,11 +287,11 @@ impl Setting {
 
 /// Returns the session's setting that `sql` sets. As in SQLite, an unknown word means off, and
 /// EXPLAIN does not keep the PRAGMA from taking effect.
-pub(crate) fn setting(sql: &str) -> Option<Setting> {
+pub(crate) fn setting(sql: &str) -> Option<SessionSetting> {
     let pragma = Pragma::parse_after_explain(sql)?;
     let at = SESSION.iter().position(|(name, _)| pragma.is(name))?;
     let is_fast = pragma.is(SECURE_DELETE) && is_any(pragma.argument?, &["fast"]);
-    Some(Setting { at, is_on: is_fast || pragma.boolean()? })
+    Some(SessionSetting { at, is_on: is_fast || pragma.boolean()? })
 }
 
 /// Returns the value that `sql` gives to `PRAGMA foreign_keys`.
@@ -346,7 +346,7 @@ mod tests {
             ("foreign_keys", None),
             ("auto_vacuum", None),
         ] {
-            assert_eq!(judge(name, value, true), Verdict::Allow, "{name}");
+            assert_eq!(judge(name, value, true), ActionVerdict::Allow, "{name}");
         }
     }
 
@@ -359,7 +359,7 @@ mod tests {
             ("max_page_count", Some("1")),
             ("no_such_pragma", None),
         ] {
-            let denied = Verdict::Deny(format!("PRAGMA {name}"));
+            let denied = ActionVerdict::Deny(format!("PRAGMA {name}"));
             assert_eq!(judge(name, value, true), denied);
             assert_eq!(judge(name, value, false), denied);
         }
@@ -374,21 +374,21 @@ mod tests {
             ("trusted_schema", "off"),
             ("cell_size_check", "1"),
         ] {
-            assert_eq!(judge(name, Some(value), true), Verdict::Ignore, "{name}");
-            assert_eq!(judge(name, Some(value), false), Verdict::Ignore, "{name}");
+            assert_eq!(judge(name, Some(value), true), ActionVerdict::Ignore, "{name}");
+            assert_eq!(judge(name, Some(value), false), ActionVerdict::Ignore, "{name}");
         }
     }
 
     #[test]
     fn session_state_goes_to_a_connection_of_the_sessions_own() {
-        let own = Verdict::Own { keeps: true };
+        let own = ActionVerdict::Own { keeps: true };
         for off in ["0", "OFF", "no", "what"] {
             assert_eq!(judge("foreign_keys", Some(off), true), own, "{off}");
         }
         // Foreign keys are already on in a shared connection.
-        assert_eq!(judge("foreign_keys", Some("ON"), true), Verdict::Ignore);
+        assert_eq!(judge("foreign_keys", Some("ON"), true), ActionVerdict::Ignore);
         assert_eq!(judge("foreign_keys", Some("ON"), false), own);
-        assert_eq!(judge("cache_size", Some("-2000"), true), Verdict::Ignore);
+        assert_eq!(judge("cache_size", Some("-2000"), true), ActionVerdict::Ignore);
         assert_eq!(judge("cache_size", Some("-2000"), false), own);
     }
 
@@ -446,7 +446,7 @@ mod tests {
         ] {
             let busy_timeout = Some(Duration::from_millis(millis));
             let sql_of = format!("SELECT {millis} AS timeout").into();
-            assert_eq!(replace(sql), Some(Replaced { sql: sql_of, busy_timeout }), "{sql}");
+            assert_eq!(replace(sql), Some(PragmaRewrite { sql: sql_of, busy_timeout }), "{sql}");
         }
     }
 }

@@ -4,7 +4,7 @@
 //! *record* for each row: the table's name, and the rowid and the values before and after. The
 //! fields are JSON, except for the name. [`super::connection`] turns the records into changes.
 //!
-//! *Invariant*: if a row could not be collected, [`Collector::take`] fails.
+//! *Invariant*: if a row could not be collected, [`PreupdateCollector::take`] fails.
 #![allow(unsafe_code)]
 #![cfg_attr(not(preupdate_hook), allow(dead_code, unused_imports, unused_variables))]
 
@@ -32,11 +32,11 @@ const SMALL_VALUE_BYTES_MAX: usize = 256;
 pub(crate) const IS_BUILT_IN: bool = cfg!(preupdate_hook);
 
 #[derive(Default)]
-pub(super) struct Collector(Mutex<Option<Records>>);
+pub(super) struct PreupdateCollector(Mutex<Option<ChangedRows>>);
 
 /// Records of one statement, each after its length. The older ones are in `file`.
 #[derive(Default)]
-pub(super) struct Records {
+pub(super) struct ChangedRows {
     file: Option<TempFile>,
     buffer: Vec<u8>,
     /// SQLite's code for the first failure to collect a row.
@@ -45,13 +45,13 @@ pub(super) struct Records {
 
 /// One changed row. `before` and `after` have the rowid, and then the values. `before` is empty for
 /// an insert, and `after` for a delete.
-pub(super) struct Record<'a> {
+pub(super) struct ChangedRow<'a> {
     pub table: &'a str,
     pub before: Vec<&'a [u8]>,
     pub after: Vec<&'a [u8]>,
 }
 
-impl Collector {
+impl PreupdateCollector {
     /// Sets or removes the hook. SQLite must prepare statements again afterwards: without a hook,
     /// `DELETE FROM t` visits no rows. The collector must outlive the connection, and not move.
     pub(super) fn hook(&self, connection: &rusqlite::Connection, is_on: bool) {
@@ -66,21 +66,21 @@ impl Collector {
 
     /// Collects the rows of the next statement. Rows outside of `begin` and `take` are ignored.
     pub(super) fn begin(&self) {
-        *self.0.lock() = Some(Records::default());
+        *self.0.lock() = Some(ChangedRows::default());
     }
 
-    pub(super) fn take(&self) -> Result<Records, c_int> {
+    pub(super) fn take(&self) -> Result<ChangedRows, c_int> {
         let records = self.0.lock().take().unwrap_or_default();
         records.failure.map_or(Ok(records), Err)
     }
 }
 
-impl Records {
+impl ChangedRows {
     /// Calls `visit` for each record in order. `failed` makes the error of a failed read.
     pub(super) fn each<E>(
         &self,
         failed: impl Fn(c_int) -> E,
-        mut visit: impl FnMut(Record<'_>) -> Result<(), E>,
+        mut visit: impl FnMut(ChangedRow<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let (mut offset, mut piece) = (0, Vec::new());
         while let Some(file) = self.file.as_ref().filter(|file| offset < file.size()) {
@@ -89,12 +89,12 @@ impl Records {
             piece.resize(u32::from_le_bytes(length) as usize, 0);
             file.read(offset + 4, &mut piece).map_err(&failed)?;
             offset += 4 + piece.len() as i64;
-            visit(Record::parse(&piece))?;
+            visit(ChangedRow::parse(&piece))?;
         }
         let mut rest = &self.buffer[..];
         while let Some((length, after)) = rest.split_first_chunk() {
             let (record, next) = after.split_at(u32::from_le_bytes(*length) as usize);
-            visit(Record::parse(record))?;
+            visit(ChangedRow::parse(record))?;
             rest = next;
         }
         Ok(())
@@ -119,19 +119,19 @@ impl Records {
     }
 }
 
-impl<'a> Record<'a> {
-    fn parse(bytes: &'a [u8]) -> Record<'a> {
+impl<'a> ChangedRow<'a> {
+    fn parse(bytes: &'a [u8]) -> ChangedRow<'a> {
         // The name comes last, because it may contain a separator.
         let mut fields = bytes.splitn(3, |byte| *byte == FIELD);
         let mut next = || fields.next().unwrap_or_default();
         let values = |field: &'a [u8]| field.split(|byte| *byte == VALUE).skip(1).collect();
         let (before, after) = (values(next()), values(next()));
-        Record { before, after, table: str::from_utf8(next()).unwrap_or_default() }
+        ChangedRow { before, after, table: str::from_utf8(next()).unwrap_or_default() }
     }
 }
 
 /// # Safety
-/// Only SQLite may call this, as the hook that [`Collector::hook`] has set.
+/// Only SQLite may call this, as the hook that [`PreupdateCollector::hook`] has set.
 #[cfg(preupdate_hook)]
 unsafe extern "C" fn collect(
     context: *mut c_void,
@@ -144,7 +144,7 @@ unsafe extern "C" fn collect(
 ) {
     // SAFETY: `context` is the collector. SQLite passes two C strings that outlive this call.
     let (collector, database, table) =
-        unsafe { (&*context.cast::<Collector>(), CStr::from_ptr(database), CStr::from_ptr(table)) };
+        unsafe { (&*context.cast::<PreupdateCollector>(), CStr::from_ptr(database), CStr::from_ptr(table)) };
     let mut records = collector.0.lock();
     let Some(records) = records.as_mut().filter(|it| database == c"main" && it.failure.is_none())
     else {

@@ -134,8 +134,8 @@ impl Statement {
         params: &[Value],
         work: impl FnOnce(&mut Statement) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        struct Bound<'a>(&'a mut Statement, &'a [Value]);
-        impl Drop for Bound<'_> {
+        struct BindingGuard<'a>(&'a mut Statement, &'a [Value]);
+        impl Drop for BindingGuard<'_> {
             fn drop(&mut self) {
                 self.0.reset();
                 for (number, value) in (1..).zip(self.1.iter().take(self.0.parameters())) {
@@ -146,7 +146,7 @@ impl Statement {
                 }
             }
         }
-        let bound = Bound(self, params);
+        let bound = BindingGuard(self, params);
         // SAFETY: the parameters outlive `bound`, which unbinds all that are borrowed.
         unsafe { bound.0.bind(params) }?;
         work(bound.0)
@@ -305,7 +305,7 @@ impl OpenQuery {
     }
 }
 
-pub(crate) struct Prepared {
+pub(crate) struct CachedStatement {
     sql: Box<str>,
     pub statement: Statement,
     /// Permission that a user of the statement needs.
@@ -320,12 +320,12 @@ pub(crate) struct Prepared {
 /// Their number and their total size are bounded.
 #[derive(Default)]
 pub(crate) struct StatementCache {
-    kept: Vec<Prepared>,
+    kept: Vec<CachedStatement>,
     bytes: usize,
 }
 
 impl StatementCache {
-    pub(crate) fn take(&mut self, sql: &str) -> Option<Prepared> {
+    pub(crate) fn take(&mut self, sql: &str) -> Option<CachedStatement> {
         let at = self.kept.iter().rposition(|prepared| &*prepared.sql == sql)?;
         let prepared = self.kept.remove(at);
         self.bytes -= prepared.bytes;
@@ -333,7 +333,7 @@ impl StatementCache {
     }
 
     /// Keeps a statement, and drops the oldest ones beyond the limits.
-    pub(crate) fn put(&mut self, prepared: Prepared) {
+    pub(crate) fn put(&mut self, prepared: CachedStatement) {
         if prepared.bytes > limits::CACHED_STATEMENTS_BYTES_MAX {
             return;
         }
@@ -351,10 +351,10 @@ impl StatementCache {
     }
 }
 
-impl Prepared {
-    pub(crate) fn new(sql: &str, statement: Statement, needed: Permission) -> Prepared {
+impl CachedStatement {
+    pub(crate) fn new(sql: &str, statement: Statement, needed: Permission) -> CachedStatement {
         let bytes = statement.bytes() + sql.len();
-        Prepared { sql: sql.into(), statement, needed, is_reusable: true, bytes }
+        CachedStatement { sql: sql.into(), statement, needed, is_reusable: true, bytes }
     }
 }
 

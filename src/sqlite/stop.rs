@@ -18,16 +18,16 @@ use quire_base::Clock;
 pub(crate) const STEPS_BETWEEN_CHECKS: i32 = 1000;
 
 /// Budget of a short statement, in calls of the progress handler: well below a millisecond of work.
-const QUICK_LOOKS_MAX: i64 = 8;
+const QUICK_CHECKS_MAX: i64 = 8;
 
 const NOT_QUICK: i64 = i64::MAX;
 
 /// Handle that asks a running statement to stop. All clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub struct Cancel(Arc<Cancelled>);
+pub struct Cancel(Arc<CancelState>);
 
 #[derive(Debug, Default)]
-struct Cancelled {
+struct CancelState {
     asked: AtomicBool,
     displaced: AtomicBool,
     /// Waker of the task that awaits `Cancel::cancelled`. One waker is enough, because a statement
@@ -70,7 +70,7 @@ pub struct TimeLimit {
     pub max: Duration,
 }
 
-struct Watched {
+struct WatchedStatement {
     cancel: Cancel,
     /// Deadline of the statement, on the monotonic clock of `TimeLimit`.
     until: Duration,
@@ -78,19 +78,19 @@ struct Watched {
 
 /// State that a connection and its progress handler share. The handler runs on the thread that uses
 /// the connection, so only one thread at a time uses this state.
-pub(crate) struct Stop {
+pub(crate) struct StopCheck {
     limit: Option<TimeLimit>,
     /// Remaining budget of a short statement, in checks. `NOT_QUICK`: no budget applies.
     checks_left: AtomicI64,
     /// Number of all checks so far.
     checks: AtomicU64,
-    watched: Mutex<Option<Watched>>,
+    watched: Mutex<Option<WatchedStatement>>,
     timed_out: AtomicBool,
 }
 
-impl Stop {
-    pub(crate) fn new(limit: Option<TimeLimit>) -> Arc<Stop> {
-        Arc::new(Stop {
+impl StopCheck {
+    pub(crate) fn new(limit: Option<TimeLimit>) -> Arc<StopCheck> {
+        Arc::new(StopCheck {
             limit,
             checks_left: AtomicI64::new(NOT_QUICK),
             checks: AtomicU64::new(0),
@@ -112,7 +112,7 @@ impl Stop {
         cancel: &Cancel,
         work: impl FnOnce() -> T,
     ) -> T {
-        *self.watched.lock() = Some(Watched { cancel: cancel.clone(), until });
+        *self.watched.lock() = Some(WatchedStatement { cancel: cancel.clone(), until });
         let result = work();
         *self.watched.lock() = None;
         result
@@ -120,7 +120,7 @@ impl Stop {
 
     /// Runs a statement that stops when its budget of steps is used up.
     pub(crate) fn quickly<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.checks_left.store(QUICK_LOOKS_MAX, Ordering::Relaxed);
+        self.checks_left.store(QUICK_CHECKS_MAX, Ordering::Relaxed);
         let result = work();
         self.checks_left.store(NOT_QUICK, Ordering::Relaxed);
         result
@@ -148,7 +148,7 @@ impl Stop {
             return left <= 0;
         }
         let watched = self.watched.lock();
-        let Some(Watched { cancel, until }) = &*watched else { return false };
+        let Some(WatchedStatement { cancel, until }) = &*watched else { return false };
         if cancel.is_cancelled() || cancel.0.displaced.load(Ordering::Acquire) {
             return true;
         }

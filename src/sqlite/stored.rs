@@ -1,7 +1,7 @@
 //! Encoding of the stored answer to a request with an id. A repeat of the request gets this answer.
 //! docs/format.md shows the bytes.
 //!
-//! *Invariant*: the functions are pure. [`Stored::decode`] reads everything that [`Stored::encode`]
+//! *Invariant*: the functions are pure. [`StoredResult::decode`] reads everything that [`StoredResult::encode`]
 //! writes. Other bytes cause an error, never a panic.
 
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use rusqlite::ffi;
 use quire_base::codec::{Malformed, Reader, put_bytes_u32};
 use quire_base::limits;
 
-use super::connection::{Column, Columns, Ran, RowSink, SqlError};
+use super::connection::{Column, Columns, ExecSummary, RowSink, SqlError};
 use super::{Value, ValueRef};
 
 /// Version of the encoding, stored in the first byte.
@@ -25,7 +25,7 @@ const END: u8 = 0;
 
 /// Result of a request.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Stored {
+pub enum StoredResult {
     /// The statement succeeded.
     Statement {
         /// Hash of the text and parameters.
@@ -34,7 +34,7 @@ pub enum Stored {
         changes: u64,
         /// Growth of `total_changes()`.
         total_changes: u64,
-        /// Columns and rows in the form that `Recorder` writes.
+        /// Columns and rows in the form that `RowEncoder` writes.
         rows: Vec<u8>,
     },
     /// The statement failed, but its changes before the error were kept (`INSERT OR FAIL`).
@@ -55,20 +55,20 @@ pub enum Stored {
     },
 }
 
-impl Stored {
+impl StoredResult {
     /// Stands for the fingerprint in the `Failure` that replaces a transaction's large outcome.
     pub(crate) const OF_TRANSACTION: u64 = 0;
 
-    pub fn statement(fingerprint: u64, ran: &Ran, rows: Vec<u8>) -> Stored {
-        let Ran { last_insert_rowid, changes, total_changes, .. } = *ran;
-        Stored::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows }
+    pub fn statement(fingerprint: u64, ran: &ExecSummary, rows: Vec<u8>) -> StoredResult {
+        let ExecSummary { last_insert_rowid, changes, total_changes, .. } = *ran;
+        StoredResult::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows }
     }
 
     /// Encodes the result. Fails if it is too large to be stored.
     pub fn encode(&self) -> Result<Vec<u8>, SqlError> {
         let mut out = vec![LAYOUT];
         let put = match self {
-            Stored::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows } => {
+            StoredResult::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows } => {
                 out.push(STATEMENT);
                 out.extend_from_slice(&fingerprint.to_le_bytes());
                 out.extend_from_slice(&last_insert_rowid.to_le_bytes());
@@ -77,13 +77,13 @@ impl Stored {
                 out.extend_from_slice(rows);
                 Some(())
             }
-            Stored::Failure { fingerprint, code, message } => {
+            StoredResult::Failure { fingerprint, code, message } => {
                 out.push(FAILURE);
                 out.extend_from_slice(&fingerprint.to_le_bytes());
                 out.extend_from_slice(&code.to_le_bytes());
                 put_bytes_u32(&mut out, message.as_bytes())
             }
-            Stored::Transaction { last_insert_rowid, changes, outcome } => {
+            StoredResult::Transaction { last_insert_rowid, changes, outcome } => {
                 out.push(TRANSACTION);
                 out.extend_from_slice(&last_insert_rowid.to_le_bytes());
                 out.extend_from_slice(&changes.to_le_bytes());
@@ -96,7 +96,7 @@ impl Stored {
         }
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Stored, Malformed> {
+    pub fn decode(bytes: &[u8]) -> Result<StoredResult, Malformed> {
         let mut reader = Reader::new(bytes);
         let (layout, kind) = (reader.u8()?, reader.u8()?);
         if layout != LAYOUT {
@@ -104,7 +104,7 @@ impl Stored {
         }
         let stored = match kind {
             STATEMENT => {
-                return Ok(Stored::Statement {
+                return Ok(StoredResult::Statement {
                     fingerprint: reader.u64()?,
                     last_insert_rowid: reader.u64()?.cast_signed(),
                     changes: reader.u64()?,
@@ -112,12 +112,12 @@ impl Stored {
                     rows: reader.rest().to_vec(),
                 });
             }
-            FAILURE => Stored::Failure {
+            FAILURE => StoredResult::Failure {
                 fingerprint: reader.u64()?,
                 code: reader.u32()?.cast_signed(),
                 message: reader.text_u32()?.to_owned(),
             },
-            TRANSACTION => Stored::Transaction {
+            TRANSACTION => StoredResult::Transaction {
                 last_insert_rowid: reader.u64()?.cast_signed(),
                 changes: reader.u64()?,
                 outcome: reader.bytes_u32()?.to_vec(),
@@ -140,11 +140,11 @@ fn too_large() -> SqlError {
 
 /// Sink that records rows as bytes.
 #[derive(Default)]
-pub(crate) struct Recorder {
+pub(crate) struct RowEncoder {
     rows: Vec<u8>,
 }
 
-impl Recorder {
+impl RowEncoder {
     /// Returns the recorded bytes. They are empty if there were no columns.
     pub(crate) fn finish(mut self) -> Vec<u8> {
         if !self.rows.is_empty() {
@@ -195,7 +195,7 @@ impl Recorder {
     }
 }
 
-impl RowSink for Recorder {
+impl RowSink for RowEncoder {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         self.rows.clear();
         let count = u32::try_from(columns.names().count()).map_err(|_| too_large())?;
@@ -285,7 +285,7 @@ mod tests {
     }
 
     fn recorded() -> Vec<u8> {
-        let mut recorder = Recorder::default();
+        let mut recorder = RowEncoder::default();
         let columns =
             [Column { name: "a", declared: Some("DATE") }, Column { name: "b", declared: None }];
         recorder.columns(Columns::listed(&columns)).unwrap();
@@ -316,12 +316,12 @@ mod tests {
             "00",
         );
         assert_eq!(hex::encode(recorded()), rows);
-        let ran = Ran { last_insert_rowid: -1, changes: 2, total_changes: 3, ..Ran::default() };
-        let statement = Stored::statement(0x0102_0304_0506_0708, &ran, recorded());
+        let ran = ExecSummary { last_insert_rowid: -1, changes: 2, total_changes: 3, ..ExecSummary::default() };
+        let statement = StoredResult::statement(0x0102_0304_0506_0708, &ran, recorded());
         let head = "01010807060504030201ffffffffffffffff02000000000000000300000000000000";
-        let failure = Stored::Failure { fingerprint: 1, code: 1555, message: "UNIQUE".to_owned() };
+        let failure = StoredResult::Failure { fingerprint: 1, code: 1555, message: "UNIQUE".to_owned() };
         let transaction =
-            Stored::Transaction { last_insert_rowid: 9, changes: 1, outcome: b"ok".to_vec() };
+            StoredResult::Transaction { last_insert_rowid: 9, changes: 1, outcome: b"ok".to_vec() };
         for (stored, golden) in [
             (statement, format!("{head}{rows}")),
             (failure, "0102010000000000000013060000".to_owned() + "06000000554e49515545"),
@@ -329,7 +329,7 @@ mod tests {
         ] {
             let bytes = stored.encode().unwrap();
             assert_eq!(hex::encode(&bytes), golden);
-            assert_eq!(Stored::decode(&bytes).unwrap(), stored);
+            assert_eq!(StoredResult::decode(&bytes).unwrap(), stored);
         }
         assert_eq!(replay(&recorded(), &mut Anything).unwrap(), (2, 3));
     }
@@ -337,7 +337,7 @@ mod tests {
     proptest! {
         #[test]
         fn noise_never_panics(mut bytes in prop::collection::vec(0_u8..8, 0..80)) {
-            let _ = Stored::decode(&bytes);
+            let _ = StoredResult::decode(&bytes);
             let _ = replay(&bytes, &mut Anything);
             bytes.splice(0..0, recorded());
             let _ = replay(&bytes, &mut Anything);

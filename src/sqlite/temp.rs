@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use rusqlite::ffi;
 
 use quire_base::limits;
-use quire_disk::{Disk, DiskFile, Room};
+use quire_disk::{Disk, DiskFile, DiskRoom};
 use quire_store::pages::{HeapLoan, SpillSpace};
 
 use chunks::Chunks;
@@ -35,15 +35,15 @@ pub struct TempSpace {
     disk: Arc<dyn Disk>,
     used_bytes: AtomicU64,
     bytes_max: u64,
-    room: Arc<Room>,
-    measured: Mutex<Measured>,
+    room: Arc<DiskRoom>,
+    measured: Mutex<SpaceMeasurement>,
     /// Lends its memory to large journals.
     pages: Option<Arc<SpillSpace>>,
 }
 
 /// Last seen measurement of the free space, and the size of all temporary files at that time.
 #[derive(Default)]
-struct Measured {
+struct SpaceMeasurement {
     free_bytes: u64,
     used_bytes: u64,
 }
@@ -94,7 +94,7 @@ impl TempSpace {
         let (free_bytes, used_bytes) =
             (self.room.beyond_bytes(), self.used_bytes.load(Ordering::Relaxed));
         if measured.free_bytes != free_bytes {
-            *measured = Measured { free_bytes, used_bytes };
+            *measured = SpaceMeasurement { free_bytes, used_bytes };
         }
         used_bytes.saturating_sub(measured.used_bytes) >= free_bytes
     }
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_file_leaves_the_reserve_free_between_two_measurements() {
-        let (dir, room) = (tempfile::tempdir().unwrap(), Arc::new(Room::default()));
+        let (dir, room) = (tempfile::tempdir().unwrap(), Arc::new(DiskRoom::default()));
         let disk = quire_disk::RealDisk::open(dir.path()).unwrap();
         let space =
             TempSpace::beside(&SpillSpace::new(disk.clone(), room.clone(), 0), disk, u64::MAX);

@@ -1,7 +1,7 @@
 //! What the rules for a client's SQL say about one action of a statement.
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum ActionVerdict {
     Allow,
     /// The statement runs without effect.
     Ignore,

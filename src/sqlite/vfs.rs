@@ -8,7 +8,7 @@
 //! `FCNTL_COMMIT_PHASETWO` publishes the delta, which cannot fail. An unlock before that call is a
 //! rollback and drops the frozen delta.
 //!
-//! [`with_link`] passes a [`Link`] to `xOpen` through the current thread. File names are ignored,
+//! [`with_link`] passes a [`VfsLink`] to `xOpen` through the current thread. File names are ignored,
 //! so a client's text cannot select a file. The VFS offers no shared memory, so SQLite refuses WAL.
 //!
 //! *Invariant*: nothing waits while the publish permit is held, and `xLock` never waits. A panic
@@ -24,10 +24,10 @@ use std::time::{Duration, SystemTime};
 use rusqlite::ffi;
 
 use quire_base::{Clock, limits};
-use quire_store::pages::{Freeze, Frozen, PagesError, ReadAhead, Snapshot};
+use quire_store::pages::{DirtyPages, FrozenDelta, PagesError, ReadAhead, Snapshot};
 
-use super::connection::Counters;
-use super::link::{Link, View};
+use super::connection::SessionCounters;
+use super::link::{VfsLink, DatabaseView};
 use super::temp::TempFile;
 use super::{heap, inputs};
 
@@ -52,13 +52,13 @@ pub fn set_thread_clock(clock: Arc<dyn Clock>) {
 
 thread_local! {
     /// Link of the connection that this thread is opening.
-    static OPENING: std::cell::Cell<Option<Arc<Link>>> = const { std::cell::Cell::new(None) };
+    static OPENING: std::cell::Cell<Option<Arc<VfsLink>>> = const { std::cell::Cell::new(None) };
 }
 
 static REGISTERED: LazyLock<bool> = LazyLock::new(register);
 
 /// Runs `open`. During that call, SQLite can open the database of `link` once, under any file name.
-pub(crate) fn with_link<T>(link: Arc<Link>, open: impl FnOnce() -> T) -> T {
+pub(crate) fn with_link<T>(link: Arc<VfsLink>, open: impl FnOnce() -> T) -> T {
     OPENING.set(Some(link));
     let opened = open();
     OPENING.set(None);
@@ -86,25 +86,25 @@ pub(crate) fn set_last_insert_rowid(connection: &rusqlite::Connection, rowid: i6
 }
 
 /// Returns SQLite's own counters of the connection that calls an SQL function.
-pub(crate) fn counts_of(context: &rusqlite::functions::Context<'_>) -> rusqlite::Result<Counters> {
+pub(crate) fn counts_of(context: &rusqlite::functions::Context<'_>) -> rusqlite::Result<SessionCounters> {
     // SAFETY: only the counters of the connection are read. Nothing is prepared, run or closed.
     let connection = unsafe { context.get_connection()? };
-    Ok(Counters::of_sqlite(&connection))
+    Ok(SessionCounters::of_sqlite(&connection))
 }
 
 // ---- files
 
 /// The database file of one connection.
 struct MainFile {
-    link: Arc<Link>,
+    link: Arc<VfsLink>,
     level: c_int,
     snapshot: Option<Snapshot>,
     ahead: ReadAhead,
-    written: Option<Freeze>,
+    written: Option<DirtyPages>,
     /// Set after FCNTL_SYNC, until `written` changes.
     synced: bool,
     /// Delta of `written`, with the publish permit. `None` if no page differs.
-    frozen: Option<Frozen>,
+    frozen: Option<FrozenDelta>,
     /// Origin of the pages in SQLite's page cache: the store's address, the version and the epoch.
     cached: Option<CacheKey>,
     /// Copy of the header's bytes at `PROBE_OFFSET`, in the version that `cached` names. With this
@@ -126,7 +126,7 @@ enum File {
 type Code = Result<(), c_int>;
 
 impl MainFile {
-    fn new(link: Arc<Link>) -> MainFile {
+    fn new(link: Arc<VfsLink>) -> MainFile {
         MainFile {
             link,
             level: ffi::SQLITE_LOCK_NONE,
@@ -148,7 +148,7 @@ impl MainFile {
             }
             _ => ffi::SQLITE_IOERR,
         };
-        self.link.note_error(error);
+        self.link.record_error(error);
         code
     }
 
@@ -190,7 +190,7 @@ impl MainFile {
         if offset == PROBE_OFFSET && out.len() == PROBE_BYTES {
             return self.probe(out);
         }
-        self.link.loaded.note_loaded(page);
+        self.link.loaded.add_loaded(page);
         let written = self.written.as_ref().and_then(|written| written.page(page));
         let found = match written {
             Some(body) => {
@@ -234,7 +234,7 @@ impl MainFile {
         } else if now.is_some() {
             out.iter_mut().for_each(|byte| *byte = !*byte);
             self.cached = now;
-            self.link.loaded.note_emptied();
+            self.link.loaded.clear();
         }
         Ok(true)
     }
@@ -245,14 +245,14 @@ impl MainFile {
             return Err(ffi::SQLITE_IOERR_WRITE);
         }
         // This also spares an abandoned copy its rollback, which could take as long as its work.
-        if self.link.view() == View::Copy && !self.link.may_write() {
+        if self.link.view() == DatabaseView::Copy && !self.link.may_write() {
             return Err(ffi::SQLITE_IOERR_WRITE);
         }
         if data.len() != self.link.page_size() {
             return Err(self.fail(PagesError::Refused("SQLite did not write one whole page")));
         }
         self.thaw();
-        self.link.loaded.note_written(page);
+        self.link.loaded.add_written(page);
         let written = self.written()?;
         let kept = written.write(page, data);
         let bytes = written.bytes();
@@ -260,10 +260,10 @@ impl MainFile {
         self.link.check_size(bytes)
     }
 
-    fn written(&mut self) -> Result<&mut Freeze, c_int> {
+    fn written(&mut self) -> Result<&mut DirtyPages, c_int> {
         if self.written.is_none() {
             let page_count = self.page_count()?;
-            self.written = Some(Freeze::new(self.link.store(), page_count));
+            self.written = Some(DirtyPages::new(self.link.store(), page_count));
         }
         self.written.as_mut().ok_or(ffi::SQLITE_INTERNAL)
     }
@@ -311,17 +311,17 @@ impl MainFile {
             if self.link.was_rewound() {
                 return Err(self.fail(PagesError::Rewound));
             }
-            self.link.note_seen(&snapshot);
+            self.link.record_snapshot(&snapshot);
             self.snapshot = Some(snapshot);
             self.level = ffi::SQLITE_LOCK_SHARED;
         }
         if level >= ffi::SQLITE_LOCK_RESERVED && self.level < ffi::SQLITE_LOCK_RESERVED {
-            if self.link.view() == View::Applied {
+            if self.link.view() == DatabaseView::Applied {
                 return Err(ffi::SQLITE_READONLY);
             }
             let Some(snapshot) = &self.snapshot else { return Err(ffi::SQLITE_IOERR_LOCK) };
             snapshot.check().map_err(|error| self.fail(error))?;
-            if self.link.view() == View::Head && !self.link.is_private() && !snapshot.is_head() {
+            if self.link.view() == DatabaseView::Head && !self.link.is_private() && !snapshot.is_head() {
                 return Err(ffi::SQLITE_BUSY_SNAPSHOT);
             }
             if !self.link.is_private() && !self.link.may_write() {
@@ -356,7 +356,7 @@ impl MainFile {
         // FCNTL_SYNC comes a second time if SQLite restores the old pages after a failed commit.
         // The publish permit of the first call must be released before this call takes it again.
         self.thaw();
-        if self.link.view() == View::Copy {
+        if self.link.view() == DatabaseView::Copy {
             // Without a delta, nothing is published.
             self.synced = true;
             return Ok(());
@@ -407,7 +407,7 @@ impl MainFile {
         // SQLite's page cache holds the new version already.
         self.cached = Some(cache_key(&snapshot));
         self.probed = None;
-        self.link.note_published(&snapshot, waiting);
+        self.link.record_published(&snapshot, waiting);
         self.snapshot = Some(snapshot);
         Ok(())
     }

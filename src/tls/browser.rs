@@ -18,7 +18,7 @@ use rcgen::{
 use rustls::pki_types::DnsName;
 
 use super::secret::{
-    Issued, MEMBER_NAME, MEMBER_VALID_FOR, Secret, authority_params, complete_leaf,
+    IssuedCert, MEMBER_NAME, MEMBER_VALID_FOR, Secret, authority_params, complete_leaf,
 };
 
 /// The bytes before the private and the public part of a P-256 key in PKCS #8 form (RFC 5915).
@@ -127,17 +127,17 @@ impl BrowserAuthority {
     }
 
     /// Issues a server's certificate. Its serial number comes from its new key.
-    pub(super) fn issue(&self, names: &[String]) -> Result<Issued, String> {
+    pub(super) fn issue(&self, names: &[String]) -> Result<IssuedCert, String> {
         let mut params = CertificateParams::new(names).map_err(failed)?;
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         self.sign(params).map_err(failed)
     }
 
-    fn sign(&self, mut params: CertificateParams) -> Result<Issued, rcgen::Error> {
+    fn sign(&self, mut params: CertificateParams) -> Result<IssuedCert, rcgen::Error> {
         complete_leaf(&mut params, "quire member", MEMBER_VALID_FOR);
         let key = KeyPair::generate()?;
         let leaf = params.signed_by(&key, &Issuer::from_params(&self.params, &self.key))?;
-        Ok(Issued { certificate: leaf.pem() + &self.cross_certificate, key: key.serialize_pem() })
+        Ok(IssuedCert { certificate: leaf.pem() + &self.cross_certificate, key: key.serialize_pem() })
     }
 }
 
@@ -238,7 +238,7 @@ mod tests {
 
         let verifier = WebPkiClientVerifier::builder_with_provider(roots(&root), provider());
         let verifier = verifier.build().unwrap();
-        let admits = |issued: Issued| {
+        let admits = |issued: IssuedCert| {
             let chain = certificates(&issued.certificate);
             verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()).is_ok()
         };

@@ -25,7 +25,7 @@ const ALPN_BINARY: &[u8] = b"quire/1";
 
 /// Paths of a node's files. Each field is the setting of its name with `_file`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Files {
+pub struct TlsFiles {
     pub secret: Option<PathBuf>,
     pub cert: Option<PathBuf>,
     pub key: Option<PathBuf>,
@@ -35,19 +35,19 @@ pub struct Files {
     pub peer_trusted_ca: Option<PathBuf>,
 }
 
-/// Contents of the [`Files`], in their order.
+/// Contents of the [`TlsFiles`], in their order.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Contents(pub [Option<Content>; 7]);
+pub(super) struct TlsContents(pub [Option<TlsFile>; 7]);
 
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Content {
+pub(super) struct TlsFile {
     /// Name of the file in errors.
     pub name: String,
     bytes: Vec<u8>,
 }
 
-impl Contents {
-    pub(super) fn read(files: &Files) -> Result<Contents, String> {
+impl TlsContents {
+    pub(super) fn read(files: &TlsFiles) -> Result<TlsContents, String> {
         let read = |key: &str, path: &Option<PathBuf>| {
             let Some(path) = path else { return Ok(None) };
             let name = format!("{key}_file {}", path.display());
@@ -57,9 +57,9 @@ impl Contents {
                 _ => quire_base::text::read_lines(path).map(String::into_bytes),
             };
             let bytes = bytes.map_err(|error| format!("{name}: {error}"))?;
-            Ok::<_, String>(Some(Content { name, bytes }))
+            Ok::<_, String>(Some(TlsFile { name, bytes }))
         };
-        Ok(Contents([
+        Ok(TlsContents([
             read("secret", &files.secret)?,
             read("cert", &files.cert)?,
             read("key", &files.key)?,
@@ -71,7 +71,7 @@ impl Contents {
     }
 }
 
-impl Content {
+impl TlsFile {
     pub(super) fn wrong(&self, why: impl std::fmt::Display) -> String {
         format!("{}: {why}", self.name)
     }
@@ -89,7 +89,7 @@ impl Content {
 }
 
 pub(super) struct Configs {
-    pub contents: Contents,
+    pub contents: TlsContents,
     pub made: SystemTime,
     pub secret: Option<Secret>,
     /// Shows `cert_file`, if the node has one.
@@ -129,12 +129,12 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 impl Configs {
     /// `kept` is for [`Secret::read`].
     pub(super) fn new(
-        contents: Contents,
+        contents: TlsContents,
         hosts: &[String],
         kept: &[String],
     ) -> Result<Configs, String> {
         let [secret, cert, key, trusted_ca, peer_cert, peer_key, peer_trusted_ca] = &contents.0;
-        let parse = |file: &Content| Secret::read(&file.bytes, kept).map_err(|why| file.wrong(why));
+        let parse = |file: &TlsFile| Secret::read(&file.bytes, kept).map_err(|why| file.wrong(why));
         let secret = secret.as_ref().map(parse).transpose()?;
         let issued = secret.as_ref().map(|secret| issue(secret, hosts)).transpose()?;
         let mut roots = RootCertStore::empty();
@@ -276,8 +276,8 @@ fn for_browsers(secret: &Secret, hosts: &[String]) -> Result<BrowserConfigs, Str
 }
 
 fn certified(
-    certificate: &Option<Content>,
-    key: &Option<Content>,
+    certificate: &Option<TlsFile>,
+    key: &Option<TlsFile>,
 ) -> Result<Option<Arc<CertifiedKey>>, String> {
     let (Some(certificate), Some(key)) = (certificate, key) else { return Ok(None) };
     let private = PrivateKeyDer::from_pem_slice(&key.bytes);

@@ -13,12 +13,12 @@ use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
-use super::configs::{Content, Contents, provider};
-use super::names::{self, Terms};
+use super::configs::{TlsFile, TlsContents, provider};
+use super::names::{self, CertificateFields};
 
 /// Kind of a flaw, from the least severe to the most.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Gravity {
+enum FlawSeverity {
     /// An issuer in the chain is not valid. The other side may know a valid one.
     Issuer,
     /// This node would refuse its own certificate. Its peers may trust other CAs.
@@ -27,25 +27,25 @@ enum Gravity {
 }
 
 struct Flaw {
-    gravity: Gravity,
+    severity: FlawSeverity,
     text: String,
 }
 
 /// Fails if a file of `new` has a worse flaw than the same file of `present`.
-pub(super) fn check(new: &Contents, present: &Contents, now: SystemTime) -> Result<(), String> {
+pub(super) fn check(new: &TlsContents, present: &TlsContents, now: SystemTime) -> Result<(), String> {
     let is_worse = |(new, present): (Option<Flaw>, Option<Flaw>)| {
-        new.filter(|new| Some(new.gravity) > present.map(|it| it.gravity))
+        new.filter(|new| Some(new.severity) > present.map(|it| it.severity))
     };
     let worse = find(new, now).into_iter().zip(find(present, now)).find_map(is_worse);
     worse.map_or(Ok(()), |flaw| Err(flaw.text))
 }
 
-pub(super) fn gravest(contents: &Contents, now: SystemTime) -> Option<String> {
-    find(contents, now).into_iter().flatten().max_by_key(|flaw| flaw.gravity).map(|flaw| flaw.text)
+pub(super) fn worst(contents: &TlsContents, now: SystemTime) -> Option<String> {
+    find(contents, now).into_iter().flatten().max_by_key(|flaw| flaw.severity).map(|flaw| flaw.text)
 }
 
 /// Returns the flaw of each file with certificates.
-fn find(contents: &Contents, now: SystemTime) -> [Option<Flaw>; 4] {
+fn find(contents: &TlsContents, now: SystemTime) -> [Option<Flaw>; 4] {
     let [_, cert, _, trusted_ca, peer_cert, _, peer_trusted_ca] = &contents.0;
     let since_1970 = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = i64::try_from(since_1970.as_secs()).unwrap_or(i64::MAX);
@@ -53,7 +53,7 @@ fn find(contents: &Contents, now: SystemTime) -> [Option<Flaw>; 4] {
         let (own, trusted) = peer_cert.as_ref().zip(peer_trusted_ca.as_ref())?;
         let error = refusal(own, trusted, UnixTime::since_unix_epoch(since_1970))?;
         let why = format!("members with {} would refuse it ({error})", trusted.name);
-        Some(Flaw { gravity: Gravity::Untrusted, text: own.wrong(why) })
+        Some(Flaw { severity: FlawSeverity::Untrusted, text: own.wrong(why) })
     };
     [
         cert.as_ref().and_then(|file| in_chain(file, now)),
@@ -63,12 +63,12 @@ fn find(contents: &Contents, now: SystemTime) -> [Option<Flaw>; 4] {
     ]
 }
 
-fn terms_in(file: &Content) -> Vec<Terms> {
-    file.certificates().unwrap_or_default().iter().map_while(Terms::of).collect()
+fn terms_in(file: &TlsFile) -> Vec<CertificateFields> {
+    file.certificates().unwrap_or_default().iter().map_while(CertificateFields::of).collect()
 }
 
 /// Says why a certificate is not valid at `now`. The text does not change while time passes.
-fn why_invalid(terms: &Terms, now: i64) -> Option<String> {
+fn why_invalid(terms: &CertificateFields, now: i64) -> Option<String> {
     let date = |time: i64| {
         let since_1970 = Duration::from_secs(u64::try_from(time).unwrap_or(0));
         humantime::format_rfc3339_seconds(UNIX_EPOCH + since_1970)
@@ -80,33 +80,33 @@ fn why_invalid(terms: &Terms, now: i64) -> Option<String> {
 }
 
 /// Checks the first certificate, and then its issuers as far as the file has them.
-fn in_chain(file: &Content, now: i64) -> Option<Flaw> {
+fn in_chain(file: &TlsFile, now: i64) -> Option<Flaw> {
     let chain = terms_in(file);
     let (mut last, others) = chain.split_first()?;
     if let Some(why) = why_invalid(last, now) {
         let text = file.wrong(format!("its certificate {why}"));
-        return Some(Flaw { gravity: Gravity::NotValid, text });
+        return Some(Flaw { severity: FlawSeverity::NotValid, text });
     }
     for _ in others {
         let issuers = others.iter().filter(|other| other.subject == last.issuer);
         last = issuers.min_by_key(|issuer| why_invalid(issuer, now).is_some())?;
         if let Some(why) = why_invalid(last, now) {
             let text = file.wrong(format!("a CA in its chain {why}"));
-            return Some(Flaw { gravity: Gravity::Issuer, text });
+            return Some(Flaw { severity: FlawSeverity::Issuer, text });
         }
     }
     None
 }
 
 /// Checks that one CA of the file is valid. A bundle of CAs often has some old ones too.
-fn in_authorities(file: &Content, now: i64) -> Option<Flaw> {
+fn in_authorities(file: &TlsFile, now: i64) -> Option<Flaw> {
     let all: Option<Vec<String>> = terms_in(file).iter().map(|it| why_invalid(it, now)).collect();
     let text = file.wrong(format!("it has no valid CA: one {}", all?.first()?));
-    Some(Flaw { gravity: Gravity::NotValid, text })
+    Some(Flaw { severity: FlawSeverity::NotValid, text })
 }
 
 /// Returns the error of a peer that trusts `trusted`. A member is both a client and a server.
-fn refusal(own: &Content, trusted: &Content, now: UnixTime) -> Option<rustls::Error> {
+fn refusal(own: &TlsFile, trusted: &TlsFile, now: UnixTime) -> Option<rustls::Error> {
     let (chain, mut roots) = (own.certificates().ok()?, RootCertStore::empty());
     trusted.add_to(&mut roots).ok()?;
     let ((first, others), roots) = (chain.split_first()?, Arc::new(roots));
@@ -126,7 +126,7 @@ mod tests {
         IsCa, KeyPair, date_time_ymd,
     };
 
-    use super::super::{Files, Tls};
+    use super::super::{TlsFiles, Tls};
 
     type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -178,7 +178,7 @@ mod tests {
 
         fn load(&self) -> Tls {
             let path = |name| Some(self.dir.path().join(name));
-            let files = Files {
+            let files = TlsFiles {
                 secret: None,
                 cert: path("cert"),
                 key: path("key"),
@@ -214,9 +214,9 @@ mod tests {
             let error = tls.reload().unwrap_err();
             assert!(error.contains(why) && error.contains(&format!("{name}_file")), "{error}");
             assert_eq!(tls.reload(), Ok(false), "the error is reported once");
-            assert!(tls.concern().unwrap().contains(why));
+            assert!(tls.alarm().unwrap().contains(why));
             machine.write(name, &before);
-            assert_eq!((tls.reload(), tls.concern()), (Ok(false), None));
+            assert_eq!((tls.reload(), tls.alarm()), (Ok(false), None));
         }
     }
 
@@ -228,7 +228,7 @@ mod tests {
         let chain = [machine.issue(&machine.root, VALID), old.clone(), earlier_root, root.clone()];
         machine.write("cert", &chain.concat());
         machine.write("trusted_ca", &(old + &root));
-        assert_eq!((tls.reload(), tls.concern()), (Ok(true), None));
+        assert_eq!((tls.reload(), tls.alarm()), (Ok(true), None));
     }
 
     #[test]
@@ -237,12 +237,12 @@ mod tests {
         machine.write("cert", &machine.issue(&machine.root, OLD));
         let tls = machine.load();
         assert_eq!(tls.reload(), Ok(false));
-        assert!(tls.concern().unwrap().contains("expired at 2001"));
+        assert!(tls.alarm().unwrap().contains("expired at 2001"));
         machine.write("peer_cert", &machine.issue(&machine.root, (2000, 2199)));
         assert_eq!(tls.reload(), Ok(true));
         machine.write("cert", &(machine.issue(&old, VALID) + &old.pem()));
         assert_eq!(tls.reload(), Ok(true));
         machine.write("cert", &machine.issue(&machine.root, VALID));
-        assert_eq!((tls.reload(), tls.concern()), (Ok(true), None));
+        assert_eq!((tls.reload(), tls.alarm()), (Ok(true), None));
     }
 }

@@ -54,7 +54,7 @@ pub(crate) async fn ask(
     let config = config.with_protocol_versions(&[&rustls::version::TLS13]);
     let config = config.map_err(io::Error::other)?.dangerous();
     let mut config =
-        config.with_custom_certificate_verifier(Arc::new(Pinned(authority))).with_no_client_auth();
+        config.with_custom_certificate_verifier(Arc::new(PinnedCaVerifier(authority))).with_no_client_auth();
     config.alpn_protocols = vec![ALPN_JOIN.to_vec()];
     let name = ServerName::try_from(MEMBER_NAME).map_err(io::Error::other)?;
     let plain = dialer.dial(address).await?;
@@ -76,9 +76,9 @@ pub(crate) async fn read_line<T: DeserializeOwned>(stream: &mut dyn Stream) -> i
 
 /// Accepts a member that sends the CA with this fingerprint, and a certificate of that CA.
 #[derive(Debug)]
-struct Pinned(String);
+struct PinnedCaVerifier(String);
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedCaVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

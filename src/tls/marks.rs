@@ -24,7 +24,7 @@ pub(crate) const FILE: &str = "marks";
 const HEAD: &str = "quire marks 1\n";
 
 #[derive(Default)]
-pub(super) struct Marks {
+pub(super) struct MarkedCas {
     pub kept: Vec<String>,
     /// The node's disk, while the node is new and may learn that its cluster keeps a marked CA.
     learning: Option<Arc<dyn Disk>>,
@@ -59,7 +59,7 @@ impl Tls {
             false => Vec::new(),
         };
         let learning = (!is_member).then(|| disk.clone());
-        self.set_marks(Marks { kept, learning })
+        self.set_marks(MarkedCas { kept, learning })
     }
 
     /// Lets a new node keep its marked CAs, if one of them has signed a peer's verified `chain`.
@@ -74,7 +74,7 @@ impl Tls {
             marks.lock().learning.as_deref().map(|disk| write(disk, &kept).map(|()| kept))
         });
         let Some(kept) = stored.await?.transpose()? else { return Ok(()) };
-        self.set_marks(Marks { kept, learning: None })
+        self.set_marks(MarkedCas { kept, learning: None })
     }
 
     /// Makes the choice final. The node has met its cluster, so clients may rely on its CA.
@@ -82,7 +82,7 @@ impl Tls {
         self.marks.lock().learning = None;
     }
 
-    fn set_marks(&self, new: Marks) -> io::Result<()> {
+    fn set_marks(&self, new: MarkedCas) -> io::Result<()> {
         let mut marks = self.marks.lock();
         if new.kept != marks.kept {
             let configs = Configs::new(self.configs().contents.clone(), &self.names, &new.kept);

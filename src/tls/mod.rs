@@ -40,10 +40,10 @@ use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 use quire_base::address;
 use quire_client::{Dial, Stream};
 
-pub use configs::Files;
-use configs::{ALPN_JOIN, ALPN_PEER, Configs, Contents};
+pub use configs::TlsFiles;
+use configs::{ALPN_JOIN, ALPN_PEER, Configs, TlsContents};
 pub(crate) use secret::random_text;
-pub use secret::{Issued, Secret};
+pub use secret::{IssuedCert, Secret};
 
 /// Age at which a node issues a new certificate to itself.
 const RENEW_AFTER: Duration = Duration::from_secs(10 * 24 * 3600);
@@ -51,7 +51,7 @@ const RENEW_AFTER: Duration = Duration::from_secs(10 * 24 * 3600);
 const IN_USE: &str = "this node uses it, so TLS connections may fail: replace the file";
 
 pub struct Tls {
-    files: Files,
+    files: TlsFiles,
     /// Host names and addresses for a certificate that the node issues to itself.
     names: Vec<String>,
     /// False while peers may also use plain text, during a rolling change to TLS.
@@ -60,7 +60,7 @@ pub struct Tls {
     pub(crate) is_cert_only_for_browsers: bool,
     configs: RwLock<Arc<Configs>>,
     /// Locked while `configs` is replaced, and while the file of the marks is written.
-    marks: Arc<Mutex<marks::Marks>>,
+    marks: Arc<Mutex<marks::MarkedCas>>,
     /// Last error of [`Tls::reload`], so that it is reported once.
     last_error: RwLock<String>,
     /// Worst flaw of the certificates in use at the last [`Tls::reload`].
@@ -80,8 +80,8 @@ pub(crate) enum Visitor {
 impl Tls {
     /// Reads the files. The error names the file that is wrong. An expired certificate is no error
     /// here: the node has no better one, and the clock may be wrong.
-    pub fn load(files: Files, names: Vec<String>, demands_peers: bool) -> Result<Tls, String> {
-        let configs = RwLock::new(Arc::new(Configs::new(Contents::read(&files)?, &names, &[])?));
+    pub fn load(files: TlsFiles, names: Vec<String>, demands_peers: bool) -> Result<Tls, String> {
+        let configs = RwLock::new(Arc::new(Configs::new(TlsContents::read(&files)?, &names, &[])?));
         let (last_error, last_flaw) = (RwLock::default(), RwLock::default());
         Ok(Tls {
             files,
@@ -98,7 +98,7 @@ impl Tls {
     /// Reads the files again, and renews the node's own certificate in time. Returns true if new
     /// connections get other certificates now. Returns each error only once. Blocks.
     pub(crate) fn reload(&self) -> Result<bool, String> {
-        let contents = Contents::read(&self.files);
+        let contents = TlsContents::read(&self.files);
         let marks = self.marks.lock();
         let (present, now) = (self.configs(), SystemTime::now());
         let is_old = now.duration_since(present.made).map_or(true, |age| age > RENEW_AFTER);
@@ -116,7 +116,7 @@ impl Tls {
             Err(error) => (is_old.then(renewed).flatten(), error),
         };
         let is_replaced = configs.map(|new| *self.configs.write() = Arc::new(new)).is_some();
-        let flaw = flaws::gravest(&self.configs().contents, now);
+        let flaw = flaws::worst(&self.configs().contents, now);
         if std::mem::replace(&mut *self.last_flaw.write(), flaw.clone()) != flaw {
             flaw.inspect(|flaw| tracing::warn!("{flaw}; {IN_USE}"));
         }
@@ -125,7 +125,7 @@ impl Tls {
     }
 
     /// Returns what an operator must fix, as of the last [`Tls::reload`].
-    pub(crate) fn concern(&self) -> Option<String> {
+    pub(crate) fn alarm(&self) -> Option<String> {
         let in_use = self.last_flaw.read().as_ref().map(|flaw| format!("{flaw}; {IN_USE}"));
         let error = self.last_error.read();
         let refused =
@@ -241,7 +241,7 @@ mod tests {
     fn an_old_certificate_is_renewed_even_if_the_files_are_wrong() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, Secret::draw()).unwrap();
-        let files = Files { secret: Some(file.path().to_owned()), ..Files::default() };
+        let files = TlsFiles { secret: Some(file.path().to_owned()), ..TlsFiles::default() };
         let tls = Tls::load(files, Vec::new(), true).unwrap();
         let grow_old = || Arc::get_mut(&mut tls.configs.write()).unwrap().made -= 2 * RENEW_AFTER;
         assert_eq!(tls.reload(), Ok(false));

@@ -23,22 +23,22 @@ pub(super) fn host(certificate: &CertificateDer<'_>) -> Option<String> {
 
 /// Returns the Unix time at which the certificate ends.
 pub(super) fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
-    Terms::of(certificate).map(|terms| terms.until)
+    CertificateFields::of(certificate).map(|terms| terms.until)
 }
 
 /// Issuer, subject and validity of a certificate. The times are Unix times.
-pub(super) struct Terms {
+pub(super) struct CertificateFields {
     pub issuer: Name,
     pub subject: Name,
     pub from: i64,
     pub until: i64,
 }
 
-impl Terms {
-    pub(super) fn of(certificate: &CertificateDer<'_>) -> Option<Terms> {
+impl CertificateFields {
+    pub(super) fn of(certificate: &CertificateDer<'_>) -> Option<CertificateFields> {
         let signed = Certificate::from_der(certificate).ok()?.tbs_certificate;
         let unix_time = |time: Time| time.to_unix_duration().as_secs().cast_signed();
-        Some(Terms {
+        Some(CertificateFields {
             issuer: signed.issuer,
             subject: signed.subject,
             from: unix_time(signed.validity.not_before),

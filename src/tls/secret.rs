@@ -56,7 +56,7 @@ struct SecretLine {
 }
 
 /// A certificate and its key, both in PEM form.
-pub struct Issued {
+pub struct IssuedCert {
     pub certificate: String,
     pub key: String,
 }
@@ -148,7 +148,7 @@ impl Secret {
     }
 
     /// Issues a member's certificate, for its peers and its clients. `names` are its hosts.
-    pub(super) fn issue_member(&self, names: &[String]) -> Result<Issued, String> {
+    pub(super) fn issue_member(&self, names: &[String]) -> Result<IssuedCert, String> {
         let names = [&[MEMBER_NAME.to_owned()], names].concat();
         let mut params = CertificateParams::new(names).map_err(|error| error.to_string())?;
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
@@ -156,7 +156,7 @@ impl Secret {
     }
 
     /// Issues a certificate with which a client is the user `name`.
-    pub fn issue_user(&self, name: &str, valid_for: Duration) -> Result<Issued, String> {
+    pub fn issue_user(&self, name: &str, valid_for: Duration) -> Result<IssuedCert, String> {
         let uri = format!("{USER_URI}{name}").try_into().map_err(|_| "the name is not ASCII")?;
         let mut params = CertificateParams::default();
         params.subject_alt_names.push(SanType::URI(uri));
@@ -168,7 +168,7 @@ impl Secret {
         mut params: CertificateParams,
         name: &str,
         valid_for: Duration,
-    ) -> Result<Issued, String> {
+    ) -> Result<IssuedCert, String> {
         complete_leaf(&mut params, name, valid_for);
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         let issued = KeyPair::generate().and_then(|key| {
@@ -179,7 +179,7 @@ impl Secret {
                 let signer = authority.key();
                 certificate += &authority_params(signer).signed_by(signer, twin)?.pem();
             }
-            Ok(Issued { certificate, key: key.serialize_pem() })
+            Ok(IssuedCert { certificate, key: key.serialize_pem() })
         });
         issued.map_err(|error| format!("cannot issue a certificate: {error}"))
     }
@@ -308,7 +308,7 @@ mod tests {
     #[test]
     fn certificates_carry_their_names_and_end() {
         let secret = Secret::parse(&Secret::draw()).unwrap();
-        let der = |it: Issued| CertificateDer::from_pem_slice(it.certificate.as_bytes()).unwrap();
+        let der = |it: IssuedCert| CertificateDer::from_pem_slice(it.certificate.as_bytes()).unwrap();
         let member = der(secret.issue_member(&["db1".into(), "::1".into()]).unwrap());
         assert_eq!(
             (names::host(&member).unwrap(), names::user(&member)),

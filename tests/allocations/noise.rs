@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use quire_client::wire::{
-    Dialect, Frame, FrameDecoder, Header, Request, Response, RowsDecoder, Step,
+    ResponseDialect, Frame, FrameDecoder, Header, Request, Response, RowsDecoder, RowStep,
 };
 use stats_alloc::Region;
 
@@ -86,12 +86,12 @@ fn taken(frame: &Frame) -> usize {
         }
     });
     for (legacy, roles) in [(false, false), (false, true), (true, true)] {
-        count(&|| drop(Response::decode_as(frame, Dialect { legacy, roles })));
+        count(&|| drop(Response::decode_as(frame, ResponseDialect { legacy, roles })));
     }
     count(&|| {
         let Ok(mut decoder) = RowsDecoder::new(&frame.body) else { return };
         let mut row = Vec::new();
-        while let Ok(Step::Row) = decoder.next_row(&mut row) {}
+        while let Ok(RowStep::Row) = decoder.next_row(&mut row) {}
     });
     most
 }

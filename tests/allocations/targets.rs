@@ -11,8 +11,8 @@ use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
 use quire_schema::{Database, Level, Local, nodes, script};
 use quire_store::pages::{
-    Applied, ApplyOutcome, Catalog, DatabaseDescription, DeltaHeader, Incoming, Place, Point,
-    Scope, Store, encode_whole, page_hash,
+    AppliedState, ApplyOutcome, Catalog, DatabaseDescription, DeltaHeader, IncomingTransfer, LogPosition, Point,
+    TransferScope, Store, encode_whole, page_hash,
 };
 use stats_alloc::Region;
 
@@ -135,8 +135,8 @@ fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, 
     let disk = FakeDisk::unrecorded();
     disk.create_dir("databases").unwrap();
     let name = DatabaseName::new("db").unwrap();
-    let place = Place { index: 1, ordinal: 0 };
-    let store = Store::alone(Arc::new(disk), 1, name, 512, Point::default(), place);
+    let log_position = LogPosition { index: 1, ordinal: 0 };
+    let store = Store::standalone(Arc::new(disk), 1, name, 512, Point::default(), log_position);
     let mut header = DeltaHeader {
         database: 1,
         id: DeltaId { term: 1, sequence: 1 },
@@ -153,8 +153,8 @@ fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, 
         pages.iter().for_each(|page| encode_whole(*page, &[fill; 512], &mut bytes));
         bytes
     };
-    let place = Place { index: 2, ordinal: 1 };
-    let applied = store.apply(&header, &encode(&header, &[1, 2], 1), place).unwrap();
+    let log_position = LogPosition { index: 2, ordinal: 1 };
+    let applied = store.apply(&header, &encode(&header, &[1, 2], 1), log_position).unwrap();
     assert_eq!(applied, ApplyOutcome::Applied);
     header.parent = header.id;
     header.id.sequence = 2;
@@ -180,13 +180,13 @@ fn a_delta_names_each_page_once_and_all_new_ones() {
     for (page_count, pages) in [(2, &[1, 1][..]), (2, &[2, 1]), (4, &[4]), (u32::MAX, &[3])] {
         let (store, header, bytes) = store_and_delta(page_count, pages);
         let before = store.applied();
-        let error = store.apply(&header, &bytes, Place { index: 3, ordinal: 1 });
+        let error = store.apply(&header, &bytes, LogPosition { index: 3, ordinal: 1 });
         assert!(error.is_err() && store.damage().is_some(), "{pages:?}");
         assert_eq!(store.applied(), before);
     }
     for (page_count, pages) in [(2, &[1, 2][..]), (1, &[1]), (4, &[2, 3, 4])] {
         let (store, header, bytes) = store_and_delta(page_count, pages);
-        let applied = store.apply(&header, &bytes, Place { index: 3, ordinal: 1 }).unwrap();
+        let applied = store.apply(&header, &bytes, LogPosition { index: 3, ordinal: 1 }).unwrap();
         assert_eq!(applied, ApplyOutcome::Applied, "{pages:?}");
         store.verify().unwrap();
     }
@@ -205,17 +205,17 @@ fn described(id: u64, name: &str, page_size: usize) -> DatabaseDescription {
 #[test]
 fn a_copy_has_a_page_size_and_a_name_of_its_own() {
     let catalog = Catalog::open(Arc::new(FakeDisk::unrecorded())).unwrap();
-    let whole = || Scope::Whole { applied: Applied::default(), last_change: None };
+    let whole = || TransferScope::Whole { applied: AppliedState::default(), last_change: None };
     for page_size in [0, 1, 511, 513, 131_072, usize::MAX] {
         let offered = vec![described(1, "a", page_size)];
-        assert!(Incoming::begin(&catalog, whole(), offered).is_err(), "{page_size}");
+        assert!(IncomingTransfer::begin(&catalog, whole(), offered).is_err(), "{page_size}");
     }
     let twice = vec![described(1, "a", 512), described(2, "a", 512)];
-    assert!(Incoming::begin(&catalog, whole(), twice).is_err());
-    assert!(Incoming::begin(&catalog, Scope::Part, vec![described(1, "a", 512)]).is_err());
+    assert!(IncomingTransfer::begin(&catalog, whole(), twice).is_err());
+    assert!(IncomingTransfer::begin(&catalog, TransferScope::Part, vec![described(1, "a", 512)]).is_err());
     let mut good = vec![described(1, "a", 512), described(2, "b", 65_536)];
-    good[0].folded.point.page_count = 1;
-    let mut incoming = Incoming::begin(&catalog, whole(), good).unwrap();
+    good[0].position.point.page_count = 1;
+    let mut incoming = IncomingTransfer::begin(&catalog, whole(), good).unwrap();
     let half = [7; 256];
     assert_eq!(incoming.missing(1, 1, &[page_hash(1, &half)]).unwrap(), [1]);
     assert!(incoming.receive(1, 1, &half).is_err());

@@ -7,15 +7,15 @@ pub mod hook;
 use std::sync::Arc;
 
 use quire::internal::sqlite::{
-    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, Ran, RowSink, SqlError,
-    Surplus, TempSpace, Value, ValueRef, View,
+    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, ExecSummary, RowSink, SqlError,
+    ExtraParams, TempSpace, Value, ValueRef, DatabaseView,
 };
 use quire_base::{DatabaseName, codec};
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
 use quire_store::log::LogId;
 use quire_store::pages::{
-    Applied, ApplyOutcome, Catalog, DeltaHeader, Outgoing, PagesError, Part, Place, Snapshot, Store,
+    AppliedState, ApplyOutcome, Catalog, DeltaHeader, OutgoingDelta, PagesError, DeltaPart, LogPosition, Snapshot, Store,
 };
 
 pub const NAME: &str = "db";
@@ -55,28 +55,28 @@ impl Member {
         Member { disk, catalog, store }
     }
 
-    pub fn apply(&self, outgoing: &Outgoing, index: u64) -> ApplyOutcome {
+    pub fn apply(&self, outgoing: &OutgoingDelta, index: u64) -> ApplyOutcome {
         let mut applied = self.catalog.applied();
         let outcome = apply(&self.store, outgoing, index);
         applied.last = Some(LogId { term: outgoing.id.term, index });
         outcome
     }
 
-    pub fn checkpoint(&self) -> Applied {
+    pub fn checkpoint(&self) -> AppliedState {
         self.catalog.checkpoint().unwrap()
     }
 }
 
-pub fn apply(store: &Store, outgoing: &Outgoing, index: u64) -> ApplyOutcome {
-    let place = Place { index, ordinal: 1 };
+pub fn apply(store: &Store, outgoing: &OutgoingDelta, index: u64) -> ApplyOutcome {
+    let position = LogPosition { index, ordinal: 1 };
     let Some((parts, number)) = &outgoing.part else {
         let header = DeltaHeader::decode(&mut codec::Reader::new(&outgoing.bytes)).unwrap();
-        return store.apply(&header, &outgoing.bytes, place).unwrap();
+        return store.apply(&header, &outgoing.bytes, position).unwrap();
     };
     let (bytes, last) = (parts.read(*number).unwrap(), number + 1 == parts.count());
     let (database, id, number) = (store.id(), outgoing.id, *number);
-    let part = Part { database, id, number, last, bytes: &bytes };
-    store.apply_part(&part, place, &Applied::default()).unwrap()
+    let part = DeltaPart { database, id, number, last, bytes: &bytes };
+    store.apply_part(&part, position, &AppliedState::default()).unwrap()
 }
 
 pub struct Replicas {
@@ -100,7 +100,7 @@ impl Replicas {
         Replicas { space, leader, follower, index: 1, transaction_bytes_max: 1 << 30 }
     }
 
-    pub fn options(&self, view: View, shared: bool) -> ConnectionOptions {
+    pub fn options(&self, view: DatabaseView, shared: bool) -> ConnectionOptions {
         ConnectionOptions {
             view,
             shared,
@@ -114,27 +114,27 @@ impl Replicas {
 
     /// Opens an unshared connection to the leader's head, with the write slot.
     pub fn writer(&self) -> Connection {
-        let connection = self.connect(&self.leader.store, View::Head, false);
+        let connection = self.connect(&self.leader.store, DatabaseView::Head, false);
         connection.link().allow_write(true);
         connection
     }
 
     /// Opens an unshared connection to the leader's head, without the write slot.
     pub fn deferred(&self) -> Connection {
-        self.connect(&self.leader.store, View::Head, false)
+        self.connect(&self.leader.store, DatabaseView::Head, false)
     }
 
     /// Opens a connection that sessions share, at the applied version.
     pub fn reader(&self, store: &Arc<Store>) -> Connection {
-        self.connect(store, View::Applied, true)
+        self.connect(store, DatabaseView::Applied, true)
     }
 
     /// Opens an unshared connection at the applied version.
     pub fn own_reader(&self, store: &Arc<Store>) -> Connection {
-        self.connect(store, View::Applied, false)
+        self.connect(store, DatabaseView::Applied, false)
     }
 
-    pub fn connect(&self, store: &Arc<Store>, view: View, shared: bool) -> Connection {
+    pub fn connect(&self, store: &Arc<Store>, view: DatabaseView, shared: bool) -> Connection {
         Connection::open(store.clone(), &self.options(view, shared)).unwrap()
     }
 
@@ -234,13 +234,13 @@ pub fn try_run(
     connection: &Connection,
     sql: &str,
     params: &[Value],
-) -> Result<(Ran, Collected), SqlError> {
+) -> Result<(ExecSummary, Collected), SqlError> {
     let mut rows = Collected::default();
-    let mut ran = Ran::default();
+    let mut ran = ExecSummary::default();
     for piece in quire_base::sql::pieces(sql) {
         ran = connection.execute(
-            Invocation::new(piece.text, params, Surplus::Kept),
-            Budget::Unlimited,
+            Invocation::new(piece.text, params, ExtraParams::Kept),
+            StepBudget::Unlimited,
             &Cancel::default(),
             &mut rows,
         )?;
@@ -248,7 +248,7 @@ pub fn try_run(
     Ok((ran, rows))
 }
 
-pub fn run(connection: &Connection, sql: &str) -> Ran {
+pub fn run(connection: &Connection, sql: &str) -> ExecSummary {
     try_run(connection, sql, &[]).unwrap().0
 }
 

@@ -46,7 +46,7 @@ impl Clock for Stopped {
 
 #[derive(Default)]
 pub struct Net {
-    doors: Mutex<BTreeMap<String, mpsc::Sender<Box<dyn Stream>>>>,
+    accept_queues: Mutex<BTreeMap<String, mpsc::Sender<Box<dyn Stream>>>>,
     /// Addresses of the nodes that are cut off from their peers.
     cut: Mutex<BTreeSet<String>>,
     /// Pipes between peers: source address, target address, and the task that copies the bytes.
@@ -58,7 +58,7 @@ pub struct Net {
 impl Net {
     pub fn listen(&self, address: &str) -> Listener {
         let (sender, receiver) = mpsc::channel(64);
-        self.doors.lock().insert(address.to_owned(), sender);
+        self.accept_queues.lock().insert(address.to_owned(), sender);
         Listener::Streams(receiver)
     }
 
@@ -72,8 +72,8 @@ impl Net {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-        let door = self.doors.lock().get(to).cloned().ok_or_else(refused)?;
-        door.try_send(Box::new(far)).map_err(|_| refused())?;
+        let accept_queue = self.accept_queues.lock().get(to).cloned().ok_or_else(refused)?;
+        accept_queue.try_send(Box::new(far)).map_err(|_| refused())?;
         let round_trip = self.round_trip.lock().filter(|_| from.is_some());
         let pipe = tokio::spawn(async move {
             if let Some(round_trip) = round_trip {
@@ -226,7 +226,7 @@ impl Trio {
     }
 
     pub async fn stop(&mut self, id: NodeId) {
-        self.net.doors.lock().remove(&address(id));
+        self.net.accept_queues.lock().remove(&address(id));
         self.nodes.remove(&id).unwrap().stop().await;
     }
 

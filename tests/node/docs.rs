@@ -221,7 +221,7 @@ fn the_drawn_sizes_are_the_codes() {
         format!("in an entry, up to {} KiB", (limits::ENTRY_BYTES_MAX / 16) >> 10),
         format!("A body has at most {} MiB", limits::PEER_FRAME_BYTES_MAX >> 20),
         format!("At most {} appends", limits::PEER_APPENDS_IN_FLIGHT_MAX),
-        format!("stays unanswered for {} s", limits::PEER_SILENCE_MAX.as_secs()),
+        format!("stays unanswered for {} s", limits::PEER_UNANSWERED_MAX.as_secs()),
         format!("The limit is {} MiB with the header", limits::FRAME_BYTES_MAX >> 20),
     ] {
         assert!(format.contains(&sentence), "docs/format.md does not say: {sentence}");

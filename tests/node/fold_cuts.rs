@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::common::{Member, NAME, Replicas, apply, numbers, query, run};
 use quire_disk::read_all;
 use quire_fake_disk::FakeDisk;
-use quire_store::pages::{ApplyOutcome, Catalog, Outgoing};
+use quire_store::pages::{ApplyOutcome, Catalog, OutgoingDelta};
 use rusqlite::ErrorCode::NotADatabase;
 
 /// A recorded series of checkpoints. `records` has one pair for each checkpoint: the number of disk
@@ -16,7 +16,7 @@ struct Run {
     disk: FakeDisk,
     records: Vec<(u64, u64)>,
     /// The log: deltas by the index of their entry.
-    log: BTreeMap<u64, Outgoing>,
+    log: BTreeMap<u64, OutgoingDelta>,
     digests: Vec<u128>,
     /// Content of the database's file after each checkpoint.
     files: Vec<Vec<u8>>,
@@ -87,10 +87,10 @@ fn check_cut(run: &Run, calls: u64, seed: u64) {
     assert!(point.version >= durable, "{what}: at {} below {durable}", point.version);
     assert_eq!(point.digest, run.digests[point.version as usize], "{what}");
     let recorded = catalog.recorded().last.expect(&what).index;
-    assert!(recorded <= store.place().index.max(1), "{what}: the record claims too much");
+    assert!(recorded <= store.log_position().index.max(1), "{what}: the record claims too much");
     // Replays the entries after the checkpoint record, except those that the database already has.
     for (index, outgoing) in run.log.range(recorded + 1..) {
-        if *index > store.place().index {
+        if *index > store.log_position().index {
             assert_eq!(apply(&store, outgoing, *index), ApplyOutcome::Applied, "{what}");
         }
     }
@@ -99,7 +99,7 @@ fn check_cut(run: &Run, calls: u64, seed: u64) {
     catalog.applied().last = None;
     catalog.checkpoint().expect(&what);
     drop((store, catalog));
-    let again = Member::open(disk.cut(quire_fake_disk::Cut::Lose));
+    let again = Member::open(disk.cut(quire_fake_disk::PowerCut::Lose));
     assert_eq!(again.store.verify().expect(&what).digest, run.digests[run.digests.len() - 1]);
 }
 

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use crate::common;
 use crate::common::hook::Event;
 use crate::common::{Member, Reader, Replicas, apply, numbers, one, query, run};
-use quire::internal::sqlite::{Connection, View};
-use quire_disk::{Disk, Room};
-use quire_fake_disk::{FakeDisk, Fault};
+use quire::internal::sqlite::{Connection, DatabaseView};
+use quire_disk::{Disk, DiskRoom};
+use quire_fake_disk::{FakeDisk, DiskFault};
 use quire_store::pages::{ApplyOutcome, PagesError};
 use rusqlite::ffi;
 
@@ -36,7 +36,7 @@ fn step(writer: &Connection, step: usize) {
 /// must use the kept images. From the changing base file they would get a page that is too new or
 /// damaged.
 #[test]
-fn every_reader_sees_its_version_at_every_step_of_every_fold() {
+fn every_reader_sees_its_version_at_every_step_of_every_checkpoint() {
     let mut replicas = Replicas::new();
     let (member, hook) = Member::hooked(4096);
     replicas.follower = member;
@@ -81,7 +81,7 @@ fn every_reader_sees_its_version_at_every_step_of_every_fold() {
 }
 
 #[test]
-fn readers_and_folds_in_threads() {
+fn readers_and_checkpoints_in_threads() {
     let mut replicas = Replicas::new();
     let writer = replicas.writer();
     run(&writer, "CREATE TABLE t(id INTEGER PRIMARY KEY, balance INT, pad)");
@@ -197,7 +197,7 @@ fn a_catalog_opened_again_is_where_it_was() {
     let again = Member::open(replicas.leader.disk.clone());
     assert_eq!((again.store.applied(), again.store.head()), (point, point));
     assert_eq!(
-        again.store.place().index,
+        again.store.log_position().index,
         replicas.index - 1,
         "the entry of the checkpointed delta"
     );
@@ -214,7 +214,7 @@ fn a_catalog_opened_again_is_where_it_was() {
 /// power fails, or the process continues and repeats the checkpoint.
 #[test]
 fn a_disk_error_at_any_call_of_a_checkpoint_loses_nothing() {
-    for fault in [Fault::Io, Fault::Full] {
+    for fault in [DiskFault::Io, DiskFault::Full] {
         for call in 0.. {
             let mut replicas = Replicas::new();
             let disk = FakeDisk::new();
@@ -238,7 +238,7 @@ fn a_disk_error_at_any_call_of_a_checkpoint_loses_nothing() {
             reader.check();
             replicas.compare();
             // Case 1: the power fails now. The test opens a copy of the disk.
-            let at = Member::open(disk.cut(quire_fake_disk::Cut::Random(call + 2)));
+            let at = Member::open(disk.cut(quire_fake_disk::PowerCut::Random(call + 2)));
             let opened = at.store.verify().unwrap();
             assert!(opened == before || opened == replicas.leader.store.applied());
             // Case 2: the process continues, writes more, and repeats the checkpoint.
@@ -247,7 +247,7 @@ fn a_disk_error_at_any_call_of_a_checkpoint_loses_nothing() {
             replicas.follower.checkpoint();
             reader.check();
             replicas.compare();
-            let at = Member::open(disk.cut(quire_fake_disk::Cut::Lose));
+            let at = Member::open(disk.cut(quire_fake_disk::PowerCut::Lose));
             assert_eq!(at.store.verify().unwrap(), replicas.leader.store.applied());
             assert_eq!(at.store.applied(), replicas.follower.store.applied());
             if !met {
@@ -275,12 +275,12 @@ fn a_half_copied_base_keeps_its_checkpoint_file() {
     let calls = disk.calls();
     // Writing NAME.ckpt takes six disk calls: create, write, write, sync, rename, and sync of the
     // directory. So the error comes later, while the pages are copied into the base.
-    disk.fail_from(calls + 10, Fault::Io);
+    disk.fail_from(calls + 10, DiskFault::Io);
     assert!(replicas.follower.catalog.checkpoint().is_err());
     disk.heal();
     replicas.follower.store.set_damaged("found by the test".to_owned());
     replicas.follower.checkpoint();
-    let again = Member::open(disk.cut(quire_fake_disk::Cut::Keep));
+    let again = Member::open(disk.cut(quire_fake_disk::PowerCut::Keep));
     assert_eq!(again.store.verify().unwrap(), target);
 }
 
@@ -304,7 +304,7 @@ fn a_flipped_byte_in_the_base_is_found_at_the_next_read() {
         if page == 9 {
             assert!(matches!(follower.store.verify(), Err(PagesError::Damaged { .. })));
         } else {
-            let options = replicas.options(View::Applied, true);
+            let options = replicas.options(DatabaseView::Applied, true);
             let error = Connection::open(follower.store.clone(), &options)
                 .map(|fresh| common::fails(&fresh, "SELECT sum(length(x)) FROM t"));
             assert_eq!(error.unwrap_or_else(|error| error).primary(), ffi::SQLITE_CORRUPT);
@@ -393,7 +393,7 @@ fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     // The disk has no room for old images.
     replicas.leader.catalog.room().set(0, 1, 0);
     replicas.leader.checkpoint();
-    replicas.leader.catalog.room().set(Room::UNKNOWN, 0, 0);
+    replicas.leader.catalog.room().set(DiskRoom::UNKNOWN, 0, 0);
     hook.clear();
     assert!(told.load(Ordering::Relaxed) > 4 * 75, "the checkpoint writes 75 MiB, one at a time");
     assert_eq!(store.damage(), None);
@@ -456,7 +456,7 @@ fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
     // The follower becomes the new leader and shortens the database. Both leaders make two
     // versions, so their heads have the same version number but different content.
     replicas.follower.store.open_slot(2);
-    let theirs = replicas.connect(&replicas.follower.store, View::Head, false);
+    let theirs = replicas.connect(&replicas.follower.store, DatabaseView::Head, false);
     theirs.link().allow_write(true);
     run(&theirs, "BEGIN; DELETE FROM t WHERE id > 3; COMMIT; VACUUM");
     run(&writer, "UPDATE t SET x = 'ours' WHERE id = 1; UPDATE t SET x = 'ours' WHERE id = 2");
@@ -471,13 +471,13 @@ fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
     let mut bytes = vec![0; 4096];
     let reader = replicas.reader(&store);
     let catalog = Arc::new(replicas.leader.catalog);
-    let (in_hook, folding) = (store.clone(), catalog.clone());
+    let (in_hook, hook_catalog) = (store.clone(), catalog.clone());
     hook.set(move |_| {
         for (i, delta) in deltas.drain(..).enumerate() {
             assert_eq!(apply(&in_hook, &delta, 100 + i as u64), ApplyOutcome::Applied);
         }
-        folding.applied().last = None;
-        folding.checkpoint().unwrap();
+        hook_catalog.applied().last = None;
+        hook_catalog.checkpoint().unwrap();
     });
     let read = snapshot.read(last_page, 0, &mut bytes);
     hook.clear();
@@ -491,7 +491,7 @@ fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
 /// happen between these two steps. The page in the base then matches its hash, but belongs to a
 /// newer version. The reader must still get the page of its own version.
 #[test]
-fn a_fold_that_overtakes_a_read() {
+fn a_checkpoint_that_overtakes_a_read() {
     for page in 1..=12 {
         let mut replicas = Replicas::new();
         let (member, hook) = Member::hooked(4096);
@@ -505,12 +505,12 @@ fn a_fold_that_overtakes_a_read() {
         run(&writer, "UPDATE t SET x = randomblob(850)");
         let delta = replicas.leader.store.take_outgoing().unwrap();
         let catalog = Arc::new(replicas.follower.catalog);
-        let (folding, mut folded) = (catalog.clone(), false);
+        let (hook_catalog, mut has_checkpointed) = (catalog.clone(), false);
         hook.set(move |event| {
-            if matches!(event, Event::Read(_)) && !std::mem::replace(&mut folded, true) {
+            if matches!(event, Event::Read(_)) && !std::mem::replace(&mut has_checkpointed, true) {
                 assert_eq!(apply(&store, &delta, 100), ApplyOutcome::Applied);
-                folding.applied().last = None;
-                folding.checkpoint().unwrap();
+                hook_catalog.applied().last = None;
+                hook_catalog.checkpoint().unwrap();
             }
         });
         let mut bytes = vec![0; 4096];

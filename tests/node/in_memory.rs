@@ -24,8 +24,8 @@ use crate::trio::{Net, Trio, address, shop, until};
 use bytes::BytesMut;
 use futures::FutureExt;
 use quire::internal::member::{Failure, Member, Session};
-use quire::internal::raft::{ChangeTurn, Outcome, WriteFailure, command};
-use quire::internal::sqlite::{Cancel, Connection, ConnectionOptions, Ran, TempSpace, View};
+use quire::internal::raft::{ChangeTurn, CommandOutcome, WriteFailure, command};
+use quire::internal::sqlite::{Cancel, Connection, ConnectionOptions, ExecSummary, TempSpace, DatabaseView};
 use quire_base::{NodeId, ReadLevel, RequestId, Role};
 use quire_client::wire::{FrameDecoder, Handshake, Header, Request, Response, Text, Value};
 use quire_client::{Client, DriverError};
@@ -148,7 +148,7 @@ async fn a_leader_without_a_quorum_removes_no_member() {
     trio.stop_all().await;
 }
 
-async fn insert(member: &Arc<Member>, id: i64) -> Result<Ran, Failure> {
+async fn insert(member: &Arc<Member>, id: i64) -> Result<ExecSummary, Failure> {
     let database = member.find_database(&shop()).unwrap();
     let mut session = Session::new(member.clone(), database);
     session.exec(&format!("INSERT INTO t VALUES({id})"), vec![], &Cancel::default()).await
@@ -223,7 +223,7 @@ async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
     });
 
     let core = member.core().clone();
-    let propose = |delta: &quire_store::pages::Outgoing, term| {
+    let propose = |delta: &quire_store::pages::OutgoingDelta, term| {
         let (core, command) = (core.clone(), command::deltas(std::slice::from_ref(&delta.bytes)));
         async move { core.write(command, term).await?.applied().await }
     };
@@ -261,7 +261,7 @@ async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
 
     trio.net.heal();
     let outcomes = appended.await.unwrap();
-    assert_eq!(outcomes, (Ok(vec![Outcome::Refused]), Ok(vec![Outcome::Refused])));
+    assert_eq!(outcomes, (Ok(vec![CommandOutcome::Refused]), Ok(vec![CommandOutcome::Refused])));
     assert_eq!(until("the slots to open", || member.leadership().open_term).await, term);
     assert!(store.epoch() > epoch);
     insert(&member, 5).await.unwrap();
@@ -299,7 +299,7 @@ fn session(member: &Arc<Member>) -> Session {
     Session::new(member.clone(), member.find_database(&shop()).unwrap())
 }
 
-async fn exec(session: &mut Session, sql: &str) -> Result<Ran, Failure> {
+async fn exec(session: &mut Session, sql: &str) -> Result<ExecSummary, Failure> {
     session.exec(sql, vec![], &Cancel::default()).await
 }
 
@@ -439,7 +439,7 @@ fn a_start_that_meets_a_failing_disk_comes_to_rest() {
             let mut stopped = 0;
             for n in 0..30 {
                 let disk = disk.after_cut(u64::MAX, 1);
-                disk.fail_from(disk.calls() + n, quire_fake_disk::Fault::Io);
+                disk.fail_from(disk.calls() + n, quire_fake_disk::DiskFault::Io);
                 let mut alone = on(&disk);
                 if alone.try_run(1).await.is_ok() {
                     sleep(Duration::from_secs(5)).await;
@@ -466,7 +466,7 @@ async fn a_new_connection_to_a_damaged_copy_says_that_it_is_damaged() {
     client.database("shop").execute("CREATE TABLE t(x)", vec![]).await.unwrap();
     alone.store(1).set_damaged("page 7 does not match its hash".to_owned());
     let options = ConnectionOptions {
-        view: View::Applied,
+        view: DatabaseView::Applied,
         shared: true,
         transaction_bytes_max: 1 << 20,
         cache_kib: 100,
@@ -639,7 +639,7 @@ async fn unfinished_requests_release_their_memory() {
 /// of these writes.
 fn bare_writer(store: Arc<Store>) -> Connection {
     let options = ConnectionOptions {
-        view: View::Head,
+        view: DatabaseView::Head,
         shared: false,
         transaction_bytes_max: 1 << 20,
         cache_kib: 100,
@@ -663,7 +663,7 @@ async fn a_copy_with_another_history_is_found_and_repaired() {
     let store = trio.store(trio.leader().await % 3 + 1);
     store.open_slot(77);
     common::run(&bare_writer(store.clone()), "INSERT INTO t VALUES('only here')");
-    common::apply(&store, &store.take_outgoing().unwrap(), store.place().index);
+    common::apply(&store, &store.take_outgoing().unwrap(), store.log_position().index);
 
     shop.execute("INSERT INTO t VALUES('everywhere')", ()).await.unwrap();
     trio.agree().await;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::{Replicas, apply, fails, numbers, one, query, run};
-use quire::internal::sqlite::View;
+use quire::internal::sqlite::DatabaseView;
 use quire_base::{DatabaseName, DeltaId};
 use quire_disk::RealDisk;
 use quire_store::log::LogId;
@@ -148,7 +148,7 @@ fn pages_above_four_gib() {
     assert_eq!((leader.applied(), follower.applied()), (point, point));
     leader.open_slot(1);
     let replicas = Replicas::with_page_size(PAGE_SIZE);
-    let writer = replicas.connect(&leader, View::Head, false);
+    let writer = replicas.connect(&leader, DatabaseView::Head, false);
     writer.link().allow_write(true);
     run(&writer, &format!("{} INSERT INTO t(x) SELECT hex(randomblob(20000)) FROM c", numbers(40)));
     commit(&leader, &follower);
@@ -190,7 +190,7 @@ fn growing_over_the_lock_byte_page_at_one_gib() {
     assert_eq!(leader.applied(), point);
     leader.open_slot(1);
     let replicas = Replicas::with_page_size(PAGE_SIZE);
-    let writer = replicas.connect(&leader, View::Head, false);
+    let writer = replicas.connect(&leader, DatabaseView::Head, false);
     writer.link().allow_write(true);
     run(&writer, "BEGIN");
     run(&writer, &format!("{} INSERT INTO t(x) SELECT zeroblob(60000) FROM c", numbers(20)));
@@ -222,7 +222,7 @@ fn a_stock_sqlite_reads_the_live_file_and_cannot_write_it() {
     let store = catalog.create(1, DatabaseName::new("db").unwrap(), 4096);
     store.open_slot(1);
     let replicas = Replicas::new();
-    let writer = replicas.connect(&store, View::Head, false);
+    let writer = replicas.connect(&store, DatabaseView::Head, false);
     writer.link().allow_write(true);
     let commit = |index: u64| {
         while let Some(delta) = store.take_outgoing() {

@@ -16,7 +16,7 @@ const COMMANDS: [&str; 1] = ["cli"];
 struct Source {
     path: String,
     /// Top-level module for a file in `src/`, or the crate's directory for a file in `crates/`.
-    place: String,
+    top_module: String,
     text: String,
 }
 
@@ -40,10 +40,10 @@ fn sources() -> Vec<Source> {
     }
     let source = |path: PathBuf| {
         let inside = path.strip_prefix(root).unwrap();
-        let place = inside.components().nth(1).unwrap().as_os_str().to_str().unwrap();
+        let top_module = inside.components().nth(1).unwrap().as_os_str().to_str().unwrap();
         Source {
             path: inside.display().to_string(),
-            place: place.trim_end_matches(".rs").to_owned(),
+            top_module: top_module.trim_end_matches(".rs").to_owned(),
             text: fs::read_to_string(&path).unwrap(),
         }
     };
@@ -57,14 +57,14 @@ fn rank(module: &str) -> Option<usize> {
 #[test]
 fn a_module_uses_only_modules_before_it() {
     let mut wrong = Vec::new();
-    for Source { path, place, text } in sources() {
-        let Some(own) = rank(&place).filter(|_| path.starts_with("src")) else { continue };
+    for Source { path, top_module, text } in sources() {
+        let Some(own) = rank(&top_module).filter(|_| path.starts_with("src")) else { continue };
         let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
         for used in code.flat_map(|line| line.split("crate::").skip(1)) {
             let name: String =
                 used.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '_').collect();
             if rank(&name).is_some_and(|of| of > own) {
-                wrong.push(format!("{path}: {place} uses {name}"));
+                wrong.push(format!("{path}: {top_module} uses {name}"));
             }
         }
     }
@@ -72,9 +72,9 @@ fn a_module_uses_only_modules_before_it() {
 }
 
 #[test]
-fn some_code_has_one_place() {
+fn some_code_is_allowed_in_one_module() {
     let mut wrong = Vec::new();
-    for Source { path, place, text } in sources() {
+    for Source { path, top_module, text } in sources() {
         let mut only = |code: &str, allowed: bool| {
             if text.contains(code) && !allowed {
                 wrong.push(format!("{path}: {code}"));
@@ -83,12 +83,12 @@ fn some_code_has_one_place() {
         let calls_libc = path.ends_with("/static_nss.rs")
             || path.ends_with("base/src/threads.rs")
             || path.ends_with("supervisor/src/kernel.rs");
-        only("unsafe {", place == "sqlite" || place == "dqlite" || calls_libc);
-        only("openraft::", place == "raft");
+        only("unsafe {", top_module == "sqlite" || top_module == "dqlite" || calls_libc);
+        only("openraft::", top_module == "raft");
         let is_test = path.ends_with("tests.rs") || path.contains("/tests/");
-        only("Instant::now()", place != "store" && place != "sqlite" || is_test);
-        only("tokio::", place != "store" && place != "sqlite" && !path.contains("/wire/"));
-        only("rusqlite::", place != "raft");
+        only("Instant::now()", top_module != "store" && top_module != "sqlite" || is_test);
+        only("tokio::", top_module != "store" && top_module != "sqlite" && !path.contains("/wire/"));
+        only("rusqlite::", top_module != "raft");
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -99,7 +99,7 @@ fn some_code_has_one_place() {
 fn a_protocol_applies_no_rule_of_a_session() {
     let calls = Regex::new(r"\bSession::(new|with)\b|[.:](expire\w*|set_permission)\b").unwrap();
     let mut wrong = Vec::new();
-    for Source { path, text, .. } in sources().iter().filter(|file| file.place == "server") {
+    for Source { path, text, .. } in sources().iter().filter(|file| file.top_module == "server") {
         let is_allowed = |call: &str| match call {
             // It grants the permission `Admin`.
             "Session::new" => false,
@@ -117,8 +117,8 @@ fn a_protocol_applies_no_rule_of_a_session() {
 #[test]
 fn a_simulation_can_be_repeated() {
     let mut wrong = Vec::new();
-    for Source { path, place, text } in sources() {
-        if COMMANDS.contains(&place.as_str()) || path.contains("/tests/") {
+    for Source { path, top_module, text } in sources() {
+        if COMMANDS.contains(&top_module.as_str()) || path.contains("/tests/") {
             continue;
         }
         let lines: Vec<&str> = text.lines().map(str::trim).collect();
@@ -127,7 +127,7 @@ fn a_simulation_can_be_repeated() {
                 wrong.push(format!("{path}: a select that is not biased"));
             }
         }
-        let ordered = ["raft", "member", "node"].contains(&place.as_str());
+        let ordered = ["raft", "member", "node"].contains(&top_module.as_str());
         if ordered && (text.contains("HashMap<") || text.contains("HashSet<")) {
             wrong.push(format!("{path}: a map or set without an order"));
         }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::common::{Collected, Replicas, apply, fails, one, query, run};
 use quire::internal::member::Failure;
 use quire::internal::sqlite::{
-    BatchStatement, Budget, Cancel, Connection, Invocation, Ran, Request, Retention, SqlError,
-    Statements, Stored, Surplus, Value, View,
+    BatchStatement, StepBudget, Cancel, Connection, Invocation, ExecSummary, OnceRequest, Retention, SqlError,
+    InvokedSql, StoredResult, ExtraParams, Value, DatabaseView,
 };
 use quire_base::{RequestId, limits};
 use quire_store::pages::{ApplyOutcome, PagesError};
@@ -14,10 +14,10 @@ use rusqlite::ffi;
 
 const NOW: Duration = Duration::from_secs(1_800_000_000);
 
-fn first(id: u8) -> Request {
+fn first(id: u8) -> OnceRequest {
     let id = RequestId([id; 16]);
     let retention = Retention::default();
-    Request {
+    OnceRequest {
         id,
         age: Duration::ZERO,
         after: None,
@@ -28,26 +28,26 @@ fn first(id: u8) -> Request {
     }
 }
 
-fn again(id: u8) -> Request {
+fn again(id: u8) -> OnceRequest {
     let (age, now) = (Duration::from_secs(1), NOW + Duration::from_secs(1));
-    Request { age, now, ..first(id) }
+    OnceRequest { age, now, ..first(id) }
 }
 
 fn once_with(
     connection: &Connection,
-    request: &Request,
+    request: &OnceRequest,
     sql: &str,
     params: &[Value],
-) -> Result<(Ran, Collected), SqlError> {
+) -> Result<(ExecSummary, Collected), SqlError> {
     let mut rows = Collected::default();
     let cancel = Cancel::default();
     let once =
-        Invocation { request: Some(request), ..Invocation::new(sql, params, Surplus::Refused) };
-    let ran = connection.execute(once, Budget::Unlimited, &cancel, &mut rows)?;
+        Invocation { request: Some(request), ..Invocation::new(sql, params, ExtraParams::Refused) };
+    let ran = connection.execute(once, StepBudget::Unlimited, &cancel, &mut rows)?;
     Ok((ran, rows))
 }
 
-fn once(connection: &Connection, request: &Request, sql: &str) -> Result<Ran, SqlError> {
+fn once(connection: &Connection, request: &OnceRequest, sql: &str) -> Result<ExecSummary, SqlError> {
     once_with(connection, request, sql, &[]).map(|(ran, _)| ran)
 }
 
@@ -73,7 +73,7 @@ fn a_repeat_gets_the_stored_result_and_runs_nothing() {
     run(&writer, "DELETE FROM t");
     for request in [first(1), again(1)] {
         let (repeated, the_same) = once_with(&writer, &request, sql, &params).unwrap();
-        assert_eq!(Ran { parameters: 2, ..repeated }, ran);
+        assert_eq!(ExecSummary { parameters: 2, ..repeated }, ran);
         assert_eq!(the_same.0, rows.0);
     }
     assert_eq!(replicas.leader.store.head().version, version + 1, "only the DELETE");
@@ -179,7 +179,7 @@ fn a_later_leader_knows_and_a_rewind_drops_both() {
     once(&writer, &first(2), "INSERT INTO t(b) VALUES('dropped')").unwrap();
     replicas.leader.store.rewind();
     replicas.follower.store.open_slot(2);
-    let successor = replicas.connect(&replicas.follower.store, View::Head, false);
+    let successor = replicas.connect(&replicas.follower.store, DatabaseView::Head, false);
     successor.link().allow_write(true);
     let head = replicas.follower.store.head();
     assert_eq!(once(&successor, &again(1), sql).unwrap().last_insert_rowid, 1);
@@ -201,7 +201,7 @@ fn a_repeat_has_seen_what_it_was_answered_from() {
     let (replicas, writer) = replicas();
     once(&writer, &first(1), "INSERT INTO t(b) VALUES(1)").unwrap();
     writer.take_published();
-    let shared = replicas.connect(&replicas.leader.store, View::Head, true);
+    let shared = replicas.connect(&replicas.leader.store, DatabaseView::Head, true);
     shared.link().allow_write(true);
     once(&shared, &again(1), "INSERT INTO t(b) VALUES(1)").unwrap();
     let head = replicas.leader.store.head().version;
@@ -210,9 +210,9 @@ fn a_repeat_has_seen_what_it_was_answered_from() {
     assert!(shared.take_published().is_empty());
 }
 
-fn commit_once(connection: &Connection, request: &Request, outcome: &[u8]) {
+fn commit_once(connection: &Connection, request: &OnceRequest, outcome: &[u8]) {
     let outcome = outcome.to_vec();
-    let stored = Stored::Transaction { last_insert_rowid: 4, changes: 2, outcome };
+    let stored = StoredResult::Transaction { last_insert_rowid: 4, changes: 2, outcome };
     connection.remember_transaction(request, &stored).unwrap();
     run(connection, "COMMIT");
 }
@@ -228,7 +228,7 @@ fn a_transaction_is_remembered_by_its_commit() {
     assert_eq!(writer.find_request(&again(1)).unwrap(), None);
     run(&writer, "PRAGMA defer_foreign_keys = ON; CREATE TABLE c(a REFERENCES t(a))");
     run(&writer, "INSERT INTO c VALUES(3)");
-    let stored = Stored::Transaction { last_insert_rowid: 0, changes: 0, outcome: vec![] };
+    let stored = StoredResult::Transaction { last_insert_rowid: 0, changes: 0, outcome: vec![] };
     writer.remember_transaction(&first(1), &stored).unwrap();
     fails(&writer, "COMMIT");
     writer.forget_transaction();
@@ -237,7 +237,7 @@ fn a_transaction_is_remembered_by_its_commit() {
     replicas.replicate();
     run(&writer, "BEGIN");
     let outcome = b"fine".to_vec();
-    let stored = Stored::Transaction { last_insert_rowid: 4, changes: 2, outcome };
+    let stored = StoredResult::Transaction { last_insert_rowid: 4, changes: 2, outcome };
     assert_eq!(writer.find_request(&again(1)).unwrap(), Some(stored));
     run(&writer, "COMMIT");
     let error = once(&writer, &again(1), "INSERT INTO t VALUES(9, 9)").unwrap_err();
@@ -269,7 +269,7 @@ fn an_id_outlasts_any_number_of_later_requests_for_two_minutes() {
     let (_replicas, writer) = replicas();
     let retention =
         Retention { bytes_max: limits::REQUEST_SMALLEST_BYTES * 20, ..Retention::default() };
-    let at = |id: u8, second: u64| Request {
+    let at = |id: u8, second: u64| OnceRequest {
         retention,
         now: NOW + Duration::from_millis(second * 1000 + u64::from(id)),
         ..first(id)
@@ -285,7 +285,7 @@ fn an_id_outlasts_any_number_of_later_requests_for_two_minutes() {
     }
     once(&writer, &at(0, 600), small).unwrap();
     let error = once(&writer, &at(1, 600), large).unwrap_err();
-    assert_eq!(error.code, Request::FORGOTTEN);
+    assert_eq!(error.code, OnceRequest::FORGOTTEN);
     assert!(error.message.contains("was executed"), "{error}");
     assert_eq!((ids(), one(&writer, "SELECT count(*) FROM t")), ("10".into(), "10".into()));
 
@@ -311,7 +311,7 @@ fn what_is_remembered_has_a_bound() {
     let retention = Retention { bytes_max: each * 10, kept_for, bytes_min: 0, ..at_any_age() };
     let at = |id: u8, second: u64| {
         let now = NOW + Duration::from_millis(second * 1000 + u64::from(id));
-        Request { retention, now, ..first(id) }
+        OnceRequest { retention, now, ..first(id) }
     };
     for id in 0..100 {
         once(&writer, &at(id, 0), "INSERT INTO t(b) VALUES(1) ON CONFLICT DO NOTHING").unwrap();
@@ -339,7 +339,7 @@ fn what_is_remembered_has_a_bound() {
 fn a_repeat_that_comes_too_late_is_refused() {
     let (replicas, writer) = replicas();
     let retention = Retention { bytes_max: 400, ..at_any_age() };
-    let at = |id: u8, second: u64, age: u64| Request {
+    let at = |id: u8, second: u64, age: u64| OnceRequest {
         retention,
         now: NOW + Duration::from_millis(second * 1000 + u64::from(id)),
         age: Duration::from_secs(age),
@@ -356,7 +356,7 @@ fn a_repeat_that_comes_too_late_is_refused() {
     let head = replicas.leader.store.head();
     for (now, age) in [(101, 101), (130, 30)] {
         let error = once(&writer, &at(1, now, age), sql).unwrap_err();
-        assert_eq!(error.code, Request::FORGOTTEN);
+        assert_eq!(error.code, OnceRequest::FORGOTTEN);
         assert!(error.message.contains("too old"), "{error}");
     }
     assert_eq!(replicas.leader.store.head(), head);
@@ -372,7 +372,7 @@ fn a_repeat_that_comes_too_late_is_refused() {
 fn a_first_sending_that_comes_too_late_is_refused() {
     let (replicas, writer) = replicas();
     let retention = Retention { bytes_max: 400, ..at_any_age() };
-    let at = |id: u8, second: u64| Request {
+    let at = |id: u8, second: u64| OnceRequest {
         retention,
         now: NOW + Duration::from_secs(second),
         ..first(id)
@@ -382,9 +382,9 @@ fn a_first_sending_that_comes_too_late_is_refused() {
         once(&writer, &at(id, u64::from(id)), sql).unwrap();
     }
     let head = replicas.leader.store.head();
-    let late = |id: u8, seconds: u64| Request { age: Duration::from_secs(seconds), ..at(id, 20) };
+    let late = |id: u8, seconds: u64| OnceRequest { age: Duration::from_secs(seconds), ..at(id, 20) };
     let error = once(&writer, &late(1, 19), sql).unwrap_err();
-    assert_eq!(error.code, Request::FORGOTTEN);
+    assert_eq!(error.code, OnceRequest::FORGOTTEN);
     assert_eq!(replicas.leader.store.head(), head);
     once(&writer, &late(10, 10), sql).unwrap();
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "10");
@@ -400,7 +400,7 @@ fn the_id_of_a_follower_is_stored_as_in_the_sample() {
         bytes_min: 0,
         ..at_any_age()
     };
-    let request = Request { retention, after: Some(0), ..first(1) };
+    let request = OnceRequest { retention, after: Some(0), ..first(1) };
     let sql = "INSERT INTO t(b) VALUES('tea') RETURNING a, b";
     let (_, answered) = once_with(&writer, &request, sql, &[]).unwrap();
 
@@ -425,7 +425,7 @@ fn the_ids_of_followers_live_for_a_minute() {
         bytes_min: 0,
         ..at_any_age()
     };
-    let of_follower = |id: u8| Request { retention, after: Some(0), ..first(id) };
+    let of_follower = |id: u8| OnceRequest { retention, after: Some(0), ..first(id) };
     let sql = "INSERT INTO t(b) VALUES(NULL)";
     once(&writer, &first(100), sql).unwrap();
     for id in 1..=20 {
@@ -433,10 +433,10 @@ fn the_ids_of_followers_live_for_a_minute() {
     }
     assert_eq!(one(&writer, "SELECT count(*) FROM _quire_attempts"), "20");
 
-    let later = Request { unix: NOW + Duration::from_secs(61), ..of_follower(21) };
+    let later = OnceRequest { unix: NOW + Duration::from_secs(61), ..of_follower(21) };
     once(&writer, &later, sql).unwrap();
     assert_eq!(one(&writer, "SELECT count(*) FROM _quire_attempts"), "1");
-    assert_eq!(once(&writer, &of_follower(1), sql).unwrap_err().code, Request::FORGOTTEN);
+    assert_eq!(once(&writer, &of_follower(1), sql).unwrap_err().code, OnceRequest::FORGOTTEN);
     once(&writer, &again(100), sql).unwrap();
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "22");
 }
@@ -446,7 +446,7 @@ fn the_clock_of_what_is_remembered_never_goes_back() {
     let (_replicas, writer) = replicas();
     for (id, second) in [(1, 50), (2, 10), (3, 60)] {
         let now = NOW + Duration::from_secs(second);
-        once(&writer, &Request { now, ..first(id) }, "INSERT INTO t(b) VALUES(NULL)").unwrap();
+        once(&writer, &OnceRequest { now, ..first(id) }, "INSERT INTO t(b) VALUES(NULL)").unwrap();
     }
     let ats =
         query(&writer, "SELECT at / 1000 - 1800000000 FROM _quire_requests ORDER BY position");
@@ -461,14 +461,14 @@ fn no_clock_that_jumps_makes_a_request_forgotten() {
     let retention = Retention { bytes_min: 0, ..Retention::default() };
     let at = |id: u8, millis: u64, jumped: u64| {
         let (passed, jumped) = (Duration::from_millis(millis), Duration::from_secs(jumped));
-        Request { retention, now: NOW + passed, unix: NOW + passed + jumped, ..first(id) }
+        OnceRequest { retention, now: NOW + passed, unix: NOW + passed + jumped, ..first(id) }
     };
     let sql = "INSERT INTO t(b) VALUES(NULL)";
     once(&writer, &at(1, 0, 0), sql).unwrap();
     for id in 2..30 {
         once(&writer, &at(id, 10 * u64::from(id), 7200), sql).unwrap();
     }
-    let again = Request { age: Duration::from_millis(700), ..at(1, 700, 7200) };
+    let again = OnceRequest { age: Duration::from_millis(700), ..at(1, 700, 7200) };
     assert_eq!(once(&writer, &again, sql).unwrap().last_insert_rowid, 1);
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "29");
 }
@@ -481,7 +481,7 @@ fn no_clock_that_jumps_makes_a_request_forgotten() {
 fn the_next_leader_goes_on_where_the_last_one_stopped() {
     let (replicas, writer) = replicas();
     let retention = Retention { bytes_max: 400, ..at_any_age() };
-    let at = |id: u8, second: u64| Request {
+    let at = |id: u8, second: u64| OnceRequest {
         retention,
         now: NOW + Duration::from_secs(second),
         ..first(id)
@@ -492,7 +492,7 @@ fn the_next_leader_goes_on_where_the_last_one_stopped() {
     }
     drop(writer);
     // The new leader's monotonic clock counts from another origin. The node has led for 5 seconds.
-    let next = |id: u8, age: u64| Request {
+    let next = |id: u8, age: u64| OnceRequest {
         age: Duration::from_secs(age),
         now: Duration::from_secs(105),
         leads_since: Duration::from_secs(100),
@@ -500,7 +500,7 @@ fn the_next_leader_goes_on_where_the_last_one_stopped() {
         ..at(id, 0)
     };
     let writer = replicas.writer();
-    assert_eq!(once(&writer, &next(1, 13), sql).unwrap_err().code, Request::FORGOTTEN);
+    assert_eq!(once(&writer, &next(1, 13), sql).unwrap_err().code, OnceRequest::FORGOTTEN);
     once(&writer, &next(9, 13), sql).unwrap();
     once(&writer, &next(10, 0), sql).unwrap();
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "10");
@@ -533,7 +533,7 @@ fn no_client_writes_the_table_of_requests() {
     ] {
         let error = fails(&writer, sql);
         assert_eq!(error.code, ffi::SQLITE_AUTH, "{sql}");
-        let denied = writer.notes().denied.unwrap();
+        let denied = writer.findings().denied.unwrap();
         assert_eq!(error.message, format!("not authorized: {denied}"), "{sql}");
     }
     // A trigger must not write the table for the client, either.
@@ -554,7 +554,7 @@ fn no_client_writes_the_table_of_requests() {
 #[test]
 fn the_nodes_own_statements_are_not_in_reach_of_clients() {
     let (replicas, _) = replicas();
-    let shared = replicas.connect(&replicas.leader.store, View::Head, true);
+    let shared = replicas.connect(&replicas.leader.store, DatabaseView::Head, true);
     shared.link().allow_write(true);
     once(&shared, &first(1), "INSERT INTO t(b) VALUES(1)").unwrap();
     for sql in [
@@ -575,13 +575,13 @@ fn the_nodes_bookkeeping_is_not_counted() {
     let counters = "SELECT last_insert_rowid() || ' ' || changes() || ' ' || total_changes()";
     run(&writer, "INSERT INTO t VALUES(40, 1)");
     let before =
-        quire::internal::sqlite::Counters { last_insert_rowid: 40, changes: 1, total_changes: 1 };
+        quire::internal::sqlite::SessionCounters { last_insert_rowid: 40, changes: 1, total_changes: 1 };
     let ran = once(&writer, &first(1), "INSERT INTO t VALUES(50, 2), (51, 3)").unwrap();
     assert_eq!((ran.last_insert_rowid, ran.changes, ran.total_changes), (51, 2, 2));
     let (last_insert_rowid, changes) = (ran.last_insert_rowid, ran.changes);
     let total_changes = before.total_changes + ran.total_changes;
-    let counted = quire::internal::sqlite::Counters { last_insert_rowid, changes, total_changes };
-    writer.seed(&counted);
+    let counted = quire::internal::sqlite::SessionCounters { last_insert_rowid, changes, total_changes };
+    writer.set_counters(&counted);
     assert_eq!(one(&writer, counters), "51 2 3");
     run(&writer, "UPDATE t SET b = b + 100 WHERE a = 50");
     assert_eq!(one(&writer, counters), "51 1 4");
@@ -633,7 +633,7 @@ fn what_the_file_says_is_known_of_the_nodes_own_statements_too() {
     let writer = replicas.writer();
     run(&writer, "BEGIN IMMEDIATE; INSERT INTO t(b) VALUES(2)");
     (0..10_000).for_each(|read| replicas.leader.disk.fail_read(read));
-    let stored = Stored::Transaction { last_insert_rowid: 0, changes: 0, outcome: vec![] };
+    let stored = StoredResult::Transaction { last_insert_rowid: 0, changes: 0, outcome: vec![] };
     let error = writer.remember_transaction(&first(2), &stored).unwrap_err();
     replicas.leader.disk.heal();
     assert!(matches!(error.cause.as_deref(), Some(PagesError::Io(_))), "{error:?}");
@@ -643,7 +643,7 @@ fn what_the_file_says_is_known_of_the_nodes_own_statements_too() {
 
 fn batch(
     connection: &Connection,
-    request: Option<&Request>,
+    request: Option<&OnceRequest>,
     statements: &[(&str, &[i64], Option<u64>)],
 ) -> Result<Vec<Vec<String>>, SqlError> {
     let statements = statements.iter().map(|(sql, params, changes)| {
@@ -652,8 +652,8 @@ fn batch(
     });
     let mut rows = Collected::default();
     let statements: Vec<BatchStatement> = statements.collect();
-    let batch = Invocation { statements: Statements::Batch(&statements), request };
-    connection.execute(batch, Budget::Unlimited, &Cancel::default(), &mut rows)?;
+    let batch = Invocation { statements: InvokedSql::Batch(&statements), request };
+    connection.execute(batch, StepBudget::Unlimited, &Cancel::default(), &mut rows)?;
     Ok(rows.0)
 }
 

@@ -42,12 +42,12 @@ async fn start(disk: FakeDisk) -> (Node, Client) {
     // because that address is stored in the log. Several copies run at once, so each listens on a
     // socket of its own, and `Redirect` sends its client there.
     let config = config();
-    let place = format!("{}-{}", *ADDRESS, NEXT.fetch_add(1, Ordering::Relaxed));
-    let listener = Listener::bind(&place).await.expect("a fresh name");
+    let socket_name = format!("{}-{}", *ADDRESS, NEXT.fetch_add(1, Ordering::Relaxed));
+    let listener = Listener::bind(&socket_name).await.expect("a fresh name");
     let (dialer, disk) = (Arc::new(NodeDial), Arc::new(disk));
     let on = Surroundings { listener, dialer, lookup: None, disk, env: Env::real() };
     let node = Node::start_on(config, on).await;
-    let options = Options { dial: Arc::new(Redirect(place)), ..Options::default() };
+    let options = Options { dial: Arc::new(Redirect(socket_name)), ..Options::default() };
     let client = Client::new([ADDRESS.clone()], options).expect("an address");
     (node.expect("a node opens after every cut"), client)
 }
@@ -149,12 +149,12 @@ async fn an_acknowledged_write_survives_a_power_cut_at_any_call() {
         // Spreads the cuts over all disk calls of the workload. `cut` is also the seed that decides
         // which unsynced writes survive.
         let n = (calls * cut / cuts + cut % 7).min(calls);
-        let place = room.clone().acquire_owned().await.expect("never closed");
+        let permit = room.clone().acquire_owned().await.expect("never closed");
         let (disk, ledger) = (disk.clone(), ledger.clone());
         checks.spawn(async move {
             let after = disk.after_cut(n, cut);
             check_cut(after, n, ledger).await;
-            drop(place);
+            drop(permit);
         });
         while let Some(done) = checks.try_join_next() {
             done.expect("a cut");

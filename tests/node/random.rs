@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::common::{Member, Reader, Replicas, apply, query, run, try_run};
 use quire::internal::sqlite::Connection;
-use quire_fake_disk::Cut;
-use quire_store::pages::{ApplyOutcome, Outgoing};
+use quire_fake_disk::PowerCut;
+use quire_store::pages::{ApplyOutcome, OutgoingDelta};
 
 const SEEDS: u64 = 40;
 const STEPS: u32 = 120;
@@ -37,7 +37,7 @@ struct World {
     model: rusqlite::Connection,
     /// Pending versions in order, each with its SQL.
     pending: VecDeque<(u64, String)>,
-    log: BTreeMap<u64, Outgoing>,
+    log: BTreeMap<u64, OutgoingDelta>,
     readers: [Vec<Reader>; 2],
     term: u64,
     rows: u64,
@@ -168,11 +168,11 @@ impl World {
 
     fn restart_follower(&mut self) {
         self.readers[1].clear();
-        let cut = Cut::from_seed(self.rng.below(12));
+        let cut = PowerCut::from_seed(self.rng.below(12));
         let member = Member::open(self.replicas.follower.disk.cut(cut));
         let from = member.catalog.recorded().last.unwrap().index + 1;
         for (index, outgoing) in self.log.range(from..) {
-            if *index > member.store.place().index {
+            if *index > member.store.log_position().index {
                 assert_eq!(apply(&member.store, outgoing, *index), ApplyOutcome::Applied);
             }
             member.catalog.applied().last =

@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use crate::common::{Member, Replicas, fails, one, query, run, try_run};
-use quire::internal::sqlite::Described;
-use quire::internal::sqlite::{Connection, View};
+use quire::internal::sqlite::StatementInfo;
+use quire::internal::sqlite::{Connection, DatabaseView};
 use quire_disk::Disk;
 use rusqlite::ffi;
 
 fn refused(connection: &Connection, sql: &str) {
     let error = fails(connection, sql);
     assert_eq!(error.code, ffi::SQLITE_AUTH, "{sql}");
-    let denied = connection.notes().denied.unwrap();
+    let denied = connection.findings().denied.unwrap();
     assert_eq!(error.message, format!("not authorized: {denied}"), "{sql}");
 }
 
@@ -35,7 +35,7 @@ fn pragmas_that_would_change_the_file_or_the_node() {
     ] {
         for connection in [&writer, &replicas.reader(&replicas.leader.store)] {
             refused(connection, sql);
-            assert_eq!(connection.notes().denied.as_deref(), Some(what));
+            assert_eq!(connection.findings().denied.as_deref(), Some(what));
         }
     }
 }
@@ -92,10 +92,10 @@ fn settings_that_the_node_decides_are_accepted_and_change_nothing() {
         }
         assert_eq!(
             shared.describe(sql).unwrap(),
-            Described {
+            StatementInfo {
                 readonly: true,
                 columns: if answer.is_empty() { 0 } else { answer.split(' ').count() },
-                ..Described::default()
+                ..StatementInfo::default()
             }
         );
     }
@@ -160,7 +160,7 @@ fn files_cannot_be_named() {
 fn what_needs_an_own_connection_is_noted_on_a_shared_one() {
     let replicas = Replicas::new();
     run(&replicas.writer(), "CREATE TABLE t(a)");
-    let shared = replicas.connect(&replicas.leader.store, View::Head, true);
+    let shared = replicas.connect(&replicas.leader.store, DatabaseView::Head, true);
     shared.link().allow_write(true);
     for sql in [
         "BEGIN",
@@ -182,15 +182,15 @@ fn what_needs_an_own_connection_is_noted_on_a_shared_one() {
         if sql == "VACUUM" {
             // SQLite calls the authorizer for VACUUM only when it runs.
             assert_eq!(fails(&shared, sql).code, ffi::SQLITE_AUTH);
-            assert!(shared.notes().needs_own_connection);
+            assert!(shared.findings().needs_own_connection);
             continue;
         }
         assert!(described.unwrap().needs_own_connection, "{sql}");
-        assert_eq!(shared.notes().denied, None, "{sql}");
+        assert_eq!(shared.findings().denied, None, "{sql}");
     }
-    assert_eq!(shared.notes().busy_timeout, None);
+    assert_eq!(shared.findings().busy_timeout, None);
     assert_eq!(one(&shared, "PRAGMA busy_timeout=100"), "100");
-    assert_eq!(shared.notes().busy_timeout, Some(Duration::from_millis(100)));
+    assert_eq!(shared.findings().busy_timeout, Some(Duration::from_millis(100)));
     assert_eq!(one(&shared, "PRAGMA foreign_keys"), "1");
     run(&shared, "CREATE TABLE fk(a REFERENCES t(a)); PRAGMA user_version=5; PRAGMA table_info(t)");
     assert!(shared.is_autocommit());
@@ -208,11 +208,11 @@ fn pragmas_act_every_time() {
         // statements again, which would hide a PRAGMA that does nothing.
         for size in ["10", "-500", "10", "-500"] {
             run(&own, &format!("PRAGMA cache_size={size}"));
-            assert!(own.notes().keeps_connection);
+            assert!(own.findings().keeps_connection);
             assert_eq!(one(&own, "PRAGMA cache_size"), size);
             let timeout = size.trim_start_matches('-');
             run(&own, &format!("PRAGMA busy_timeout={timeout}"));
-            assert!(own.notes().busy_timeout.is_some());
+            assert!(own.findings().busy_timeout.is_some());
             assert_eq!(one(&own, "PRAGMA busy_timeout"), timeout);
         }
         run(&own, "PRAGMA case_sensitive_like=ON");

@@ -8,7 +8,7 @@ mod skipped;
 
 use std::time::Duration;
 
-use quire::internal::member::Answer;
+use quire::internal::member::QueryAnswer;
 use quire::internal::member::{Failure, Session};
 use quire::internal::sqlite::{Cancel, Columns, RowSink, SqlError, Value, ValueRef};
 use quire_base::Permission;
@@ -414,7 +414,7 @@ async fn a_replay_goes_as_far_as_the_client_went() {
     let (_node, [mut ada, mut bob]) = users(TABLE).await;
     ada.run("BEGIN CONCURRENT; UPDATE t SET v = 11 WHERE id = 1").await;
     for sql in ["SELECT * FROM t", "DELETE FROM t RETURNING id"] {
-        let answer: Result<Answer<_>, _> =
+        let answer: Result<QueryAnswer<_>, _> =
             ada.0.query(sql, vec![], &Cancel::default(), OneRow(false)).await;
         assert!(answer.is_err());
     }

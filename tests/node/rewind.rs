@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::common;
 use crate::common::{Member, Replicas, apply, fails, one, query, run};
 use futures::FutureExt;
-use quire::internal::sqlite::{Connection, View};
+use quire::internal::sqlite::{Connection, DatabaseView};
 use quire_base::DeltaId;
 use quire_base::codec::Reader;
 use quire_fake_disk::FakeDisk;
 use quire_store::pages::{
-    ApplyOutcome, DeltaHeader, Outgoing, PagesError, Place, Resolution, Store, Waiting,
+    ApplyOutcome, DeltaHeader, OutgoingDelta, PagesError, LogPosition, Resolution, Store, VersionWait,
 };
 use rusqlite::ffi;
 
@@ -29,12 +29,12 @@ fn replicas() -> (Replicas, Connection) {
 /// Opens a connection to the head of the new leader, which leads in `term`.
 fn new_leader(replicas: &Replicas, term: u64) -> Connection {
     replicas.follower.store.open_slot(term);
-    let writer = replicas.connect(&replicas.follower.store, View::Head, false);
+    let writer = replicas.connect(&replicas.follower.store, DatabaseView::Head, false);
     writer.link().allow_write(true);
     writer
 }
 
-fn outgoing(store: &Store) -> Vec<Outgoing> {
+fn outgoing(store: &Store) -> Vec<OutgoingDelta> {
     std::iter::from_fn(|| store.take_outgoing()).collect()
 }
 
@@ -48,7 +48,7 @@ fn commit_foreign(replicas: &mut Replicas) -> Vec<ApplyOutcome> {
     outcomes
 }
 
-fn now(waiting: Waiting) -> Option<Resolution> {
+fn now(waiting: VersionWait) -> Option<Resolution> {
     waiting.resolved().now_or_never()
 }
 
@@ -184,7 +184,7 @@ fn waiters_of_dropped_versions_are_told_whether_raft_had_them() {
     let applied = apply(store, &store.take_outgoing().unwrap(), 9);
     assert_eq!(applied, ApplyOutcome::Applied);
     store.take_outgoing().unwrap();
-    let readers: Vec<Waiting> = (1..=3).map(|v| store.wait_applied(base + v, epoch)).collect();
+    let readers: Vec<VersionWait> = (1..=3).map(|v| store.wait_applied(base + v, epoch)).collect();
     store.rewind();
     let expected = [
         Resolution::Applied,
@@ -267,8 +267,8 @@ fn the_fence_goes_by_database_version_and_parent() {
     ];
     let store = &replicas.follower.store;
     for header in wrong {
-        let place = Place { index: 9, ordinal: 1 };
-        assert_eq!(store.apply(&header, &delta.bytes, place).unwrap(), ApplyOutcome::Refused);
+        let position = LogPosition { index: 9, ordinal: 1 };
+        assert_eq!(store.apply(&header, &delta.bytes, position).unwrap(), ApplyOutcome::Refused);
     }
     assert_eq!(store.damage(), None);
     assert_eq!(apply(store, &delta, 9), ApplyOutcome::Applied);
@@ -370,11 +370,11 @@ fn a_digest_that_is_not_ours_means_this_replica_is_damaged() {
         assert_eq!(one(&reader, "SELECT count(*) FROM t"), "1");
         let before = store.applied();
         let header = DeltaHeader::decode(&mut Reader::new(&wrong.bytes)).unwrap();
-        let place = Place { index: 9, ordinal: 1 };
-        let error = store.apply(&header, &wrong.bytes, place).unwrap_err();
+        let position = LogPosition { index: 9, ordinal: 1 };
+        let error = store.apply(&header, &wrong.bytes, position).unwrap_err();
         assert!(matches!(error, PagesError::Damaged { .. }), "it never refuses by a digest");
         assert!(store.damage().is_some());
-        assert_eq!(store.apply(&header, &wrong.bytes, place).unwrap(), ApplyOutcome::Skipped);
+        assert_eq!(store.apply(&header, &wrong.bytes, position).unwrap(), ApplyOutcome::Skipped);
         assert_eq!(apply(store, &deltas[0], 9), ApplyOutcome::Skipped);
         assert_eq!(store.applied(), before);
         assert!(store.snapshot_applied().is_err() && store.snapshot_head().is_err());
@@ -406,8 +406,8 @@ fn a_disk_error_in_apply_is_damage_not_refusal() {
     (0..10_000).for_each(|read| disk.fail_read(read));
     let store: &Arc<Store> = &replicas.follower.store;
     let header = DeltaHeader::decode(&mut Reader::new(&deltas[0].bytes)).unwrap();
-    let place = Place { index: 9, ordinal: 1 };
-    assert!(store.apply(&header, &deltas[0].bytes, place).is_err());
+    let position = LogPosition { index: 9, ordinal: 1 };
+    assert!(store.apply(&header, &deltas[0].bytes, position).is_err());
     disk.heal();
     assert_eq!(apply(store, &deltas[1], 10), ApplyOutcome::Skipped);
 }

@@ -3,7 +3,7 @@
 
 use crate::common::{Replicas, fails, numbers, one, query, run, try_run};
 use quire::internal::sqlite::Value;
-use quire_store::pages::Freeze;
+use quire_store::pages::DirtyPages;
 use rusqlite::ffi;
 
 #[test]
@@ -233,7 +233,7 @@ fn a_change_that_leaves_the_change_counter_alone_is_seen() {
     assert!(snapshot.read(2, 0, &mut page).unwrap());
     let at = page.windows(6).position(|bytes| bytes == b"before").unwrap();
     page[at..at + 6].copy_from_slice(b"behind");
-    let mut write = Freeze::new(store, snapshot.point().page_count);
+    let mut write = DirtyPages::new(store, snapshot.point().page_count);
     write.write(2, &page).unwrap();
     let frozen = store.freeze(&snapshot, &write).unwrap().unwrap();
     store.publish(frozen);

@@ -15,10 +15,10 @@ use crate::common::{Collected, Replicas, fails, one, query, run, try_run};
 use crate::trio::{Trio, shop};
 use bytes::BytesMut;
 use quire::internal::member::{Failure, Session};
-use quire::internal::sqlite::Counters;
+use quire::internal::sqlite::SessionCounters;
 use quire::internal::sqlite::{
-    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, Ran, RowSink, SqlError,
-    Surplus, TimeLimit, Value, ValueRef, View,
+    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, ExecSummary, RowSink, SqlError,
+    ExtraParams, TimeLimit, Value, ValueRef, DatabaseView,
 };
 use quire_base::{Clock, RequestId, limits};
 use quire_client::wire::RowsEncoder;
@@ -112,7 +112,7 @@ fn counters_are_the_sessions() {
     assert_eq!(query(&writer, asked), [["40", "1", "4"]]);
 
     let pinned = replicas.writer();
-    pinned.seed(&Counters { last_insert_rowid: 40, changes: 3, total_changes: 100 });
+    pinned.set_counters(&SessionCounters { last_insert_rowid: 40, changes: 3, total_changes: 100 });
     assert_eq!(query(&pinned, asked), [["40", "3", "100"]], "as the session left them");
     run(&pinned, "CREATE TEMP TABLE own(a)");
     assert_eq!(query(&pinned, asked), [["40", "3", "100"]], "DDL counts nothing");
@@ -128,12 +128,12 @@ fn seeded_counters_end_with_the_first_statement_that_counts() {
     let connection = replicas.writer();
     run(&connection, "CREATE TABLE t(id INTEGER PRIMARY KEY, v)");
     let asked = "SELECT last_insert_rowid(), changes(), total_changes()";
-    connection.seed(&Counters { last_insert_rowid: 7, changes: 3, total_changes: 10 });
+    connection.set_counters(&SessionCounters { last_insert_rowid: 7, changes: 3, total_changes: 10 });
     run(&connection, "UPDATE t SET v = 1");
     assert_eq!(query(&connection, asked), [["7", "0", "10"]]);
     run(&connection, "INSERT INTO t VALUES(5, 5)");
     assert_eq!(query(&connection, asked), [["5", "1", "11"]]);
-    connection.seed(&Counters { last_insert_rowid: 70, changes: 30, total_changes: 200 });
+    connection.set_counters(&SessionCounters { last_insert_rowid: 70, changes: 30, total_changes: 200 });
     assert_eq!(query(&connection, asked), [["70", "30", "200"]]);
     run(&connection, "DELETE FROM t");
     assert_eq!(query(&connection, asked), [["70", "1", "201"]]);
@@ -197,8 +197,8 @@ fn an_interrupted_insert_inside_a_transaction() {
         INSERT INTO t SELECT i FROM c";
     let error = writer
         .execute(
-            Invocation::new(endless, &[], Surplus::Kept),
-            Budget::Unlimited,
+            Invocation::new(endless, &[], ExtraParams::Kept),
+            StepBudget::Unlimited,
             &cancel,
             &mut common::Collected::default(),
         )
@@ -231,7 +231,7 @@ fn a_statement_that_runs_for_too_long_is_stopped_and_says_why() {
     let mut replicas = Replicas::new();
     let time_limit = TimeLimit { clock: Arc::new(Leaping::default()), max: Duration::from_secs(5) };
     let options =
-        ConnectionOptions { time_limit: Some(time_limit), ..replicas.options(View::Head, false) };
+        ConnectionOptions { time_limit: Some(time_limit), ..replicas.options(DatabaseView::Head, false) };
     let writer = Connection::open(replicas.leader.store.clone(), &options).unwrap();
     writer.link().allow_write(true);
     run(&writer, "CREATE TABLE t(a)");
@@ -277,8 +277,8 @@ fn a_cached_statement_has_the_columns_of_today() {
         let mut names = Names::default();
         let ran = writer
             .execute(
-                Invocation::new(sql, &[], Surplus::Kept),
-                Budget::Unlimited,
+                Invocation::new(sql, &[], ExtraParams::Kept),
+                StepBudget::Unlimited,
                 &Cancel::default(),
                 &mut names,
             )
@@ -316,8 +316,8 @@ fn a_writing_statement_that_is_not_read_to_its_end_is_rolled_back() {
         let insert = "INSERT INTO t VALUES(1),(2),(3) RETURNING a";
         let error = writer
             .execute(
-                Invocation::new(insert, &[], Surplus::Kept),
-                Budget::Unlimited,
+                Invocation::new(insert, &[], ExtraParams::Kept),
+                StepBudget::Unlimited,
                 &Cancel::default(),
                 &mut Enough,
             )
@@ -331,8 +331,8 @@ fn a_writing_statement_that_is_not_read_to_its_end_is_rolled_back() {
     run(&writer, "BEGIN; INSERT INTO t VALUES(5)");
     writer
         .execute(
-            Invocation::new(select, &[], Surplus::Kept),
-            Budget::Unlimited,
+            Invocation::new(select, &[], ExtraParams::Kept),
+            StepBudget::Unlimited,
             &Cancel::default(),
             &mut Enough,
         )
@@ -373,7 +373,7 @@ fn processor_time() -> Duration {
     Duration::try_from(time).unwrap()
 }
 
-/// `Budget::Short` interrupts a statement after a limited number of SQLite's steps. Here the table
+/// `StepBudget::Short` interrupts a statement after a limited number of SQLite's steps. Here the table
 /// grows until an UPDATE reaches that limit just after its commit. The node must not treat this
 /// UPDATE as not executed, or it would run a second time.
 #[test]
@@ -395,8 +395,8 @@ fn a_statement_that_has_committed_is_not_given_up() {
             let (none, mut rows) = (Cancel::default(), common::Collected::default());
             let update = "UPDATE t SET a = a + 1";
             let ran = writer.execute(
-                Invocation::new(update, &[], Surplus::Refused),
-                Budget::Short,
+                Invocation::new(update, &[], ExtraParams::Refused),
+                StepBudget::Short,
                 &none,
                 &mut rows,
             );
@@ -414,7 +414,7 @@ fn a_statement_that_has_committed_is_not_given_up() {
     assert!(given_up > 0 && done > 0, "the budget ends within the sweep");
 }
 
-/// If the step limit of `Budget::Short` interrupted SQLite among the statistics of ANALYZE, the
+/// If the step limit of `StepBudget::Short` interrupted SQLite among the statistics of ANALYZE, the
 /// connection would keep only some of them.
 #[test]
 fn loading_the_schema_does_not_count_as_steps_of_a_short_statement() {
@@ -427,8 +427,8 @@ fn loading_the_schema_does_not_count_as_steps_of_a_short_statement() {
     run(&writer, "COMMIT");
     let (new, mut rows) = (replicas.writer(), Collected::default());
     let ran = new.execute(
-        Invocation::new("SELECT * FROM v0", &[], Surplus::Refused),
-        Budget::Short,
+        Invocation::new("SELECT * FROM v0", &[], ExtraParams::Refused),
+        StepBudget::Short,
         &Cancel::default(),
         &mut rows,
     );
@@ -451,7 +451,7 @@ async fn ask(session: &mut Session, sql: &str) -> Result<String, Failure> {
     Ok(rows.iter().map(|row| row.join("|")).collect::<Vec<_>>().join("\n"))
 }
 
-async fn exec(session: &mut Session, sql: &str) -> Result<Ran, Failure> {
+async fn exec(session: &mut Session, sql: &str) -> Result<ExecSummary, Failure> {
     session.exec(sql, vec![], &Cancel::default()).await
 }
 
@@ -505,8 +505,8 @@ fn a_value_that_can_be_written_can_be_read() {
     let none = Cancel::default();
     writer
         .execute(
-            Invocation::new("SELECT substr(x, 2) FROM t", &[], Surplus::Kept),
-            Budget::Unlimited,
+            Invocation::new("SELECT substr(x, 2) FROM t", &[], ExtraParams::Kept),
+            StepBudget::Unlimited,
             &none,
             &mut encoded,
         )

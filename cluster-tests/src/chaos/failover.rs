@@ -55,13 +55,13 @@ impl Gaps {
 /// Writers that run until [`Load::finish`], each with one statement at a time.
 struct Load {
     stop: Arc<AtomicBool>,
-    told: Arc<Told>,
+    told: Arc<WriterAnswers>,
     writers: JoinSet<()>,
 }
 
 /// Answers that the writers got.
 #[derive(Default)]
-struct Told {
+struct WriterAnswers {
     /// Start time and acknowledgement time of each acknowledged write.
     acks: Mutex<Vec<(Instant, Instant)>>,
     failures: Mutex<Vec<DriverError>>,
@@ -115,7 +115,7 @@ impl Load {
     }
 }
 
-async fn write(client: Client, writer: usize, stop: Arc<AtomicBool>, told: Arc<Told>) {
+async fn write(client: Client, writer: usize, stop: Arc<AtomicBool>, told: Arc<WriterAnswers>) {
     let database = client.database("load");
     for at in 0_i64.. {
         if stop.load(Ordering::Acquire) {
@@ -208,7 +208,7 @@ pub async fn stops(times: usize) -> Result<(Gaps, Vec<DriverError>)> {
 
 /// Result of a run without faults.
 #[derive(Clone, Debug, Default)]
-pub struct Quiet {
+pub struct FaultFreeResult {
     pub writes: u64,
     pub failures: Vec<DriverError>,
     /// All Raft terms that the nodes reported. A second term means a needless election.
@@ -216,11 +216,11 @@ pub struct Quiet {
 }
 
 /// Runs full load with the default timeouts and without faults.
-pub async fn quiet(lasting: Duration) -> Result<Quiet> {
+pub async fn quiet(lasting: Duration) -> Result<FaultFreeResult> {
     let cluster = Cluster::start(3).await?;
     cluster.wait_for_leader().await?;
     let load = Load::start(&cluster, 64).await?;
-    let mut quiet = Quiet::default();
+    let mut quiet = FaultFreeResult::default();
     let start = Instant::now();
     loop {
         for id in cluster.running() {

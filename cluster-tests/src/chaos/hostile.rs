@@ -214,7 +214,7 @@ pub async fn long_step(leader: &str) -> Result<String> {
 }
 
 /// Ordinary clients, which write and read in a loop.
-struct Ordinary {
+struct OrdinaryClients {
     database: Database,
     next: AtomicI64,
     acknowledged: AtomicI64,
@@ -223,8 +223,8 @@ struct Ordinary {
     read_us: Mutex<Histogram<u64>>,
 }
 
-impl Ordinary {
-    async fn work(self: Arc<Ordinary>, lasting: Duration) -> Result<()> {
+impl OrdinaryClients {
+    async fn work(self: Arc<OrdinaryClients>, lasting: Duration) -> Result<()> {
         let end = Instant::now() + lasting;
         while Instant::now() < end {
             let id = self.next.fetch_add(1, Ordering::Relaxed);
@@ -251,7 +251,7 @@ impl Ordinary {
 
     /// Runs all ordinary clients. Returns the p99 latencies of their writes and of their reads, in
     /// microseconds.
-    async fn measure(self: &Arc<Ordinary>, lasting: Duration) -> Result<[u64; 2]> {
+    async fn measure(self: &Arc<OrdinaryClients>, lasting: Duration) -> Result<[u64; 2]> {
         let times = [&self.write_us, &self.read_us];
         times.iter().for_each(|times| times.lock().reset());
         let all = (0..ORDINARY).map(|_| tokio::spawn(self.clone().work(lasting)));
@@ -306,7 +306,7 @@ pub async fn run(plan: Plan) -> Result<Counts> {
     database.execute_batch(SCHEMA).await?;
     let leader = cluster.wait_for_leader().await?;
     let term = client.at(cluster.address(leader))?.status().await?.term;
-    let ordinary = Arc::new(Ordinary {
+    let ordinary = Arc::new(OrdinaryClients {
         database,
         next: AtomicI64::new(1),
         acknowledged: AtomicI64::new(0),

@@ -127,7 +127,7 @@ impl Nemesis {
 }
 
 /// A step that undoes a part of a fault.
-enum Undo {
+enum UndoStep {
     Links,
     Restart(usize),
     Resume(usize),
@@ -143,7 +143,7 @@ pub struct Fault {
     pub label: String,
     /// A leader that the others must replace while the fault lasts.
     pub lost_leader: Option<usize>,
-    undo: Vec<Undo>,
+    undo: Vec<UndoStep>,
 }
 
 /// Everything that a fault can affect: the cluster, its network and its disks.
@@ -257,7 +257,7 @@ impl World {
 
     /// Causes a fault of this kind.
     pub async fn strike(&mut self, nemesis: Nemesis) -> Result<Fault> {
-        let fault = |label: String, undo: Vec<Undo>| Fault { label, lost_leader: None, undo };
+        let fault = |label: String, undo: Vec<UndoStep>| Fault { label, lost_leader: None, undo };
         Ok(match nemesis {
             Nemesis::None => fault("no fault".to_owned(), Vec::new()),
             Nemesis::Kill => self.kill().await?,
@@ -266,35 +266,35 @@ impl World {
                 let label = format!("stop {}", self.named(id).await);
                 let code = block_in_place(|| self.cluster.stop(id))?;
                 ensure!(code == Some(0), "node {id} stopped with exit code {code:?}");
-                fault(label, vec![Undo::Restart(id)])
+                fault(label, vec![UndoStep::Restart(id)])
             }
             Nemesis::Pause => {
                 let id = self.victim(&[]).await?;
                 let label = format!("pause {}", self.named(id).await);
                 block_in_place(|| self.cluster.pause(id))?;
-                fault(label, vec![Undo::Resume(id)])
+                fault(label, vec![UndoStep::Resume(id)])
             }
             Nemesis::Majority => {
                 let minority = self.minority().await?;
                 self.cut_off(&minority);
-                fault(format!("cut off {}", list(&minority)), vec![Undo::Links])
+                fault(format!("cut off {}", list(&minority)), vec![UndoStep::Links])
             }
             Nemesis::Member => {
                 let id = self.victim(&[]).await?;
                 let label = format!("cut off {}", self.named(id).await);
                 self.cut_off(&[id]);
-                fault(label, vec![Undo::Links])
+                fault(label, vec![UndoStep::Links])
             }
             Nemesis::OneWay => self.cut_one_way().await?,
-            Nemesis::Ring => fault(self.make_ring(), vec![Undo::Links]),
-            Nemesis::Slow => fault(self.slow_down(), vec![Undo::Links]),
+            Nemesis::Ring => fault(self.make_ring(), vec![UndoStep::Links]),
+            Nemesis::Slow => fault(self.slow_down(), vec![UndoStep::Links]),
             Nemesis::Full => {
                 let first = self.victim(&[]).await?;
                 let most = self.members.len() / 2 + 1;
                 let count = if self.chance.one_in(2) { 1 } else { most };
                 let full = self.some(count, first);
                 self.fill(&full).await?;
-                fault(format!("disk full {}", list(&full)), vec![Undo::Room(full)])
+                fault(format!("disk full {}", list(&full)), vec![UndoStep::Room(full)])
             }
             Nemesis::Members => self.grow().await?,
             Nemesis::KillInPartition => {
@@ -303,7 +303,7 @@ impl World {
                 self.cut_off(&[cut]);
                 let killed = self.victim(&[cut]).await?;
                 block_in_place(|| self.cluster.kill(killed))?;
-                let undo = self.either_first(Undo::Links, Undo::Restart(killed));
+                let undo = self.either_first(UndoStep::Links, UndoStep::Restart(killed));
                 fault(format!("{label}, kill {killed}"), undo)
             }
             Nemesis::PauseInFull => {
@@ -312,7 +312,7 @@ impl World {
                 self.fill(&[full]).await?;
                 let paused = self.victim(&[full]).await?;
                 block_in_place(|| self.cluster.pause(paused))?;
-                let undo = self.either_first(Undo::Room(vec![full]), Undo::Resume(paused));
+                let undo = self.either_first(UndoStep::Room(vec![full]), UndoStep::Resume(paused));
                 fault(format!("{label}, pause {paused}"), undo)
             }
             Nemesis::Leader => self.cut_leader().await?,
@@ -329,17 +329,17 @@ impl World {
     pub async fn heal(&mut self, fault: Fault) -> Result<()> {
         for undo in fault.undo {
             match undo {
-                Undo::Links => {
+                UndoStep::Links => {
                     if self.chance.one_in(2) {
                         self.reset_all();
                     }
                     self.relay.heal();
                 }
-                Undo::Restart(id) => self.restart(id)?,
-                Undo::Resume(id) => self.cluster.resume(id)?,
-                Undo::Room(ids) => self.set_budgets(&ids, None).await?,
-                Undo::Delays(files) => files.iter().try_for_each(std::fs::remove_file)?,
-                Undo::Shrink(new) => self.shrink(new).await?,
+                UndoStep::Restart(id) => self.restart(id)?,
+                UndoStep::Resume(id) => self.cluster.resume(id)?,
+                UndoStep::Room(ids) => self.set_budgets(&ids, None).await?,
+                UndoStep::Delays(files) => files.iter().try_for_each(std::fs::remove_file)?,
+                UndoStep::Shrink(new) => self.shrink(new).await?,
             }
         }
         Ok(())
@@ -373,7 +373,7 @@ impl World {
             [] => label,
             others => format!("{label}, {}", list(others)),
         };
-        Ok(Fault { label, lost_leader: None, undo: ids.into_iter().map(Undo::Restart).collect() })
+        Ok(Fault { label, lost_leader: None, undo: ids.into_iter().map(UndoStep::Restart).collect() })
     }
 
     /// Returns `count` random members, beginning with `first`.
@@ -415,7 +415,7 @@ impl World {
             self.relay.set(from, to, Link::CUT);
         }
         let label = if says { "cut all links from" } else { "cut all links to" };
-        Ok(Fault { label: format!("{label} {named}"), lost_leader: None, undo: vec![Undo::Links] })
+        Ok(Fault { label: format!("{label} {named}"), lost_leader: None, undo: vec![UndoStep::Links] })
     }
 
     fn make_ring(&self) -> String {
@@ -465,7 +465,7 @@ impl World {
         }
     }
 
-    fn either_first(&self, one: Undo, other: Undo) -> Vec<Undo> {
+    fn either_first(&self, one: UndoStep, other: UndoStep) -> Vec<UndoStep> {
         if self.chance.one_in(2) { vec![one, other] } else { vec![other, one] }
     }
 
@@ -501,7 +501,7 @@ impl World {
             // the error is ignored.
             let _ = self.operator.transfer(None).await;
         }
-        Ok(Fault { label: format!("join {new}"), lost_leader: None, undo: vec![Undo::Shrink(new)] })
+        Ok(Fault { label: format!("join {new}"), lost_leader: None, undo: vec![UndoStep::Shrink(new)] })
     }
 
     /// Removes a member other than `new` and node 1. Clients know only the addresses of the initial

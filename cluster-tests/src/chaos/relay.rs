@@ -60,7 +60,7 @@ pub struct Link {
 
 /// Current state of a link. Each connection over the link watches this state for changes.
 #[derive(Clone, Copy)]
-struct Carried {
+struct RelayLinkState {
     link: Link,
     /// Number of calls of `Relay::reset` for this link. A connection breaks when it sees this
     /// number change.
@@ -83,7 +83,7 @@ pub struct Relay {
 }
 
 struct Shared {
-    links: Mutex<BTreeMap<(usize, usize), watch::Sender<Carried>>>,
+    links: Mutex<BTreeMap<(usize, usize), watch::Sender<RelayLinkState>>>,
     chance: SplitMix,
     bytes: AtomicU64,
     stalls: AtomicU64,
@@ -169,15 +169,15 @@ impl Drop for Relay {
 }
 
 impl Shared {
-    fn sender(&self, from: usize, to: usize) -> watch::Sender<Carried> {
+    fn sender(&self, from: usize, to: usize) -> watch::Sender<RelayLinkState> {
         let mut links = self.links.lock();
         links
             .entry((from, to))
-            .or_insert_with(|| watch::Sender::new(Carried { link: Link::QUICK, epoch: 0 }))
+            .or_insert_with(|| watch::Sender::new(RelayLinkState { link: Link::QUICK, epoch: 0 }))
             .clone()
     }
 
-    fn link(&self, from: usize, to: usize) -> watch::Receiver<Carried> {
+    fn link(&self, from: usize, to: usize) -> watch::Receiver<RelayLinkState> {
         self.sender(from, to).subscribe()
     }
 
@@ -273,7 +273,7 @@ async fn who(near: &mut TcpStream) -> io::Result<(usize, Bytes)> {
 struct Flow<'a> {
     from: ReadHalf<'a>,
     to: WriteHalf<'a>,
-    link: watch::Receiver<Carried>,
+    link: watch::Receiver<RelayLinkState>,
     shared: &'a Shared,
     /// Waiting bytes, each with the time when they are due.
     held: VecDeque<(Instant, Bytes)>,
@@ -285,7 +285,7 @@ impl<'a> Flow<'a> {
     fn new(
         from: ReadHalf<'a>,
         to: WriteHalf<'a>,
-        link: watch::Receiver<Carried>,
+        link: watch::Receiver<RelayLinkState>,
         shared: &'a Shared,
         first: Bytes,
     ) -> Flow<'a> {
@@ -303,7 +303,7 @@ impl<'a> Flow<'a> {
         let mut buffer = BytesMut::new();
         let mut ended = false;
         loop {
-            let Carried { link, epoch } = *self.link.borrow_and_update();
+            let RelayLinkState { link, epoch } = *self.link.borrow_and_update();
             if epoch != self.epoch {
                 return Err(io::ErrorKind::ConnectionReset.into());
             }

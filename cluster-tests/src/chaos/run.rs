@@ -24,7 +24,7 @@ use super::ledger::{Ledger, outcome_of};
 use super::nemesis::{Nemesis, World};
 use super::workload::{Bank, Lists, Register, Set, Style, Turn, Workload};
 use crate::check::{self, Event, Outcome};
-use crate::timeline::{self, Bar, Led, Timeline};
+use crate::timeline::{self, Bar, LeaderTerm, Timeline};
 use crate::wait_for;
 
 /// Time limit from a healed fault to the next acknowledged write.
@@ -135,7 +135,7 @@ pub struct Report {
     /// Time from each healing to the first acknowledgement of a later write.
     pub recoveries: Vec<Duration>,
     pub faults: Vec<timeline::Fault>,
-    pub leaders: Vec<Led>,
+    pub leaders: Vec<LeaderTerm>,
     pub picture: Option<PathBuf>,
     /// Directory of the evidence, if there is a violation.
     pub kept: Option<PathBuf>,
@@ -181,7 +181,7 @@ struct Run<'a, W: Workload> {
     stop: Arc<AtomicBool>,
     workers: JoinSet<()>,
     others: JoinSet<Result<()>>,
-    watch: Arc<Watch>,
+    watch: Arc<StatusWatcher>,
     watching: tokio::task::JoinHandle<()>,
     report: Report,
     /// Time when the final reads of `settle` began. The timeline picture omits these reads.
@@ -205,7 +205,7 @@ impl<'a, W: Workload> Run<'a, W> {
             ensure!(set.status.success(), "{set:?}");
         }
         let ledger = Arc::new(Ledger::new());
-        let watch = Arc::new(Watch::default());
+        let watch = Arc::new(StatusWatcher::default());
         watch.follow(&world);
         let watching = tokio::spawn(watch.clone().keep(ledger.start()));
         let report = Report { name: plan.name(), ..Report::default() };
@@ -405,7 +405,7 @@ impl<'a, W: Workload> Run<'a, W> {
         self.watch.follow(&self.world);
         let now = self.ledger.now();
         let all = self.read_all(&self.client.database(W::NAME)).await.context("the leader")?;
-        self.note_final(now, all);
+        self.record_final_reads(now, all);
         self.wait_for_one_state().await?;
         self.none_has_ended()?;
         for id in self.world.members.clone() {
@@ -413,7 +413,7 @@ impl<'a, W: Workload> Run<'a, W> {
             let database = at.database(W::NAME).read_level(ReadLevel::Local);
             let now = self.ledger.now();
             let all = self.read_all(&database).await.with_context(|| format!("node {id}"))?;
-            self.note_final(now, all);
+            self.record_final_reads(now, all);
         }
         self.wait_for_one_file().await
     }
@@ -422,7 +422,7 @@ impl<'a, W: Workload> Run<'a, W> {
         W::read_all(&database.clone().timeout(crate::PATIENCE)).await
     }
 
-    fn note_final(&self, called: u64, ops: Vec<W::Op>) {
+    fn record_final_reads(&self, called: u64, ops: Vec<W::Op>) {
         let (client, returned) = (self.ledger.new_client(), self.ledger.now());
         for op in ops {
             let event = Event { client, called, returned, outcome: Outcome::Done, op };
@@ -586,21 +586,21 @@ impl<W: Workload> Worker<W> {
     }
 }
 
-/// Records which node leads in which term, and when. [`Watch::keep`] asks all members for their
+/// Records which node leads in which term, and when. [`StatusWatcher::keep`] asks all members for their
 /// status at intervals of [`LOOK`].
 #[derive(Default)]
-struct Watch {
+struct StatusWatcher {
     addresses: Mutex<BTreeMap<usize, String>>,
-    leaders: Mutex<Vec<Led>>,
+    leaders: Mutex<Vec<LeaderTerm>>,
 }
 
-impl Watch {
+impl StatusWatcher {
     fn follow(&self, world: &World) {
         let address = |id: &usize| (*id, world.cluster.direct(*id).to_owned());
         *self.addresses.lock() = world.members.iter().map(address).collect();
     }
 
-    async fn keep(self: Arc<Watch>, start: u64) {
+    async fn keep(self: Arc<StatusWatcher>, start: u64) {
         let options = ClientOptions {
             call_timeout: Duration::from_millis(500),
             connections_max: 1,
@@ -633,11 +633,11 @@ impl Watch {
         let mut leaders = self.leaders.lock();
         match leaders.iter_mut().find(|led| (led.node, led.term) == (node, term)) {
             Some(led) => led.until = now,
-            None => leaders.push(Led { node, term, from: now, until: now }),
+            None => leaders.push(LeaderTerm { node, term, from: now, until: now }),
         }
     }
 
-    fn leaders(&self) -> Vec<Led> {
+    fn leaders(&self) -> Vec<LeaderTerm> {
         self.leaders.lock().clone()
     }
 }

@@ -56,7 +56,7 @@ pub struct Turn<'a> {
 }
 
 /// Result of an operation: `Ok(true)` if it completed, `Ok(false)` if the client rolled it back.
-pub type Done = Result<bool, DriverError>;
+pub type OpResult = Result<bool, DriverError>;
 
 pub trait Workload: Send + Sync + 'static {
     /// An operation with its answer.
@@ -73,7 +73,7 @@ pub trait Workload: Send + Sync + 'static {
     fn writes(op: &Self::Op) -> bool;
     /// Executes the operation and fills in its answer.
     fn perform(on: &Database, op: &mut Self::Op, style: Style)
-    -> impl Future<Output = Done> + Send;
+    -> impl Future<Output = OpResult> + Send;
     /// Returns the key and value of the register that the operation read or set, if there is one.
     fn seen(_: &Self::Op) -> Option<(u32, i64)> {
         None
@@ -130,7 +130,7 @@ impl Workload for Set {
         matches!(op, SetOp::Add { .. })
     }
 
-    async fn perform(on: &Database, op: &mut SetOp, style: Style) -> Done {
+    async fn perform(on: &Database, op: &mut SetOp, style: Style) -> OpResult {
         match op {
             SetOp::Add { element } => match style {
                 Style::Single => {
@@ -208,7 +208,7 @@ impl Workload for Register {
         }
     }
 
-    async fn perform(on: &Database, op: &mut RegisterOp, style: Style) -> Done {
+    async fn perform(on: &Database, op: &mut RegisterOp, style: Style) -> OpResult {
         if style == Style::Single {
             return register_at_once(on, op).await;
         }
@@ -249,7 +249,7 @@ impl Workload for Register {
     }
 }
 
-async fn register_at_once(on: &Database, op: &mut RegisterOp) -> Done {
+async fn register_at_once(on: &Database, op: &mut RegisterOp) -> OpResult {
     match op {
         RegisterOp::Read { key, value } => {
             *value = integer(&on.query(READ, params![i64::from(*key)]).await?).unwrap_or(-1);
@@ -298,7 +298,7 @@ impl Workload for Lists {
         op.iter().any(|part| matches!(part, ListOp::Append { .. }))
     }
 
-    async fn perform(on: &Database, op: &mut Vec<ListOp>, style: Style) -> Done {
+    async fn perform(on: &Database, op: &mut Vec<ListOp>, style: Style) -> OpResult {
         if let ([part], Style::Single) = (&mut op[..], style) {
             match part {
                 ListOp::Append { key, value } => {
@@ -388,7 +388,7 @@ impl Workload for Bank {
         matches!(op, BankOp::Transfer { .. })
     }
 
-    async fn perform(on: &Database, op: &mut BankOp, style: Style) -> Done {
+    async fn perform(on: &Database, op: &mut BankOp, style: Style) -> OpResult {
         match op {
             BankOp::Read { balances } => {
                 *balances = match style {
@@ -430,7 +430,7 @@ async fn balances_in_parts(mut tx: Transaction) -> Result<Vec<i64>, DriverError>
 
 /// Moves `amount` between two accounts. The client computes the new balances from the balances that
 /// it read, so a lost update changes the sum of all accounts.
-async fn transfer(mut tx: Transaction, from: i64, to: i64, amount: i64) -> Done {
+async fn transfer(mut tx: Transaction, from: i64, to: i64, amount: i64) -> OpResult {
     const BALANCE_OF: &str = "SELECT b FROM a WHERE id = ?";
     const SET: &str = "UPDATE a SET b = ?2 WHERE id = ?1";
     let rich = integer(&tx.query(BALANCE_OF, params![from]).await?).unwrap_or(0);

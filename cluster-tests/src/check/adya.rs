@@ -210,8 +210,8 @@ fn check_list(
     list: &[i64],
     reader: &Transaction,
 ) -> Result<(), Violation> {
-    let mut places = HashMap::new();
-    for (place, value) in list.iter().enumerate() {
+    let mut positions = HashMap::new();
+    for (position, value) in list.iter().enumerate() {
         let Some(at) = appends.transaction(key, *value) else {
             let what = format!("{key} has {value}, which no transaction appended");
             return Err(violation("phantom", &what, &[reader]));
@@ -220,7 +220,7 @@ fn check_list(
             let what = format!("{key} has {value} of a transaction that was refused");
             return Err(violation("G1a (aborted read)", &what, &[reader, &history[at]]));
         }
-        if places.insert(*value, place).is_some() {
+        if positions.insert(*value, position).is_some() {
             let what = format!("{key} has {value} more than once");
             return Err(violation("duplicate", &what, &[reader, &history[at]]));
         }
@@ -228,8 +228,8 @@ fn check_list(
     for value in list {
         let Some(at) = appends.transaction(key, *value) else { continue };
         let of_one = appended(&history[at]).filter(|(other, _)| *other == key);
-        let place = |(_, value)| places.get(&value).copied().unwrap_or(usize::MAX);
-        if !of_one.map(place).is_sorted() {
+        let position = |(_, value)| positions.get(&value).copied().unwrap_or(usize::MAX);
+        if !of_one.map(position).is_sorted() {
             let what = format!("{key} has what a transaction appended, but not in its order");
             return Err(violation("internal", &what, &[reader, &history[at]]));
         }
@@ -314,7 +314,7 @@ fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -
         }
         for (key, length) in external_reads(event) {
             let list = lists.list(key);
-            let writer = |place: usize| appends.transaction(key, *list.get(place)?);
+            let writer = |position: usize| appends.transaction(key, *list.get(position)?);
             if let Some(before) = length.checked_sub(1).and_then(writer) {
                 graph.add(before, at, Kind::Wr, key);
             }

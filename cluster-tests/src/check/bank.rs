@@ -13,7 +13,7 @@
 //! steps. Then only the first two rules are checked for that read. The order of overlapping reads
 //! is not checked here, but in [`adya`](super::adya) and [`register`](super::register).
 //!
-//! *Invariant*: a search that gives up reports no violation. [`Checked`] counts explained reads.
+//! *Invariant*: a search that gives up reports no violation. [`ReadCounts`] counts explained reads.
 
 use super::{BankOp, Event, Outcome, Violation};
 
@@ -31,13 +31,13 @@ pub struct Rules {
 
 /// Counts of the reads that a check covered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Checked {
+pub struct ReadCounts {
     pub reads: usize,
     /// Number of reads for which the search found a set of transfers that explains the balances.
     pub explained: usize,
 }
 
-impl Checked {
+impl ReadCounts {
     /// Returns an error if there were reads but none was explained. Then only the sums and the
     /// signs of the balances were checked.
     pub fn suffices(&self) -> Result<(), Violation> {
@@ -49,12 +49,12 @@ impl Checked {
     }
 }
 
-pub fn check(rules: &Rules, history: &[Event<BankOp>]) -> Result<Checked, Violation> {
+pub fn check(rules: &Rules, history: &[Event<BankOp>]) -> Result<ReadCounts, Violation> {
     let mut transfers = Transfers::new(rules, history)?;
     let mut reads: Vec<_> = history.iter().filter_map(balances).collect();
     // Sorted by call time, each read is checked after all reads that returned before its call.
     reads.sort_by_key(|(event, _)| event.called);
-    let mut checked = Checked { reads: reads.len(), explained: 0 };
+    let mut checked = ReadCounts { reads: reads.len(), explained: 0 };
     for (event, balances) in reads {
         check_sum(rules, event, balances)?;
         checked.explained += usize::from(transfers.explain(event, balances)?);

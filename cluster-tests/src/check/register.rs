@@ -77,7 +77,7 @@ type Value = Option<i64>;
 
 /// The change that an operation makes to the register, or the value that it saw.
 #[derive(Clone, Copy)]
-enum Act {
+enum RegisterAccess {
     /// The operation changed the value. `from` is the old value that a swap required.
     Change { from: Option<i64>, to: Value },
     /// The operation saw this value.
@@ -86,23 +86,23 @@ enum Act {
     SawOther(i64),
 }
 
-impl Act {
-    fn of(op: &RegisterOp) -> Act {
+impl RegisterAccess {
+    fn of(op: &RegisterOp) -> RegisterAccess {
         match *op {
-            RegisterOp::Read { value, .. } => Act::Saw(value),
-            RegisterOp::Write { value, .. } => Act::Change { from: None, to: Some(value) },
-            RegisterOp::Swap { from, swapped: false, .. } => Act::SawOther(from),
-            RegisterOp::Swap { from, to, .. } if from == to => Act::Saw(from),
-            RegisterOp::Swap { from, to, .. } => Act::Change { from: Some(from), to: Some(to) },
+            RegisterOp::Read { value, .. } => RegisterAccess::Saw(value),
+            RegisterOp::Write { value, .. } => RegisterAccess::Change { from: None, to: Some(value) },
+            RegisterOp::Swap { from, swapped: false, .. } => RegisterAccess::SawOther(from),
+            RegisterOp::Swap { from, to, .. } if from == to => RegisterAccess::Saw(from),
+            RegisterOp::Swap { from, to, .. } => RegisterAccess::Change { from: Some(from), to: Some(to) },
         }
     }
 
     /// Returns true when the operation changes nothing, and `value` agrees with what it saw.
     fn changes_nothing_at(&self, value: Value) -> bool {
         match self {
-            Act::Change { .. } => false,
-            Act::Saw(seen) => value == Some(*seen),
-            Act::SawOther(other) => value != Some(*other),
+            RegisterAccess::Change { .. } => false,
+            RegisterAccess::Saw(seen) => value == Some(*seen),
+            RegisterAccess::SawOther(other) => value != Some(*other),
         }
     }
 }
@@ -120,27 +120,27 @@ struct Effect {
 
 /// Pairs of an index in `Register::effects` and the number of used unknown operations with that
 /// effect. Sorted by index. Effects that were not used are left out.
-type Used = Vec<(usize, u32)>;
+type UsedEffects = Vec<(usize, u32)>;
 
 #[derive(Clone, Debug)]
 struct State {
     value: Value,
     /// Bit set of the pending operations that have taken effect. Bit `i` stands for the operation
-    /// in `Register::places[i]`.
+    /// in `Register::slots[i]`.
     done: u128,
-    used: Used,
+    used: UsedEffects,
 }
 
 /// A set of states in which no state covers another (see the module's comment).
 #[derive(Default)]
-struct States(BTreeMap<(Value, u128), Vec<Used>>);
+struct States(BTreeMap<(Value, u128), Vec<UsedEffects>>);
 
 /// States that the search has yet to examine, grouped by their number of used unknown operations.
 /// `pop` returns a state with the lowest number.
 #[derive(Default)]
-struct Open(BTreeMap<u32, Vec<State>>);
+struct StateQueue(BTreeMap<u32, Vec<State>>);
 
-impl Open {
+impl StateQueue {
     fn push(&mut self, state: State) {
         let used = state.used.iter().map(|(_, count)| *count).sum();
         self.0.entry(used).or_default().push(state);
@@ -177,7 +177,7 @@ impl States {
     }
 }
 
-fn uses_no_more(some: &Used, others: &Used) -> bool {
+fn uses_no_more(some: &UsedEffects, others: &UsedEffects) -> bool {
     let of = |effect| others.binary_search_by_key(&effect, |(effect, _)| *effect);
     some.iter().all(|(effect, count)| of(*effect).is_ok_and(|at| others[at].1 >= *count))
 }
@@ -195,13 +195,13 @@ struct Register<'a> {
     key: u32,
     /// Operations that may have happened, in the order of their calls.
     events: Vec<&'a Event<RegisterOp>>,
-    acts: Vec<Act>,
+    acts: Vec<RegisterAccess>,
     steps: Vec<(u64, Step)>,
     effects: Vec<Effect>,
     /// For each value, the indexes of the effects that write it.
     leading_to: BTreeMap<Value, Vec<usize>>,
     /// Pending operations, as indexes into `events`. `None` is a free slot.
-    places: Vec<Option<usize>>,
+    slots: Vec<Option<usize>>,
     states: States,
     looked_at: usize,
     /// Limit of states to keep at a time. `dropped` is true when this limit cut the search short.
@@ -226,15 +226,15 @@ impl Needs {
         let mut needs = Needs::default();
         for event in events.iter().filter(|event| event.outcome == Outcome::Done) {
             let until = Some(event.returned);
-            match Act::of(&event.op) {
-                Act::Saw(value) | Act::Change { from: Some(value), .. } => {
+            match RegisterAccess::of(&event.op) {
+                RegisterAccess::Saw(value) | RegisterAccess::Change { from: Some(value), .. } => {
                     needs.add(value, until);
                 }
-                Act::SawOther(value) => {
+                RegisterAccess::SawOther(value) => {
                     needs.distinct.insert(value);
                     needs.other_until = needs.other_until.max(until);
                 }
-                Act::Change { from: None, .. } => {}
+                RegisterAccess::Change { from: None, .. } => {}
             }
         }
         // If the new value of an unknown swap is needed, its old value is needed too.
@@ -287,7 +287,7 @@ impl<'a> Register<'a> {
             steps: Vec::new(),
             effects: Vec::new(),
             leading_to: BTreeMap::new(),
-            places: Vec::new(),
+            slots: Vec::new(),
             states: States::default(),
             looked_at: 0,
             width,
@@ -300,11 +300,11 @@ impl<'a> Register<'a> {
     /// Prepares the steps of the check.
     fn plan(&mut self) {
         let needs = Needs::new(&self.events);
-        self.states.insert(State { value: needs.value(0), done: 0, used: Used::new() });
+        self.states.insert(State { value: needs.value(0), done: 0, used: UsedEffects::new() });
         let mut numbers = BTreeMap::new();
         for (at, event) in self.events.iter().enumerate() {
-            let mut act = Act::of(&event.op);
-            if let Act::Change { to, .. } = &mut act {
+            let mut act = RegisterAccess::of(&event.op);
+            if let RegisterAccess::Change { to, .. } = &mut act {
                 *to = to.and_then(|to| needs.value(to));
             }
             self.acts.push(act);
@@ -342,13 +342,13 @@ impl<'a> Register<'a> {
     }
 
     fn call(&mut self, at: usize) -> Result<(), Violation> {
-        let free = self.places.iter().position(Option::is_none);
-        let place = free.unwrap_or(self.places.len());
-        if place == UNDER_WAY_MAX {
+        let free = self.slots.iter().position(Option::is_none);
+        let slot = free.unwrap_or(self.slots.len());
+        if slot == UNDER_WAY_MAX {
             return Err(self.undecided("too many operations are under way at a time"));
         }
-        self.places.resize(self.places.len().max(place + 1), None);
-        self.places[place] = Some(at);
+        self.slots.resize(self.slots.len().max(slot + 1), None);
+        self.slots[slot] = Some(at);
         for mut state in self.states.drain() {
             self.settle(&mut state);
             self.states.insert(state);
@@ -358,29 +358,29 @@ impl<'a> Register<'a> {
 
     /// Marks as done each pending operation that changes nothing and agrees with `state.value`.
     fn settle(&self, state: &mut State) {
-        for (place, at) in self.under_way() {
+        for (slot, at) in self.under_way() {
             if self.acts[at].changes_nothing_at(state.value) {
-                state.done |= 1 << place;
+                state.done |= 1 << slot;
             }
         }
     }
 
     fn under_way(&self) -> impl Iterator<Item = (usize, usize)> {
-        self.places.iter().enumerate().filter_map(|(place, at)| Some((place, (*at)?)))
+        self.slots.iter().enumerate().filter_map(|(slot, at)| Some((slot, (*at)?)))
     }
 
     /// Handles the return of an operation, which must have taken effect by now.
     fn give_back(&mut self, at: usize, time: u64) -> Result<(), Violation> {
-        let place = self.under_way().find(|(_, other)| *other == at).map(|(place, _)| place);
-        let Some(place) = place else { return Ok(()) };
+        let slot = self.under_way().find(|(_, other)| *other == at).map(|(slot, _)| slot);
+        let Some(slot) = slot else { return Ok(()) };
         let before: Vec<State> = self.states.drain().collect();
         let mut after = States::default();
         let mut seen = States::default();
-        let (mut open, mut kept) = (Open::default(), 0);
+        let (mut open, mut kept) = (StateQueue::default(), 0);
         before.iter().for_each(|state| open.push(state.clone()));
         while let Some(mut state) = open.pop() {
-            if state.done & 1 << place != 0 {
-                state.done &= !(1 << place);
+            if state.done & 1 << slot != 0 {
+                state.done &= !(1 << slot);
                 state.used.retain(|(effect, _)| self.effects[*effect].useful_until >= time);
                 kept += usize::from(after.insert(state));
                 if kept == self.width {
@@ -405,7 +405,7 @@ impl<'a> Register<'a> {
             return Err(self.unexplained(at, &before));
         }
         self.states = after;
-        self.places[place] = None;
+        self.slots[slot] = None;
         Ok(())
     }
 
@@ -413,26 +413,26 @@ impl<'a> Register<'a> {
     fn successors(&mut self, state: &State) -> Vec<State> {
         let mut found = Vec::new();
         let under_way: Vec<(usize, usize)> = self.under_way().collect();
-        for (place, at) in under_way {
-            if state.done & 1 << place != 0 {
+        for (slot, at) in under_way {
+            if state.done & 1 << slot != 0 {
                 continue;
             }
-            let done = state.done | 1 << place;
+            let done = state.done | 1 << slot;
             let with = |value, used| State { value, done, used };
             match self.acts[at] {
-                Act::Change { from: None, to } => found.push(with(to, state.used.clone())),
-                Act::Change { from: Some(from), to } if state.value == Some(from) => {
+                RegisterAccess::Change { from: None, to } => found.push(with(to, state.used.clone())),
+                RegisterAccess::Change { from: Some(from), to } if state.value == Some(from) => {
                     found.push(with(to, state.used.clone()));
                 }
-                Act::Change { from: Some(from), to } => {
+                RegisterAccess::Change { from: Some(from), to } => {
                     let ways = self.ways(state, from);
                     found.extend(ways.into_iter().map(|used| with(to, used)));
                 }
-                Act::Saw(value) => {
+                RegisterAccess::Saw(value) => {
                     let ways = self.ways(state, value);
                     found.extend(ways.into_iter().map(|used| with(Some(value), used)));
                 }
-                Act::SawOther(value) => {
+                RegisterAccess::SawOther(value) => {
                     let others = (0..self.effects.len()).filter(|number| {
                         let effect = &self.effects[*number];
                         let applies = effect.from.is_none() || effect.from == state.value;
@@ -449,7 +449,7 @@ impl<'a> Register<'a> {
 
     /// Finds the chains of unknown operations that change the value of `state` to `wanted`. For
     /// each chain, returns `state.used` plus the operations of the chain.
-    fn ways(&mut self, state: &State, wanted: i64) -> Vec<Used> {
+    fn ways(&mut self, state: &State, wanted: i64) -> Vec<UsedEffects> {
         let mut found = Vec::new();
         // The search goes backwards from `wanted`. Each entry has the values of its chain so far,
         // and the unknown operations used.
@@ -483,16 +483,16 @@ impl<'a> Register<'a> {
 
     /// Returns `used` plus one more unknown operation with the effect `number`. Returns `None` if
     /// all such operations that were called so far are used.
-    fn use_one(&self, used: &Used, number: usize) -> Option<Used> {
-        let place = used.binary_search_by_key(&number, |(effect, _)| *effect);
-        let count = place.map_or(0, |place| used[place].1);
+    fn use_one(&self, used: &UsedEffects, number: usize) -> Option<UsedEffects> {
+        let slot = used.binary_search_by_key(&number, |(effect, _)| *effect);
+        let count = slot.map_or(0, |slot| used[slot].1);
         if count == self.effects[number].called {
             return None;
         }
         let mut used = used.clone();
-        match place {
-            Ok(place) => used[place].1 += 1,
-            Err(place) => used.insert(place, (number, 1)),
+        match slot {
+            Ok(slot) => used[slot].1 += 1,
+            Err(slot) => used.insert(slot, (number, 1)),
         }
         Some(used)
     }

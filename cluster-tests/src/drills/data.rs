@@ -7,7 +7,7 @@ use anyhow::Result;
 use super::drill::Drill;
 use crate::{Cluster, Options, copy_dir};
 
-const SILENT: &str = "neither votes nor acknowledges";
+const RECOVERING: &str = "neither votes nor acknowledges";
 const CATCHES_UP: &str = "this node's vote was removed until it has caught up";
 
 /// Restarts node 1 with an empty directory. With `--bootstrap`, the node must refuse to found a
@@ -81,18 +81,18 @@ pub async fn swapped() -> Result<()> {
     for (from, to) in [(&two, &aside), (&three, &two), (&aside, &three)] {
         fs::rename(from, to)?;
     }
-    for (place, owner) in [(2, 3), (3, 2)] {
-        drill.cluster.restart(place)?;
-        let why = format!("the data directory belongs to node {owner}, not {place}");
-        drill.exits(place, 2, &why).await?;
+    for (machine, owner) in [(2, 3), (3, 2)] {
+        drill.cluster.restart(machine)?;
+        let why = format!("the data directory belongs to node {owner}, not {machine}");
+        drill.exits(machine, 2, &why).await?;
     }
     // Now each node starts with the id that is stored in its new directory. To the cluster, this
     // looks as if two members had swapped addresses.
-    for (place, owner) in [(2, 3), (3, 2)] {
+    for (machine, owner) in [(2, 3), (3, 2)] {
         let old = drill.cluster.address(owner).to_owned();
-        drill.cluster.flag(place, &["--moved-from", &old]);
-        drill.cluster.restart_as(place, owner)?;
-        drill.logs(place, "this node has a new address").await?;
+        drill.cluster.flag(machine, &["--moved-from", &old]);
+        drill.cluster.restart_as(machine, owner)?;
+        drill.logs(machine, "this node has a new address").await?;
     }
     drill.finish().await
 }
@@ -101,7 +101,7 @@ pub async fn incomplete() -> Result<()> {
     let mut drill = Drill::start().await?;
     drill.cluster.checkpoint("shop").await?;
     for (id, missing, sentence) in
-        [(3, "log", SILENT), (2, "databases", "the damaged copy is repaired")]
+        [(3, "log", RECOVERING), (2, "databases", "the damaged copy is repaired")]
     {
         drill.cluster.kill(id)?;
         fs::remove_dir_all(drill.cluster.dir(id).join(missing))?;

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quire::internal::raft::names::Lookup;
+use quire::internal::raft::names::NameService;
 use quire_client::{Dial, Stream};
 use quire_store::log::Log;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::TICK;
-use super::place::Outside;
+use super::place::SimDialer;
 
 /// The time of a sync on a stalled disk.
 pub const STALLED: Duration = Duration::MAX;
@@ -31,9 +31,9 @@ pub struct Delays {
 
 /// A node's way to its disk, its peers and its name server. The delays may change at any time.
 #[derive(Clone)]
-pub struct Delayed(pub watch::Receiver<Delays>);
+pub struct DelayedIo(pub watch::Receiver<Delays>);
 
-impl Delayed {
+impl DelayedIo {
     fn now(&self) -> Delays {
         *self.0.borrow()
     }
@@ -60,10 +60,10 @@ impl Delayed {
     }
 }
 
-impl Dial for Delayed {
+impl Dial for DelayedIo {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            let stream = Outside.dial(address).await;
+            let stream = SimDialer.dial(address).await;
             // In turmoil, the answer to a SYN takes no time.
             let way_back = self.now().round_trip / 2;
             if !way_back.is_zero() {
@@ -78,7 +78,7 @@ impl Dial for Delayed {
     }
 }
 
-impl Lookup for Delayed {
+impl NameService for DelayedIo {
     fn look_up(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         let delay = self.now().lookup;
         let address = address.to_owned();

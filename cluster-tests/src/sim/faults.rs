@@ -12,12 +12,12 @@ use std::time::Duration;
 use quire::internal::raft::machine::applied_members;
 use quire_base::{NodeId, Randomness as _, SplitMix};
 use quire_disk::Disk as _;
-use quire_fake_disk::{Cut, Fault};
+use quire_fake_disk::{PowerCut, DiskFault};
 use turmoil::Sim;
 
-use super::links::Silence;
-use super::load::{Ask, Shared};
-use super::place::{Place, host};
+use super::links::BlackHole;
+use super::load::{OperatorRequest, Shared};
+use super::place::{SimMachine, host};
 use super::trace::Trace;
 use slow::Delay;
 
@@ -59,11 +59,11 @@ enum Repair {
     /// Stops the node that runs on a copy of another's directory.
     Twin(NodeId),
     Delay(Delay, Vec<NodeId>),
-    Silence(Silence),
+    BlackHole(BlackHole),
 }
 
 pub struct Faults {
-    places: Vec<Rc<Place>>,
+    machines: Vec<Rc<SimMachine>>,
     random: SplitMix,
     trace: Rc<Trace>,
     pause_ms: u64,
@@ -87,7 +87,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    pub fn new(seed: u64, places: &[Rc<Place>], shared: &Rc<Shared>, trace: &Rc<Trace>) -> Faults {
+    pub fn new(seed: u64, machines: &[Rc<SimMachine>], shared: &Rc<Shared>, trace: &Rc<Trace>) -> Faults {
         Faults {
             shared: shared.clone(),
             replaced: false,
@@ -95,7 +95,7 @@ impl Faults {
             twins: 0,
             upgraded: false,
             upgrade_at: Duration::from_millis(1_000 + seed % 30_000),
-            places: places.to_vec(),
+            machines: machines.to_vec(),
             pause_ms: PAUSES_MS[(seed % 4) as usize],
             random: SplitMix::new(seed),
             trace: trace.clone(),
@@ -114,12 +114,12 @@ impl Faults {
         self.random.next_u64() % bound
     }
 
-    fn place(&self, id: NodeId) -> &Rc<Place> {
-        &self.places[id as usize - 1]
+    fn machine(&self, id: NodeId) -> &Rc<SimMachine> {
+        &self.machines[id as usize - 1]
     }
 
     fn nodes(&self) -> u64 {
-        self.places.len() as u64
+        self.machines.len() as u64
     }
 
     /// Ends and begins faults that are due. Restarts nodes that have ended by themselves.
@@ -127,12 +127,12 @@ impl Faults {
         let now = self.trace.now();
         self.repair_until(sim, now);
         for (_, repair) in &self.repairs {
-            if let Repair::Silence(silence) = repair {
-                silence.let_pass(sim);
+            if let Repair::BlackHole(black_hole) = repair {
+                black_hole.let_pass(sim);
             }
         }
         for id in 1..=self.nodes() {
-            let ended = self.place(id).ended().is_some() && !sim.is_host_running(host(id));
+            let ended = self.machine(id).ended().is_some() && !sim.is_host_running(host(id));
             let planned =
                 self.repairs.iter().any(|(_, m)| matches!(m, Repair::Start(n) if *n == id));
             if ended && !planned {
@@ -140,7 +140,7 @@ impl Faults {
                 self.repairs.push((now + pause, Repair::Start(id)));
             }
         }
-        if !self.upgraded && self.places[0].schema().is_some() && now >= self.upgrade_at {
+        if !self.upgraded && self.machines[0].schema().is_some() && now >= self.upgrade_at {
             self.upgrade();
         }
         if let Some((id, until)) = self.forgets
@@ -166,10 +166,10 @@ impl Faults {
     }
 
     fn repair(&mut self, sim: &mut Sim<'_>, repair: &Repair) {
-        self.trace.note(|| format!("repair: {repair:?}"));
+        self.trace.record(|| format!("repair: {repair:?}"));
         match repair {
             Repair::Start(id) if !sim.is_host_running(host(*id)) => sim.bounce(host(*id)),
-            Repair::Start(id) if self.place(*id).is_stopping() => {
+            Repair::Start(id) if self.machine(*id).is_stopping() => {
                 // The node is still stopping.
                 self.repairs.push((self.trace.now() + Duration::from_millis(500), repair.clone()));
             }
@@ -177,14 +177,14 @@ impl Faults {
             Repair::Link(a, b) => sim.repair_oneway(host(*a), host(*b)),
             Repair::Release(a, b) => sim.release(host(*a), host(*b)),
             Repair::Latency => sim.set_max_message_latency(LATENCY),
-            Repair::Room(id) => self.place(*id).repair_disk(),
-            Repair::Clock(id) => self.place(*id).set_clock_off(0),
+            Repair::Room(id) => self.machine(*id).repair_disk(),
+            Repair::Clock(id) => self.machine(*id).set_clock_off(0),
             Repair::Twin(number) => sim.crash(host(*number)),
             Repair::Delay(delay, ids) => self.set_delay(sim, *delay, ids, Duration::ZERO),
-            Repair::Silence(silence) => silence.end(sim),
+            Repair::BlackHole(black_hole) => black_hole.end(sim),
             Repair::Upgrade(id) => {
-                self.place(*id).upgrade();
-                self.place(*id).stop();
+                self.machine(*id).upgrade();
+                self.machine(*id).stop();
                 self.repairs.push((self.trace.now() + STOP_MAX, Repair::Start(*id)));
             }
         }
@@ -204,15 +204,15 @@ impl Faults {
             10 => self.slow(sim, until),
             11 => self.fill(id, until),
             12 => self.fail(id, until),
-            13 => self.ask(Ask::Transfer(1 + self.below(self.nodes()))),
+            13 => self.ask(OperatorRequest::Transfer(1 + self.below(self.nodes()))),
             // Runs with three nodes skip role changes. A change could leave only two voters, and
             // then neither voter could safely lose its data.
             14 if self.nodes() > 3 => {
-                self.ask(Ask::Assign(1 + self.below(self.nodes()), self.below(3)))
+                self.ask(OperatorRequest::Assign(1 + self.below(self.nodes()), self.below(3)))
             }
             15 => self.replace(sim, id, until),
             16 | 17 => {
-                self.place(id).copy();
+                self.machine(id).copy();
                 self.forgets = Some((id, until));
                 "nothing"
             }
@@ -226,22 +226,22 @@ impl Faults {
     /// Chooses a node, often the leader.
     fn pick(&self) -> NodeId {
         let leads =
-            |place: &&Rc<Place>| place.member().is_some_and(|member| member.leading_term().is_ok());
-        let leader = self.places.iter().find(leads).map(|place| place.number);
+            |machine: &&Rc<SimMachine>| machine.member().is_some_and(|member| member.leading_term().is_ok());
+        let leader = self.machines.iter().find(leads).map(|machine| machine.number);
         match leader {
             Some(leader) if self.below(2) == 0 => leader,
             _ => 1 + self.below(self.nodes()),
         }
     }
 
-    fn cut(&self) -> Cut {
-        Cut::from_seed(self.below(50))
+    fn cut(&self) -> PowerCut {
+        PowerCut::from_seed(self.below(50))
     }
 
     fn crash(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         let cut = self.cut();
-        self.trace.note(|| format!("crash of node {id}: {cut:?}"));
-        self.place(id).cut(cut);
+        self.trace.record(|| format!("crash of node {id}: {cut:?}"));
+        self.machine(id).cut(cut);
         sim.crash(host(id));
         self.repairs.push((until, Repair::Start(id)));
         "crash"
@@ -256,8 +256,8 @@ impl Faults {
     }
 
     fn stop(&mut self, id: NodeId, until: Duration) -> &'static str {
-        self.trace.note(|| format!("stop of node {id}"));
-        self.place(id).stop();
+        self.trace.record(|| format!("stop of node {id}"));
+        self.machine(id).stop();
         self.repairs.push((until + STOP_MAX, Repair::Start(id)));
         "graceful stop"
     }
@@ -270,7 +270,7 @@ impl Faults {
     /// Cuts a random part of the nodes off from the rest.
     fn partition(&mut self, sim: &mut Sim<'_>, until: Duration) -> &'static str {
         let side = self.random.next_u64();
-        self.trace.note(|| format!("partition {side:b}"));
+        self.trace.record(|| format!("partition {side:b}"));
         for a in 1..=self.nodes() {
             for b in 1..=self.nodes() {
                 if a != b && (side >> a & 1) != (side >> b & 1) {
@@ -284,7 +284,7 @@ impl Faults {
     /// Cuts all links from a node, or all links to it.
     fn one_way(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         let deaf = self.below(2) == 0;
-        self.trace.note(|| format!("node {id} is {}", if deaf { "deaf" } else { "dumb" }));
+        self.trace.record(|| format!("node {id} is {}", if deaf { "deaf" } else { "dumb" }));
         for other in (1..=self.nodes()).filter(|other| *other != id) {
             let (from, to) = if deaf { (other, id) } else { (id, other) };
             self.sever(sim, from, to, until);
@@ -297,7 +297,7 @@ impl Faults {
     fn ring(&mut self, sim: &mut Sim<'_>, until: Duration) -> &'static str {
         let nodes = self.nodes();
         let first = 1 + self.below(nodes);
-        self.trace.note(|| format!("ring from {first}"));
+        self.trace.record(|| format!("ring from {first}"));
         for a in 1..=nodes {
             for b in a + 1..=nodes {
                 let apart = (b - a).min(nodes - (b - a));
@@ -313,7 +313,7 @@ impl Faults {
     /// Turmoil, the network simulator, cannot hold and cut links at the same time.
     fn has_broken_link(&self) -> bool {
         self.repairs.iter().any(|(_, repair)| {
-            matches!(repair, Repair::Link(..) | Repair::Release(..) | Repair::Silence(_))
+            matches!(repair, Repair::Link(..) | Repair::Release(..) | Repair::BlackHole(_))
         })
     }
 
@@ -323,7 +323,7 @@ impl Faults {
         if other == id || self.has_broken_link() {
             return "nothing";
         }
-        self.trace.note(|| format!("hold between {id} and {other}"));
+        self.trace.record(|| format!("hold between {id} and {other}"));
         sim.hold(host(id), host(other));
         self.repairs.push((until, Repair::Release(id, other)));
         "hold"
@@ -331,46 +331,46 @@ impl Faults {
 
     fn slow(&mut self, sim: &mut Sim<'_>, until: Duration) -> &'static str {
         let most = Duration::from_millis(20 + self.below(400));
-        self.trace.note(|| format!("latency up to {most:?}"));
+        self.trace.record(|| format!("latency up to {most:?}"));
         sim.set_max_message_latency(most);
         self.repairs.push((until, Repair::Latency));
         "slow links"
     }
 
     fn fill(&mut self, id: NodeId, until: Duration) -> &'static str {
-        let disk = self.place(id).disk();
+        let disk = self.machine(id).disk();
         if self.repairs.iter().any(|(_, repair)| matches!(repair, Repair::Room(of) if *of == id)) {
             return "nothing";
         }
         let used = u64::MAX - disk.available_bytes().unwrap_or(u64::MAX);
         let room = self.below(4 << 20);
-        self.trace.note(|| format!("disk of node {id} has {room} bytes left"));
+        self.trace.record(|| format!("disk of node {id} has {room} bytes left"));
         disk.set_budget(Some(used + room));
-        self.place(id).strike();
+        self.machine(id).strike();
         self.repairs.push((until, Repair::Room(id)));
         "full disk"
     }
 
     fn fail(&mut self, id: NodeId, until: Duration) -> &'static str {
-        let disk = self.place(id).disk();
+        let disk = self.machine(id).disk();
         let at = disk.calls() + self.below(200);
-        self.trace.note(|| format!("disk of node {id} fails at call {at}"));
-        disk.fail_call(at, Fault::Io);
-        self.place(id).strike();
+        self.trace.record(|| format!("disk of node {id} fails at call {at}"));
+        disk.fail_call(at, DiskFault::Io);
+        self.machine(id).strike();
         self.repairs.push((until, Repair::Room(id)));
         "failing disk"
     }
 
     fn clock(&mut self, id: NodeId, until: Duration) -> &'static str {
         let off = self.below(7_200).cast_signed() - 3_600;
-        self.trace.note(|| format!("clock of node {id} is {off} s off"));
-        self.place(id).set_clock_off(off);
+        self.trace.record(|| format!("clock of node {id} is {off} s off"));
+        self.machine(id).set_clock_off(off);
         self.repairs.push((until, Repair::Clock(id)));
         "clock"
     }
 
-    fn ask(&mut self, ask: Ask) -> &'static str {
-        self.trace.note(|| format!("asked: {ask:?}"));
+    fn ask(&mut self, ask: OperatorRequest) -> &'static str {
+        self.trace.record(|| format!("asked: {ask:?}"));
         let kind = ask.kind();
         let mut asked = self.shared.asked.borrow_mut();
         if asked.len() < ASKED_MAX {
@@ -383,45 +383,45 @@ impl Faults {
     /// change is in progress. Then any one node may safely lose its data: the others are a majority
     /// and have all entries.
     fn is_settled(&self) -> bool {
-        let last = |place: &Rc<Place>| {
-            let member = place.member()?;
+        let last = |machine: &Rc<SimMachine>| {
+            let member = machine.member()?;
             let (last, applied) = member.core().progress();
             (last == applied.map(|applied| applied.index) && !member.core().is_joint())
                 .then_some(last)
         };
-        let Some(first) = last(&self.places[0]) else { return false };
-        let votes = |place: &Rc<Place>| {
-            let member = place.member();
+        let Some(first) = last(&self.machines[0]) else { return false };
+        let votes = |machine: &Rc<SimMachine>| {
+            let member = machine.member();
             let members =
                 member.map(|member| applied_members(member.catalog())).unwrap_or_default();
-            members.iter().filter(|member| member.votes()).count() == self.places.len()
+            members.iter().filter(|member| member.votes()).count() == self.machines.len()
         };
-        self.places.iter().all(|place| last(place) == Some(first)) && self.places.iter().all(votes)
+        self.machines.iter().all(|machine| last(machine) == Some(first)) && self.machines.iter().all(votes)
     }
 
     /// Restarts a member with an older copy of its directory, a shorter log, or an empty disk.
     fn forget(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) {
         self.crash(sim, id, until);
         let what = match self.below(4) {
-            0 => self.place(id).empty(),
-            1 => self.place(id).cut_log(self.random.next_u64()),
-            _ => self.place(id).restore(),
+            0 => self.machine(id).empty(),
+            1 => self.machine(id).cut_log(self.random.next_u64()),
+            _ => self.machine(id).restore(),
         };
-        self.trace.note(|| format!("node {id}: {what}"));
+        self.trace.record(|| format!("node {id}: {what}"));
         *self.counts.entry(what).or_default() += 1;
     }
 
     /// Starts a second node on a copy of a member's directory, while the member runs. No other
     /// fault may be active then, because a partition could keep the cluster from noticing the copy.
     fn twin(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
-        let upgrades = self.places[0].schema().is_some() && !self.upgraded;
+        let upgrades = self.machines[0].schema().is_some() && !self.upgraded;
         if upgrades || !self.repairs.is_empty() || !self.is_settled() {
             return "nothing";
         }
         self.twins += 1;
         let number = self.nodes() + self.twins;
-        self.trace.note(|| format!("a copy of node {id} starts at {}", host(number)));
-        let twin = self.place(id).twin(number);
+        self.trace.record(|| format!("a copy of node {id} starts at {}", host(number)));
+        let twin = self.machine(id).twin(number);
         sim.host(host(number), move || twin.clone().software());
         self.repairs.push((until, Repair::Twin(number)));
         self.next = until + AFTER_TWIN;
@@ -434,11 +434,11 @@ impl Faults {
             return "nothing";
         }
         self.replaced = true;
-        let gone = self.place(id).node();
-        self.trace.note(|| format!("node {gone} is gone for good"));
+        let gone = self.machine(id).node();
+        self.trace.record(|| format!("node {gone} is gone for good"));
         self.crash(sim, id, until);
-        self.place(id).replace();
-        self.shared.asked.borrow_mut().push_back(Ask::Remove(gone));
+        self.machine(id).replace();
+        self.shared.asked.borrow_mut().push_back(OperatorRequest::Remove(gone));
         "replacement"
     }
 
@@ -446,7 +446,7 @@ impl Faults {
     fn upgrade(&mut self) {
         self.upgraded = true;
         *self.counts.entry("upgrade").or_default() += 1;
-        self.trace.note(|| "upgrade".to_owned());
+        self.trace.record(|| "upgrade".to_owned());
         for number in 1..=self.nodes() {
             let at = self.trace.now() + Duration::from_secs(5 * number);
             self.repairs.push((at, Repair::Upgrade(number)));
@@ -459,11 +459,11 @@ impl Faults {
             self.repair_until(sim, due);
         }
         if self.upgraded {
-            self.places.iter().for_each(|place| place.upgrade());
+            self.machines.iter().for_each(|machine| machine.upgrade());
         }
         for id in 1..=self.nodes() {
-            if self.place(id).is_old() && sim.is_host_running(host(id)) {
-                self.place(id).cut(Cut::Keep);
+            if self.machine(id).is_old() && sim.is_host_running(host(id)) {
+                self.machine(id).cut(PowerCut::Keep);
                 sim.crash(host(id));
             }
         }

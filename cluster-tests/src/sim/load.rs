@@ -16,7 +16,7 @@ use quire_client::wire::sessions::{SESSION_NO_TIME_LIMIT, SESSION_RUNNING};
 use quire_client::{Begin, Client, Database, DriverError, Options, ReadLevel, Role};
 use tokio::time::{Instant, sleep};
 
-use super::place::{Outside, address};
+use super::place::{SimDialer, address};
 use super::trace::Trace;
 use crate::check::{BankOp, Event, ListOp, Outcome, RegisterOp, SetOp};
 
@@ -41,7 +41,7 @@ const REST_MS: u64 = 300;
 
 /// Time after which the simulated operator ends the session of a schema migration that sends no
 /// requests.
-pub const MIGRATION_SILENCE_MAX: Duration = Duration::from_secs(10);
+pub const MIGRATION_IDLE_MAX: Duration = Duration::from_secs(10);
 
 const ROLES: [Role; 3] = [Role::Voter, Role::Standby, Role::Spare];
 
@@ -106,23 +106,23 @@ impl Histories {
 
 /// A request that the simulated operator sends to the cluster. Members are named by their ids.
 #[derive(Clone, Copy, Debug)]
-pub enum Ask {
+pub enum OperatorRequest {
     Transfer(NodeId),
     /// Gives a member another role: 0 voter, 1 stand-by, 2 spare.
     Assign(NodeId, u64),
     Remove(NodeId),
-    /// Ends a migration that has sent nothing for [`MIGRATION_SILENCE_MAX`].
-    EndSilentMigration,
+    /// Ends a migration that has sent nothing for [`MIGRATION_IDLE_MAX`].
+    EndIdleMigration,
 }
 
-impl Ask {
+impl OperatorRequest {
     /// Returns the name under which the request is counted.
     pub fn kind(&self) -> &'static str {
         match self {
-            Ask::Transfer(_) => "transfer",
-            Ask::Assign(..) => "assignment",
-            Ask::Remove(_) => "removal",
-            Ask::EndSilentMigration => "end of a migration",
+            OperatorRequest::Transfer(_) => "transfer",
+            OperatorRequest::Assign(..) => "assignment",
+            OperatorRequest::Remove(_) => "removal",
+            OperatorRequest::EndIdleMigration => "end of a migration",
         }
     }
 }
@@ -131,7 +131,7 @@ impl Ask {
 #[derive(Default)]
 pub struct Shared {
     /// Queue of requests for the operator.
-    pub asked: RefCell<VecDeque<Ask>>,
+    pub asked: RefCell<VecDeque<OperatorRequest>>,
     /// Members that the operator has removed.
     pub removed: RefCell<BTreeSet<NodeId>>,
     /// Set when the tables exist.
@@ -188,7 +188,7 @@ pub async fn clients(
     });
     let first = load.worker(0, false)?;
     while let Err(error) = first.shop.execute_batch(TABLES).await {
-        load.trace.note(|| format!("no tables yet: {error}"));
+        load.trace.record(|| format!("no tables yet: {error}"));
         sleep(Duration::from_millis(200)).await;
     }
     shared.ready.set(true);
@@ -222,7 +222,7 @@ impl Load {
     fn worker(self: &Rc<Load>, number: u64, request_ids: bool) -> Result<Worker, DriverError> {
         let random = |salt: u64| SplitMix::new(self.seed ^ (number << 8 | salt));
         let options = Options {
-            dial: Arc::new(Outside),
+            dial: Arc::new(SimDialer),
             random: Arc::new(random(1)),
             request_ids,
             connections_max: 4,
@@ -307,7 +307,7 @@ impl Worker {
         while !self.load.shared.stop.get() {
             let sql = "CREATE TABLE IF NOT EXISTS t(n); INSERT INTO t VALUES(1)";
             if let Err(error) = database.execute_batch(sql).await {
-                self.load.trace.note(|| format!("no write to {name}: {error}"));
+                self.load.trace.record(|| format!("no write to {name}: {error}"));
             }
             sleep(pause).await;
         }
@@ -319,31 +319,31 @@ impl Worker {
             sleep(Duration::from_millis(100)).await;
             let Some(ask) = self.load.shared.asked.borrow_mut().pop_front() else { continue };
             let done = match ask {
-                Ask::Transfer(to) => self.cluster.transfer(Some(to)).await,
-                Ask::Assign(id, role) => self.cluster.assign(id, ROLES[role as usize]).await,
-                Ask::Remove(id) => self.cluster.remove(id).await,
-                Ask::EndSilentMigration => self.end_silent_migration().await,
+                OperatorRequest::Transfer(to) => self.cluster.transfer(Some(to)).await,
+                OperatorRequest::Assign(id, role) => self.cluster.assign(id, ROLES[role as usize]).await,
+                OperatorRequest::Remove(id) => self.cluster.remove(id).await,
+                OperatorRequest::EndIdleMigration => self.end_idle_migration().await,
             };
-            self.load.trace.note(|| format!("{ask:?}: {done:?}"));
+            self.load.trace.record(|| format!("{ask:?}: {done:?}"));
             match (ask, done) {
-                (Ask::Remove(id), Ok(())) => {
+                (OperatorRequest::Remove(id), Ok(())) => {
                     self.load.shared.removed.borrow_mut().insert(id);
                 }
-                (Ask::Remove(_), Err(_)) => self.load.shared.asked.borrow_mut().push_back(ask),
+                (OperatorRequest::Remove(_), Err(_)) => self.load.shared.asked.borrow_mut().push_back(ask),
                 _ => {}
             }
         }
     }
 
-    async fn end_silent_migration(&self) -> Result<(), DriverError> {
+    async fn end_idle_migration(&self) -> Result<(), DriverError> {
         for number in 1..=self.load.nodes {
             let node = self.cluster.at(&address(number))?;
             for session in node.sessions().await?.sessions {
                 if session.flags & (SESSION_NO_TIME_LIMIT | SESSION_RUNNING)
                     == SESSION_NO_TIME_LIMIT
-                    && Duration::from_millis(session.since_ms) >= MIGRATION_SILENCE_MAX
+                    && Duration::from_millis(session.since_ms) >= MIGRATION_IDLE_MAX
                 {
-                    self.load.trace.note(|| format!("a migration is idle: {session:?}"));
+                    self.load.trace.record(|| format!("a migration is idle: {session:?}"));
                     node.end_session(session.id).await?;
                 }
             }
@@ -356,7 +356,7 @@ impl Worker {
     /// only one operation at a time.
     fn event<Op: std::fmt::Debug>(&self, called: u64, outcome: Outcome, op: Op) -> Event<Op> {
         let client = self.client.get();
-        self.load.trace.note(|| format!("client {client}: {outcome:?} {op:?}"));
+        self.load.trace.record(|| format!("client {client}: {outcome:?} {op:?}"));
         if outcome == Outcome::Unknown {
             self.client.set(self.load.name());
         }
@@ -541,7 +541,7 @@ impl Worker {
     async fn look(&self) -> bool {
         let at = address(1 + self.below(self.load.nodes));
         let options = Options {
-            dial: Arc::new(Outside),
+            dial: Arc::new(SimDialer),
             random: Arc::new(SplitMix::new(self.random.next_u64())),
             ..Options::default()
         };

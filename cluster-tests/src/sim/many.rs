@@ -1,6 +1,6 @@
 //! Runs the simulation for many seeds, each in its own process, and several at a time.
 //!
-//! *Invariant*: every process that is started here has ended when [`Many::run`] returns.
+//! *Invariant*: every process that is started here has ended when [`SeedRunner::run`] returns.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,14 +17,14 @@ use super::Report;
 const SEED_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
-pub struct Ended {
+pub struct SeedResult {
     pub seed: u64,
     /// Report of the run. After a failure: the run's output, and the command that repeats the run.
     pub report: Result<Report, String>,
 }
 
 #[derive(Clone, Debug)]
-pub struct Many<'a> {
+pub struct SeedRunner<'a> {
     /// Path of the `cluster-tests` executable.
     pub program: &'a Path,
     /// Length of the phase with faults, in simulated seconds.
@@ -34,12 +34,12 @@ pub struct Many<'a> {
     pub bug: Option<&'a str>,
 }
 
-impl Many<'_> {
+impl SeedRunner<'_> {
     /// Runs the seeds, and calls `told` with each result. `told` returns false to stop.
     pub fn run(
         &self,
         seeds: impl IntoIterator<Item = u64>,
-        told: impl FnMut(Ended) -> bool + Send,
+        told: impl FnMut(SeedResult) -> bool + Send,
     ) {
         let left = Mutex::new(seeds.into_iter().collect::<VecDeque<u64>>());
         let told = Mutex::new(told);
@@ -59,13 +59,13 @@ impl Many<'_> {
         });
     }
 
-    pub fn one(&self, seed: u64) -> Ended {
+    pub fn one(&self, seed: u64) -> SeedResult {
         let mut command = Command::new("timeout");
         command.arg(SEED_MAX.as_secs().to_string()).arg(self.program);
         command.args(["sim", "--seed", &seed.to_string(), "--seconds", &self.seconds.to_string()]);
         command.args(self.bug.iter().flat_map(|bug| ["--bug", bug]));
         command.env("RUST_BACKTRACE", "0").stdin(Stdio::null());
-        Ended { seed, report: self.report(seed, command.output()) }
+        SeedResult { seed, report: self.report(seed, command.output()) }
     }
 
     fn report(&self, seed: u64, output: io::Result<Output>) -> Result<Report, String> {

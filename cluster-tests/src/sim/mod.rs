@@ -49,10 +49,10 @@ use turmoil::Sim;
 
 use crate::check::Violation;
 use faults::{Faults, LATENCY};
-use invariants::{Invariant, Look};
+use invariants::{Invariant, ClusterView};
 pub use load::Histories;
-use load::{Ask, MIGRATION_SILENCE_MAX, Mix, Shared};
-use place::{Place, Program, Simulated, host};
+use load::{OperatorRequest, MIGRATION_IDLE_MAX, Mix, Shared};
+use place::{SimMachine, Program, SimClock, host};
 use trace::Trace;
 
 /// The host of all clients.
@@ -125,7 +125,7 @@ fn programs(dir: &Path) -> io::Result<Program> {
 /// Creates the simulated network, and gives this thread seeded numbers and the simulated clock.
 fn simulation(seed: u64, network_seed: u64) -> Sim<'static> {
     quire::internal::raft::runtime::seed_thread(seed);
-    quire::internal::sqlite::set_thread_clock(Arc::new(Simulated));
+    quire::internal::sqlite::set_thread_clock(Arc::new(SimClock));
     turmoil::Builder::new()
         .rng_seed(network_seed)
         .epoch(std::time::UNIX_EPOCH)
@@ -140,7 +140,7 @@ fn simulation(seed: u64, network_seed: u64) -> Sim<'static> {
 
 struct Run {
     sim: Sim<'static>,
-    places: Vec<Rc<Place>>,
+    machines: Vec<Rc<SimMachine>>,
     shared: Rc<Shared>,
     trace: Rc<Trace>,
     invariants: Vec<Box<dyn Invariant>>,
@@ -154,22 +154,22 @@ impl Run {
         let trace = Rc::new(Trace::new(options.print));
         let mut sim = simulation(seed, dice.next_u64());
         let program = dice.next_u64().is_multiple_of(4).then(|| programs.clone());
-        let place = |number| Place::new(number, nodes, seed, program.clone(), &trace);
-        let places: Vec<Rc<Place>> = (1..=nodes).map(place).collect();
-        for place in &places {
-            let place = place.clone();
-            sim.host(host(place.number), move || place.clone().software());
+        let machine = |number| SimMachine::new(number, nodes, seed, program.clone(), &trace);
+        let machines: Vec<Rc<SimMachine>> = (1..=nodes).map(machine).collect();
+        for machine in &machines {
+            let machine = machine.clone();
+            sim.host(host(machine.number), move || machine.clone().software());
         }
         let shared = Rc::new(Shared::default());
         let clients =
             load::clients(dice.next_u64(), nodes, Mix::FULL, shared.clone(), trace.clone());
         sim.client(CLIENTS, clients);
-        let mut faults = Faults::new(dice.next_u64(), &places, &shared, &trace);
+        let mut faults = Faults::new(dice.next_u64(), &machines, &shared, &trace);
         // Little is written in slow surroundings, so most seeds do without them.
         if matches!(seed % 5, 0 | 4) {
             faults.add_slow_kinds();
         }
-        (Run { sim, places, shared, trace, invariants: invariants::all() }, faults)
+        (Run { sim, machines, shared, trace, invariants: invariants::all() }, faults)
     }
 
     fn whole(&mut self, options: &Options, mut faults: Faults) -> Result<Report, String> {
@@ -179,14 +179,14 @@ impl Run {
             faults.step(&mut self.sim);
             self.step()?;
         }
-        self.trace.note(|| "all is healed".to_owned());
+        self.trace.record(|| "all is healed".to_owned());
         faults.heal(&mut self.sim);
         self.start_all();
         let healed = self.trace.now();
         self.shared.healed.set(true);
         self.until(RECOVERY_MAX, "every client to have an answer", |run| {
             run.start_all();
-            if run.trace.now() == healed + MIGRATION_SILENCE_MAX {
+            if run.trace.now() == healed + MIGRATION_IDLE_MAX {
                 run.end_migrations();
             }
             run.shared.recovered.get() == run.shared.workers.get()
@@ -195,12 +195,12 @@ impl Run {
         // The clients must run until all nodes have joined, because one client is the simulated
         // operator. Sometimes a new node cannot join until that operator has removed an old member.
         self.until(LAST_MAX, "every node to join", |run| {
-            let mut running = run.places.iter().filter_map(|place| place.member());
+            let mut running = run.machines.iter().filter_map(|machine| machine.member());
             running.all(|member| member.core().applied_index().is_some())
         })?;
         self.finish()?;
         Ok(Report {
-            nodes: self.places.len() as NodeId,
+            nodes: self.machines.len() as NodeId,
             operations: self.shared.histories.borrow().counts(),
             faults: faults.counts().iter().map(|(k, n)| ((*k).to_owned(), *n)).collect(),
             recovery,
@@ -223,7 +223,7 @@ impl Run {
         }
         let histories = self.shared.histories.borrow();
         for invariant in &mut self.invariants {
-            let held = invariant.end(&self.places, &histories);
+            let held = invariant.end(&self.machines, &histories);
             held.map_err(|Violation(what)| format!("{}: {what}", invariant.name()))?;
         }
         Ok(())
@@ -232,9 +232,9 @@ impl Run {
     /// Starts all stopped nodes. The simulation keeps calling this after the faults are healed,
     /// because a graceful stop that began earlier may finish only then.
     fn start_all(&mut self) {
-        for place in &self.places {
-            if !self.sim.is_host_running(host(place.number)) {
-                self.sim.bounce(host(place.number));
+        for machine in &self.machines {
+            if !self.sim.is_host_running(host(machine.number)) {
+                self.sim.bounce(host(machine.number));
             }
         }
     }
@@ -243,8 +243,8 @@ impl Run {
     /// migrating nodes. A migration has no timeout: it relies on TCP to resend lost bytes or close
     /// the connection. The simulated network does neither, so a migration can hang.
     fn end_migrations(&self) {
-        self.shared.asked.borrow_mut().push_back(Ask::EndSilentMigration);
-        self.places.iter().filter(|place| place.is_migrating()).for_each(|place| place.stop());
+        self.shared.asked.borrow_mut().push_back(OperatorRequest::EndIdleMigration);
+        self.machines.iter().filter(|machine| machine.is_migrating()).for_each(|machine| machine.stop());
     }
 
     /// Runs one step and checks the invariants. Returns true when the clients have ended.
@@ -261,10 +261,10 @@ impl Run {
     }
 
     fn look(&mut self) -> Result<(), String> {
-        let look = Look {
+        let look = ClusterView {
             now: self.trace.now(),
-            places: &self.places,
-            running: self.places.iter().filter_map(|place| place.member()).collect(),
+            machines: &self.machines,
+            running: self.machines.iter().filter_map(|machine| machine.member()).collect(),
         };
         for invariant in &mut self.invariants {
             let held = invariant.look(&look);
@@ -297,15 +297,15 @@ impl Run {
             let leadership = member.leadership();
             leadership.members.iter().filter(|member| member.votes()).count()
         };
-        let leader = self.places.iter().filter_map(|place| place.member());
+        let leader = self.machines.iter().filter_map(|machine| machine.member());
         let leader = leader.into_iter().find(|member| member.leading_term().is_ok());
-        leader.is_some_and(|leader| votes(&leader) == self.places.len()) && self.shared.ready.get()
+        leader.is_some_and(|leader| votes(&leader) == self.machines.len()) && self.shared.ready.get()
     }
 
     /// Returns true when all nodes run and have applied the same versions.
     fn agree(&self) -> bool {
-        let applied = self.places.iter().map(|place| {
-            let member = place.member()?;
+        let applied = self.machines.iter().map(|machine| {
+            let member = machine.member()?;
             let stores = member.catalog().all();
             Some(stores.iter().map(|store| (store.id(), store.applied())).collect::<Vec<_>>())
         });
@@ -315,22 +315,22 @@ impl Run {
 
     /// Describes the state of each node for a person.
     fn versions(&self) -> String {
-        let of = |place: &Rc<Place>| match place.member() {
+        let of = |machine: &Rc<SimMachine>| match machine.member() {
             None => {
-                format!("node {}: does not run {}", place.node(), place.ended().unwrap_or_default())
+                format!("node {}: does not run {}", machine.node(), machine.ended().unwrap_or_default())
             }
             Some(member) => {
                 let view = member.core().view();
                 let open = member.leadership().open_term;
                 format!(
                     "node {}: term {}, applied {:?}, leads {}, takes writes {open:?}",
-                    place.node(),
+                    machine.node(),
                     view.term,
                     view.applied,
                     view.leads
                 )
             }
         };
-        self.places.iter().map(of).collect::<Vec<_>>().join("; ")
+        self.machines.iter().map(of).collect::<Vec<_>>().join("; ")
     }
 }

@@ -22,7 +22,7 @@ use quire::node::{Config, Node, Surroundings};
 use quire_base::{Clock, Env, Executor, NodeId, SplitMix};
 use quire_client::{Dial, Stream};
 use quire_disk::Disk as _;
-use quire_fake_disk::Cut;
+use quire_fake_disk::PowerCut;
 use quire_fake_disk::FakeDisk;
 use quire_schema::Gate;
 use tokio::sync::{Notify, mpsc, watch};
@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use turmoil::net::{TcpListener, TcpStream};
 
 use super::TICK;
-use super::delays::{Delayed, Delays};
+use super::delays::{DelayedIo, Delays};
 use super::trace::Trace;
 
 const PORT: u16 = 9000;
@@ -59,15 +59,15 @@ pub fn address(id: NodeId) -> String {
     format!("n{id}:{PORT}")
 }
 
-pub struct Place {
-    /// Number in the host's name. It is also the node's id, except after [`Place::replace`] and in
-    /// a machine that [`Place::twin`] created.
+pub struct SimMachine {
+    /// Number in the host's name. It is also the node's id, except after [`SimMachine::replace`] and in
+    /// a machine that [`SimMachine::twin`] created.
     pub number: NodeId,
     seed: u64,
     /// Number of machines in the cluster.
-    places: NodeId,
+    machine_count: NodeId,
     program: Option<Program>,
-    /// Schema directory of the next start, from [`Place::deploy`].
+    /// Schema directory of the next start, from [`SimMachine::deploy`].
     deployed: RefCell<Option<PathBuf>>,
     probe: RefCell<Option<Result<(), String>>>,
     node: Cell<NodeId>,
@@ -105,19 +105,19 @@ pub struct Place {
     trace: Rc<Trace>,
 }
 
-impl Place {
+impl SimMachine {
     /// Creates a machine with an empty disk. Node 1 founds the cluster, and the others join.
     pub fn new(
         number: NodeId,
-        places: NodeId,
+        machine_count: NodeId,
         seed: u64,
         program: Option<Program>,
         trace: &Rc<Trace>,
-    ) -> Rc<Place> {
-        Rc::new(Place {
+    ) -> Rc<SimMachine> {
+        Rc::new(SimMachine {
             number,
             seed: seed ^ (number << 32),
-            places,
+            machine_count,
             program,
             deployed: RefCell::default(),
             probe: RefCell::default(),
@@ -207,19 +207,19 @@ impl Place {
     }
 
     pub fn copy(&self) {
-        self.copy.replace(Some(self.disk().cut(Cut::Keep)));
+        self.copy.replace(Some(self.disk().cut(PowerCut::Keep)));
     }
 
     /// Creates another machine with the same node id and a copy of this machine's disk.
-    pub fn twin(&self, number: NodeId) -> Rc<Place> {
-        let twin = Place::new(number, self.places, self.seed, self.program.clone(), &self.trace);
+    pub fn twin(&self, number: NodeId) -> Rc<SimMachine> {
+        let twin = SimMachine::new(number, self.machine_count, self.seed, self.program.clone(), &self.trace);
         twin.node.set(self.node.get());
         twin.schema.set(self.schema.get());
-        twin.disk.replace(self.disk().cut(Cut::Keep));
+        twin.disk.replace(self.disk().cut(PowerCut::Keep));
         twin
     }
 
-    /// Replaces the disk by the copy that [`Place::copy`] made, if there is one. Returns a
+    /// Replaces the disk by the copy that [`SimMachine::copy`] made, if there is one. Returns a
     /// description of what was done.
     pub fn restore(&self) -> &'static str {
         let Some(copy) = self.copy.take() else { return "nothing" };
@@ -319,7 +319,7 @@ impl Place {
 
     /// Cuts the power: later writes of the node do not reach the disk. `cut` decides what happens
     /// to unsynced data. The caller may then crash the host.
-    pub fn cut(&self, cut: Cut) {
+    pub fn cut(&self, cut: PowerCut) {
         self.set_member(None);
         let old = self.disk();
         old.halt();
@@ -339,7 +339,7 @@ impl Place {
 
     fn config(&self) -> Config {
         let founds = self.node.get() == 1 && !self.joins.get();
-        let others = (1..=self.places).filter(|other| *other != self.number);
+        let others = (1..=self.machine_count).filter(|other| *other != self.number);
         let mut config = Config {
             id: Some(self.node.get()),
             address: address(self.number),
@@ -347,7 +347,7 @@ impl Place {
             join: if founds { Vec::new() } else { others.map(address).collect() },
             ..Config::default()
         };
-        config.roles.voters = u32::try_from(self.places).unwrap_or(3);
+        config.roles.voters = u32::try_from(self.machine_count).unwrap_or(3);
         if let Some(timeouts) = &*self.timeouts.borrow() {
             config.timeouts.clone_from(timeouts);
             return config;
@@ -369,7 +369,7 @@ impl Place {
     }
 
     /// Runs one node on the host, until the node stops or fails.
-    pub async fn software(self: Rc<Place>) -> turmoil::Result {
+    pub async fn software(self: Rc<SimMachine>) -> turmoil::Result {
         while self.is_vacant.get() {
             tokio::time::sleep(TICK).await;
         }
@@ -382,7 +382,7 @@ impl Place {
         let stop = Arc::new(Notify::new());
         self.stop.replace(stop.clone());
         self.stopping.set(false);
-        let delayed = Delayed(self.delays.subscribe());
+        let delayed = DelayedIo(self.delays.subscribe());
         let on = Surroundings {
             listener: listen(self.is_undialable.clone()).await?,
             dialer: Arc::new(delayed.clone()),
@@ -402,7 +402,7 @@ impl Place {
                 return Ok(());
             }
         };
-        self.trace.note(|| format!("node {} runs", self.node.get()));
+        self.trace.record(|| format!("node {} runs", self.node.get()));
         tokio::task::spawn_local(delayed.pace(node.member().log().clone()));
         self.gate.replace(node.gate());
         self.set_member(Some(node.member().clone()));
@@ -418,7 +418,7 @@ impl Place {
             None => {
                 node.stop().await;
                 self.set_member(None);
-                self.trace.note(|| format!("node {} has stopped", self.node.get()));
+                self.trace.record(|| format!("node {} has stopped", self.node.get()));
             }
             Some(why) => self.end(&why),
         }
@@ -435,7 +435,7 @@ impl Place {
 
     fn end(&self, why: &str) {
         self.set_member(None);
-        self.trace.note(|| format!("node {} has ended: {why}", self.node.get()));
+        self.trace.record(|| format!("node {} has ended: {why}", self.node.get()));
         self.ended.replace(Some(why.to_owned()));
     }
 }
@@ -461,9 +461,9 @@ async fn listen(is_undialable: Rc<Cell<bool>>) -> io::Result<Listener> {
 }
 
 /// Opens connections over the simulated network.
-pub struct Outside;
+pub struct SimDialer;
 
-impl Dial for Outside {
+impl Dial for SimDialer {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         async move { Ok(Box::new(TcpStream::connect(address).await?) as Box<dyn Stream>) }.boxed()
     }
@@ -474,9 +474,9 @@ impl Dial for Outside {
 }
 
 /// Clock that gives the simulated time to SQLite.
-pub struct Simulated;
+pub struct SimClock;
 
-impl Clock for Simulated {
+impl Clock for SimClock {
     fn monotonic(&self) -> Duration {
         turmoil::sim_elapsed().unwrap_or_default()
     }

@@ -29,7 +29,7 @@ impl Trace {
     }
 
     /// Adds a line.
-    pub fn note(&self, what: impl FnOnce() -> String) {
+    pub fn record(&self, what: impl FnOnce() -> String) {
         let what = what();
         (self.now.get(), &what).hash(&mut *self.hash.borrow_mut());
         if self.print {

@@ -17,8 +17,8 @@ use quire_base::{DatabaseName, NodeId};
 use quire_client::Client;
 use quire_fake_disk::FakeDisk;
 
-use super::run::{self, Bounds, CHAINS, Found, Ledger, Reader};
-use super::{Counts, Dice, Repeat, count, on_a_stopped_clock};
+use super::run::{self, Bounds, CHAINS, ContentVerdict, Ledger, Reader};
+use super::{Counts, Dice, RepeatHint, count, on_a_stopped_clock};
 use crate::memory::Trio;
 
 /// Number of cuts of one recorded run.
@@ -51,7 +51,7 @@ fn sweep(
         }
         let seed = seed.wrapping_mul(1000) + number;
         let run = {
-            let _repeat = Repeat(format!("R3 {what}, run {seed}"));
+            let _repeat = RepeatHint(format!("R3 {what}, run {seed}"));
             record(seed).with_context(|| format!("R3 {what}, run {seed}"))?
         };
         let of_this = CUTS_OF_A_RUN.min(cuts - done);
@@ -61,7 +61,7 @@ fn sweep(
             let span = run.to - run.from;
             let tick = run.from + (span * cut / of_this + Dice::nth(seed, cut).below(7)).min(span);
             let said = format!("R3 {what}, run {seed}, cut {cut} after {tick} of {}", run.to);
-            let _repeat = Repeat(said.clone());
+            let _repeat = RepeatHint(said.clone());
             check(&run, tick, cut).context(said)?;
         }
         count(&mut counts, "runs", 1);
@@ -246,7 +246,7 @@ async fn healthy(
 ) -> Result<()> {
     let reader = Reader::linearizable(member);
     let found = reader.compare(ledger, bounds).await?;
-    ensure!(!found.contains(&Found::Damaged), "a copy is damaged: {found:?}");
+    ensure!(!found.contains(&ContentVerdict::Damaged), "a copy is damaged: {found:?}");
     reader.check_sound().await
 }
 

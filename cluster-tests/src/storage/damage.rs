@@ -30,8 +30,8 @@ use quire_store::log::{Log, LogOptions};
 use tokio::time::timeout;
 
 use super::cuts::{self, Run};
-use super::run::{self, Bounds, Found, Ledger, Reader};
-use super::{Counts, Dice, Repeat, count, on_a_stopped_clock};
+use super::run::{self, Bounds, ContentVerdict, Ledger, Reader};
+use super::{Counts, Dice, RepeatHint, count, on_a_stopped_clock};
 use crate::memory::{Trio, until};
 
 pub use all::all_three;
@@ -79,7 +79,7 @@ pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
         }
         let seed = seed.wrapping_mul(1000) + number;
         let said = format!("R4 one node, run {seed}");
-        let _repeat = Repeat(said.clone());
+        let _repeat = RepeatHint(said.clone());
         let (run, images) = images(seed).context(said.clone())?;
         for nth in 0..DAMAGES_OF_A_RUN {
             if done == damages {
@@ -87,13 +87,13 @@ pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
             }
             let dice = Dice::nth(seed, nth);
             let image = dice.pick(&images);
-            let disk = image.disk.cut(quire_fake_disk::Cut::Keep);
+            let disk = image.disk.cut(quire_fake_disk::PowerCut::Keep);
             let Some(damage) = inflict(&disk, &image.earlier, &dice)? else {
                 count(&mut counts, "nothing changed", 1);
                 continue;
             };
             let said = format!("{said}, damage {nth}: {damage:?}");
-            let _repeat = Repeat(said.clone());
+            let _repeat = RepeatHint(said.clone());
             let end = on_a_stopped_clock(judge(&run.ledger, image, &disk, &damage));
             count(&mut counts, end.context(said)?, 1);
             count(&mut counts, damage.kind, 1);
@@ -133,7 +133,7 @@ fn images(seed: u64) -> Result<(Run, Vec<Image>)> {
             last_write_to_the_log(&transcript[..n as usize])
         };
         let earlier = disk.after_cut(n - dice.below(n / 3), 1);
-        let reads = after.cut(quire_fake_disk::Cut::Keep);
+        let reads = after.cut(quire_fake_disk::PowerCut::Keep);
         let bounds = on_a_stopped_clock(what_is_there(&run.ledger, reads))?;
         images.push(Image { disk: after, last_group_bytes_max, earlier, bounds });
     }
@@ -177,7 +177,7 @@ async fn what_is_there(ledger: &Ledger, disk: FakeDisk) -> Result<Bounds> {
     let reader = Reader::linearizable(&member);
     let found = reader.compare(ledger, &ledger.at_least_nothing()).await?;
     let chains = found[..run::CHAINS.len()].iter().map(|found| match found {
-        Found::Right(transactions) => (*transactions as usize, *transactions as usize),
+        ContentVerdict::Right(transactions) => (*transactions as usize, *transactions as usize),
         _ => (0, 0),
     });
     let chains = chains.collect();
@@ -284,7 +284,7 @@ async fn judge(
             let least = at_the_end(ledger, image, damage).await?.ok_or(error)?;
             let found = reader.compare(ledger, &least).await?;
             ensure!(
-                !found.contains(&Found::Damaged),
+                !found.contains(&ContentVerdict::Damaged),
                 "the end of the log is lost, and a copy is damaged"
             );
             return Ok("the end of the log, lost");
@@ -292,7 +292,7 @@ async fn judge(
     };
     let sound = reader.check_sound().await;
     nodes.stop_all().await;
-    if found.contains(&Found::Damaged) {
+    if found.contains(&ContentVerdict::Damaged) {
         return Ok("found by a read");
     }
     match sound {
@@ -308,7 +308,7 @@ async fn judge(
 /// Returns the bounds for a log that has lost everything from the first damaged byte on. Returns
 /// `None` if the damage does not reach the log's last sync group: then nothing may be lost.
 async fn at_the_end(ledger: &Ledger, image: &Image, damage: &Damage) -> Result<Option<Bounds>> {
-    let cut = image.disk.cut(quire_fake_disk::Cut::Keep);
+    let cut = image.disk.cut(quire_fake_disk::PowerCut::Keep);
     let Some((path, end)) = end_of_log(&cut)? else { return Ok(None) };
     if damage.path != path || damage.to + image.last_group_bytes_max + 8 < end {
         return Ok(None);
@@ -362,7 +362,7 @@ pub fn one_of_three(seed: u64, damages: u64) -> Result<Counts> {
         }
         let seed = seed.wrapping_mul(1000) + number;
         let said = format!("R4 one of three nodes, run {seed}");
-        let _repeat = Repeat(said.clone());
+        let _repeat = RepeatHint(said.clone());
         let run = on_a_stopped_clock(cuts::record_three(seed)).context(said.clone())?;
         let bounds = run.ledger.at_end();
         for nth in 0..OF_THREE_OF_A_RUN {
@@ -377,7 +377,7 @@ pub fn one_of_three(seed: u64, damages: u64) -> Result<Counts> {
             let earlier = run.disks[&hurt].after_cut(n - dice.below(n / 3), 1);
             let Some(damage) = inflict(&disks[&hurt], &earlier, &dice)? else { continue };
             let said = format!("{said}, damage {nth} on node {hurt}: {damage:?}");
-            let _repeat = Repeat(said.clone());
+            let _repeat = RepeatHint(said.clone());
             let nodes = run::nodes_again(disks);
             let end = on_a_stopped_clock(whole_again(nodes, hurt, &run.ledger, &bounds));
             count(&mut counts, end.context(said)?, 1);
@@ -400,7 +400,7 @@ pub fn receiving(seed: u64, damages: u64) -> Result<Counts> {
         }
         let seed = seed.wrapping_mul(1000) + number;
         let said = format!("R4 a reception, run {seed}");
-        let _repeat = Repeat(said.clone());
+        let _repeat = RepeatHint(said.clone());
         let run = on_a_stopped_clock(cuts::record_reception(seed)).context(said.clone())?;
         let bounds = run.ledger.at_end();
         let moments = of_a_reception(&run.disks[&3])?;
@@ -428,7 +428,7 @@ pub fn receiving(seed: u64, damages: u64) -> Result<Counts> {
             let earlier = run.disks[&3].after_cut(at - dice.below(20).min(at), 1);
             let Some(damage) = inflict_on(&disks[&3], &earlier, &dice, path)? else { continue };
             let said = format!("{said}, damage {nth} after call {at}: {damage:?}");
-            let _repeat = Repeat(said.clone());
+            let _repeat = RepeatHint(said.clone());
             let nodes = run::nodes_again(disks);
             let end = on_a_stopped_clock(whole_again(nodes, 3, &run.ledger, &bounds));
             count(&mut counts, end.context(said)?, 1);
@@ -485,7 +485,7 @@ async fn whole_again(
     let hurt_member = nodes.member(hurt).clone();
     let told = timeout(START_MAX, Reader::local(&hurt_member).compare(ledger, bounds)).await;
     let noticed = match told.context("no answer from the damaged node")? {
-        Ok(found) => found.contains(&Found::Damaged),
+        Ok(found) => found.contains(&ContentVerdict::Damaged),
         // A restarted node refuses reads until it has applied its log again.
         Err(error) if format!("{error:#}").contains("has just started") => false,
         // The node may lag behind, but its answers must be right for an earlier time.

@@ -13,11 +13,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quire_base::NodeId;
 use quire_client::Client;
-use quire_fake_disk::{FakeDisk, Fault};
+use quire_fake_disk::{FakeDisk, DiskFault};
 use tokio::time::timeout;
 
-use super::run::{self, Bounds, CHAINS, End, Found, Ledger, Reader};
-use super::{Counts, Dice, Repeat, count, on_a_stopped_clock};
+use super::run::{self, Bounds, CHAINS, End, ContentVerdict, Ledger, Reader};
+use super::{Counts, Dice, RepeatHint, count, on_a_stopped_clock};
 use crate::memory::Trio;
 
 /// Number of transactions to try after the failing call.
@@ -47,9 +47,9 @@ const ALL: [FailingNode; 4] =
 
 /// A planned failure of calls to a disk.
 #[derive(Clone, Copy, Debug)]
-struct Failing {
+struct PlannedFailure {
     nth: u64,
-    fault: Fault,
+    fault: DiskFault,
     /// True when all later calls fail, too. With `reads`, 1000 reads in a row fail.
     stays: bool,
     reads: bool,
@@ -61,9 +61,9 @@ pub fn calls(seed: u64, upto: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     for nth in 0..upto {
         let dice = Dice::nth(seed, nth);
-        let failing = Failing {
+        let failing = PlannedFailure {
             nth,
-            fault: *dice.pick(&[Fault::Io, Fault::Full]),
+            fault: *dice.pick(&[DiskFault::Io, DiskFault::Full]),
             stays: dice.below(3) == 0,
             reads: dice.below(4) == 0,
         };
@@ -71,7 +71,7 @@ pub fn calls(seed: u64, upto: u64) -> Result<Counts> {
         for node in if nth < ALL_MEET { &ALL[..] } else { &one_of_them } {
             let node = *node;
             let said = format!("R5 seed {seed}, call {nth}, {node:?}: {failing:?}");
-            let _repeat = Repeat(said.clone());
+            let _repeat = RepeatHint(said.clone());
             let seed = seed.wrapping_mul(1000) + nth;
             let done = match node {
                 FailingNode::Starting => {
@@ -89,7 +89,7 @@ async fn one(
     seed: u64,
     cut: u64,
     node: FailingNode,
-    failing: Failing,
+    failing: PlannedFailure,
     counts: &mut Counts,
 ) -> Result<()> {
     let (ticks, disks) = run::disks(if node == FailingNode::Alone { 1 } else { 3 });
@@ -128,13 +128,13 @@ async fn one(
 }
 
 /// Fails a call while a node starts after a power cut. The next start has a good disk.
-async fn starting(seed: u64, nth: u64, failing: Failing, counts: &mut Counts) -> Result<()> {
+async fn starting(seed: u64, nth: u64, failing: PlannedFailure, counts: &mut Counts) -> Result<()> {
     let run = super::cuts::record_alone(seed % 64).await?;
     let tick = Dice::nth(seed, 1).below(run.to);
     let disk = &run.disks[&1];
     let start = disk.after_cut(disk.calls_before(tick), nth);
     // A start makes few calls to the disk. So let one of the first 40 calls fail.
-    let failing = Failing { nth: nth % 40, ..failing };
+    let failing = PlannedFailure { nth: nth % 40, ..failing };
     let at = failing.made(&start) + failing.nth;
     plan(&start, failing);
     let mut nodes = run::nodes([(1, start.clone())]);
@@ -171,7 +171,7 @@ fn count_reached(counts: &mut Counts, reached: bool) {
     count(counts, if reached { "failing calls" } else { "calls that were not reached" }, 1);
 }
 
-impl Failing {
+impl PlannedFailure {
     /// Returns the disk's number of reads so far if a read is to fail. Otherwise returns the number
     /// of calls that changed the disk.
     fn made(&self, disk: &FakeDisk) -> u64 {
@@ -179,8 +179,8 @@ impl Failing {
     }
 }
 
-fn plan(disk: &FakeDisk, failing: Failing) {
-    let Failing { nth, fault, stays, reads } = failing;
+fn plan(disk: &FakeDisk, failing: PlannedFailure) {
+    let PlannedFailure { nth, fault, stays, reads } = failing;
     match (reads, stays) {
         (true, false) => disk.fail_read(disk.reads() + nth),
         (true, true) => (0..1000).for_each(|more| disk.fail_read(disk.reads() + nth + more)),
@@ -189,7 +189,7 @@ fn plan(disk: &FakeDisk, failing: Failing) {
     }
 }
 
-struct Ended {
+struct FailureOutcome {
     stopped: bool,
     /// True when the failing call was made.
     reached: bool,
@@ -203,9 +203,9 @@ async fn work(
     sick: NodeId,
     client: &Client,
     ledger: &Ledger,
-    failing: Failing,
+    failing: PlannedFailure,
     seed: u64,
-) -> Result<Ended> {
+) -> Result<FailureOutcome> {
     let dice = Dice::new(seed);
     let (mut failed, mut acknowledged_last, mut given_up) = (0, false, 0);
     let disk = &nodes.disks[&sick];
@@ -241,7 +241,7 @@ async fn work(
     }
     let fatal = timeout(Duration::from_millis(1), nodes.nodes[&sick].wait_fatal()).await;
     let reached = failing.made(disk) > at;
-    Ok(Ended { stopped: fatal.is_ok(), reached, failed, acknowledged_last })
+    Ok(FailureOutcome { stopped: fatal.is_ok(), reached, failed, acknowledged_last })
 }
 
 async fn opens(mut nodes: Trio, sick: NodeId, ledger: &Ledger, bounds: &Bounds) -> Result<()> {
@@ -253,7 +253,7 @@ async fn opens(mut nodes: Trio, sick: NodeId, ledger: &Ledger, bounds: &Bounds) 
     let member = run::leader(&nodes).await;
     let reader = Reader::linearizable(&member);
     let found = reader.compare(ledger, bounds).await?;
-    ensure!(!found.contains(&Found::Damaged), "a copy is damaged: {found:?}");
+    ensure!(!found.contains(&ContentVerdict::Damaged), "a copy is damaged: {found:?}");
     reader.check_sound().await?;
     let client = run::client(&nodes)?;
     let after = "CREATE TABLE IF NOT EXISTS later(id INTEGER)";

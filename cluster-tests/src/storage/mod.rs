@@ -79,9 +79,9 @@ impl Dice {
 }
 
 /// Prints how to repeat the test if it panics.
-struct Repeat(String);
+struct RepeatHint(String);
 
-impl Drop for Repeat {
+impl Drop for RepeatHint {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("to repeat: {}", self.0);

@@ -93,7 +93,7 @@ fn end_of<T>(result: &Result<T, DriverError>) -> End {
 
 /// Times when a transaction was sent and acknowledged.
 #[derive(Clone, Copy, Debug)]
-struct Noted {
+struct TransactionTimes {
     begun: u64,
     acknowledged: Option<u64>,
 }
@@ -103,8 +103,8 @@ pub struct Ledger {
     ticks: Arc<AtomicU64>,
     /// Transactions of each of [`CHAINS`].
     pub scripts: Vec<Script>,
-    chains: Mutex<Vec<Vec<Noted>>>,
-    set: Mutex<Vec<Noted>>,
+    chains: Mutex<Vec<Vec<TransactionTimes>>>,
+    set: Mutex<Vec<TransactionTimes>>,
 }
 
 /// The transactions that the databases must contain, and the transactions that they may contain.
@@ -141,7 +141,7 @@ impl Ledger {
 
     /// Returns the required and allowed content after the first `tick` calls to the disks.
     pub fn at(&self, tick: u64) -> Bounds {
-        let by = |noted: &&Noted| noted.acknowledged.is_some_and(|at| at <= tick);
+        let by = |noted: &&TransactionTimes| noted.acknowledged.is_some_and(|at| at <= tick);
         let chains = self.chains.lock();
         let bounds = chains.iter().map(|chain| {
             let acknowledged = chain.iter().rposition(|noted| by(&noted)).map_or(0, |at| at + 1);
@@ -200,7 +200,7 @@ async fn chain(
             return Ok(());
         }
         let op = &ledger.scripts[at].ops[number];
-        ledger.chains.lock()[at].push(Noted { begun: ledger.now(), acknowledged: None });
+        ledger.chains.lock()[at].push(TransactionTimes { begun: ledger.now(), acknowledged: None });
         let done = execute(&database, op).await;
         done.with_context(|| format!("{} {number}", CHAINS[at]))?;
         ledger.chains.lock()[at][number].acknowledged = Some(ledger.now());
@@ -218,7 +218,7 @@ pub async fn chain_step(client: &Client, ledger: &Ledger, at: usize) -> Result<(
         if broken || number == ledger.scripts[at].ops.len() {
             return Ok(());
         }
-        chains[at].push(Noted { begun: ledger.now(), acknowledged: None });
+        chains[at].push(TransactionTimes { begun: ledger.now(), acknowledged: None });
         number
     };
     execute(&client.database(CHAINS[at]), &ledger.scripts[at].ops[number]).await?;
@@ -271,7 +271,7 @@ async fn set_writer(client: &Client, ledger: &Ledger, upto: u64, pause: &Dice) -
 pub async fn add_to_set(client: &Client, ledger: &Ledger) -> (End, Result<(), DriverError>) {
     let tx = {
         let mut set = ledger.set.lock();
-        set.push(Noted { begun: ledger.now(), acknowledged: None });
+        set.push(TransactionTimes { begun: ledger.now(), acknowledged: None });
         set.len() as u64 - 1
     };
     let sql = "INSERT INTO s VALUES(?, 0, ?), (?, 1, ?), (?, 2, ?)";
@@ -288,26 +288,26 @@ pub async fn add_to_set(client: &Client, ledger: &Ledger) -> (End, Result<(), Dr
 
 /// Error for content that is missing or must not exist.
 #[derive(Debug)]
-struct Wrong(String);
+struct WrongContent(String);
 
-impl std::fmt::Display for Wrong {
+impl std::fmt::Display for WrongContent {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Wrong {}
+impl std::error::Error for WrongContent {}
 
 /// Returns true when the error means a wrong answer, and false when there was no answer.
 pub fn is_wrong(error: &anyhow::Error) -> bool {
-    error.is::<Wrong>()
+    error.is::<WrongContent>()
 }
 
-/// Returns a `Wrong` error unless the condition holds.
+/// Returns a `WrongContent` error unless the condition holds.
 macro_rules! must {
     ($so:expr, $($said:tt)*) => {
         if !$so {
-            return Err(Wrong(format!($($said)*)).into());
+            return Err(WrongContent(format!($($said)*)).into());
         }
     };
 }
@@ -319,7 +319,7 @@ pub struct Reader<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum ContentVerdict {
     /// The content is right and has this many transactions.
     Right(u64),
     /// The read was refused with an error that says that the copy is damaged.
@@ -401,7 +401,7 @@ impl<'a> Reader<'a> {
 
     /// Reads everything and compares it with the ledger. Returns a result for each database, chains
     /// first. Missing or forbidden content is an error.
-    pub async fn compare(&self, ledger: &Ledger, bounds: &Bounds) -> Result<Vec<Found>> {
+    pub async fn compare(&self, ledger: &Ledger, bounds: &Bounds) -> Result<Vec<ContentVerdict>> {
         let mut found = Vec::new();
         for (at, name) in CHAINS.iter().enumerate() {
             let content = match self.content(name).await {
@@ -415,13 +415,13 @@ impl<'a> Reader<'a> {
             let (least, most) = bounds.chains[at];
             let Some(prefix) = ledger.scripts[at].prefix(content, most) else {
                 let between = format!("between {least} and {most} transactions");
-                return Err(Wrong(format!(
+                return Err(WrongContent(format!(
                     "{name} has content that no number of transactions explains ({between})"
                 ))
                 .into());
             };
             must!(prefix >= least, "{name}: {least} acknowledged, and lost from {prefix} on");
-            found.push(content.map_or(Found::Absent, |_| Found::Right(prefix as u64)));
+            found.push(content.map_or(ContentVerdict::Absent, |_| ContentVerdict::Right(prefix as u64)));
         }
         let set = match self.set().await {
             Ok(set) => set,
@@ -436,7 +436,7 @@ impl<'a> Reader<'a> {
         let lost: Vec<&u64> = must.iter().filter(|tx| there.binary_search(tx).is_err()).collect();
         must!(lost.is_empty(), "{SET}: acknowledged, and lost: {lost:?}");
         must!(there.iter().all(|tx| tx < below), "{SET}: one that was never attempted");
-        found.push(set.map_or(Found::Absent, |set| Found::Right(set.len() as u64)));
+        found.push(set.map_or(ContentVerdict::Absent, |set| ContentVerdict::Right(set.len() as u64)));
         Ok(found)
     }
 
@@ -459,12 +459,12 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Turns the error of a read into [`Found::Damaged`]. Fails if the error's message does not say
+/// Turns the error of a read into [`ContentVerdict::Damaged`]. Fails if the error's message does not say
 /// that the copy is damaged.
-fn damaged(name: &str, error: anyhow::Error) -> Result<Found> {
+fn damaged(name: &str, error: anyhow::Error) -> Result<ContentVerdict> {
     let said = format!("{error:#}");
     ensure!(said.contains("damaged"), "{name} is refused without saying why: {said}");
-    Ok(Found::Damaged)
+    Ok(ContentVerdict::Damaged)
 }
 
 /// Rows of two integers and some bytes.

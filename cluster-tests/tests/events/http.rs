@@ -244,8 +244,8 @@ where
     A: PartialEq<B> + std::fmt::Debug,
     B: std::fmt::Debug,
 {
-    let place = std::panic::Location::caller();
-    ensure!(got == wanted, "{place}: expected {wanted:?}, got {got:?}");
+    let location = std::panic::Location::caller();
+    ensure!(got == wanted, "{location}: expected {wanted:?}, got {got:?}");
     Ok(())
 }
 

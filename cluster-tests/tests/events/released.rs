@@ -3,7 +3,7 @@
 use anyhow::Result;
 use quire_events::db::{self, PoolOptions};
 use quire_events::feed::{Feed as _, Kind, SqlFeed};
-use quire_events::http::lags::{self, Cursor, Status};
+use quire_events::http::lags::{self, Cursor, LagStatus};
 use quire_events::log::{Log, NewEvent};
 use quire_events::poison::State;
 use quire_events::projections::admin;
@@ -54,6 +54,6 @@ async fn a_stored_drop_still_holds() -> Result<()> {
     let trial = Log::open(db.clone(), "trial").await?;
     assert_eq!(trial.append(vec![NewEvent::new("Placed", "{}")]).await?, 6);
     let audit = lags::list(db, Cursor::default(), 1).await?.checkpoints.remove(0);
-    assert_eq!((audit.log.as_deref(), audit.status), (Some("trial"), Status::Dropped));
+    assert_eq!((audit.log.as_deref(), audit.status), (Some("trial"), LagStatus::Dropped));
     Ok(())
 }

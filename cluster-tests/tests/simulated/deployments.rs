@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
-use cluster_tests::sim::deployments::{Kill, Report, Story};
+use cluster_tests::sim::deployments::{KillOccasion, Report, Story};
 use cluster_tests::tier::size;
 
 /// Limit of real time for one seed, in seconds.
@@ -37,7 +37,7 @@ fn play(seed: u64, flags: &str) -> Result<Report> {
 #[test]
 fn random_deployments_need_no_step_by_hand() -> Result<()> {
     let stories = Story::ALL.map(|story| format!("{story:?}"));
-    let kills = Kill::ALL.map(|kill| format!("{kill:?}"));
+    let kills = KillOccasion::ALL.map(|kill| format!("{kill:?}"));
     let mut unmet: BTreeSet<String> = stories.into_iter().chain(kills).collect();
 
     let seeds = size(1, 20, 1_000);

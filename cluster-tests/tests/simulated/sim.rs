@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use cluster_tests::sim::many::Many;
+use cluster_tests::sim::many::SeedRunner;
 use cluster_tests::tier::size;
 
-fn many(bug: Option<&'static str>) -> Many<'static> {
+fn many(bug: Option<&'static str>) -> SeedRunner<'static> {
     let program = Path::new(env!("CARGO_BIN_EXE_cluster-tests"));
-    Many { program, seconds: 60, at_once: 2, bug }
+    SeedRunner { program, seconds: 60, at_once: 2, bug }
 }
 
 #[test]

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::runtime::{Handle, Id};
 
 use crate::threads::blocking;
-pub use traffic::Requests;
+pub use traffic::RequestCounts;
 use traffic::Traffic;
 
 /// Time for which a request is repeated while a store is busy or away, and the longest pause.
@@ -59,7 +59,7 @@ impl Bucket {
 }
 
 /// Returns the requests that this process has sent to each bucket within the last day.
-pub fn requests() -> Vec<(String, Requests)> {
+pub fn requests() -> Vec<(String, RequestCounts)> {
     let all = BUCKETS.lock();
     all.iter().map(|bucket| (bucket.name.clone(), bucket.traffic.requests())).collect()
 }

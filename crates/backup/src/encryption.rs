@@ -19,7 +19,7 @@ use futures::stream::{self, BoxStream};
 use futures::{AsyncReadExt as _, StreamExt as _, TryStreamExt as _};
 use ring::digest::{SHA256, digest};
 
-use super::place::{DestinationError, Place};
+use super::place::{DestinationError, StoragePath};
 use super::threads::blocking;
 
 pub const SUFFIX: &str = ".age";
@@ -37,7 +37,7 @@ const PIECE_BYTES: usize = 4 << 20;
 
 const RECIPIENTS_MAX: usize = 16;
 
-pub(super) type Pieces<'a> = BoxStream<'a, Result<Bytes>>;
+pub(super) type ByteStream<'a> = BoxStream<'a, Result<Bytes>>;
 
 /// A file is encrypted, and the caller lacks its key. That says nothing about its content.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +87,7 @@ impl Recipients {
 
     /// True when the file with `size` bytes says that it is encrypted for exactly these keys. The
     /// stanzas of `age` do not show that, and files of 0.15 do not say it.
-    pub(super) async fn are_those_of(&self, file: &Place, size: u64) -> Result<bool> {
+    pub(super) async fn are_those_of(&self, file: &StoragePath, size: u64) -> Result<bool> {
         let stanza = format!("-> {TAG} {FINGERPRINT}{}\n", self.fingerprint);
         let expected = [MAGIC, stanza.as_bytes()].concat();
         Ok(file.read(0..size.min(expected.len() as u64)).await? == expected)
@@ -177,9 +177,9 @@ pub(super) fn plain_start(start: &[u8]) -> Cow<'_, [u8]> {
     base64::prelude::BASE64_STANDARD_NO_PAD.decode(body.concat()).unwrap_or_default().into()
 }
 
-struct Sender(mpsc::Sender<Vec<u8>>);
+struct ChannelWriter(mpsc::Sender<Vec<u8>>);
 
-impl io::Write for Sender {
+impl io::Write for ChannelWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.send(bytes.to_vec()).map(|()| bytes.len()).map_err(io::Error::other)
     }
@@ -189,14 +189,14 @@ impl io::Write for Sender {
     }
 }
 
-fn encrypt<'a>(first: Vec<u8>, rest: Pieces<'a>, to: &Recipients) -> Result<Pieces<'a>> {
+fn encrypt<'a>(first: Vec<u8>, rest: ByteStream<'a>, to: &Recipients) -> Result<ByteStream<'a>> {
     let (sender, written) = mpsc::channel();
     let writer = {
         let mut keys = to.keys.iter().map(|it| &**it as &dyn age::Recipient);
         let recipient = keys.next().context("there is no public key")?;
         let frame = FirstFrame { frame: &first, fingerprint: &to.fingerprint, recipient };
         let all = std::iter::once(&frame as &dyn age::Recipient).chain(keys);
-        Encryptor::with_recipients(all)?.wrap_output(Sender(sender))?
+        Encryptor::with_recipients(all)?.wrap_output(ChannelWriter(sender))?
     };
     let plain = stream::iter([Ok(first.into())]).chain(rest);
     let steps = stream::try_unfold(Some((plain, writer, written)), |state| async move {
@@ -215,9 +215,9 @@ fn encrypt<'a>(first: Vec<u8>, rest: Pieces<'a>, to: &Recipients) -> Result<Piec
 
 /// Writes the frame `first` and then `rest`, and reads the file back. Returns its size.
 pub(super) async fn write(
-    file: &Place,
+    file: &StoragePath,
     first: Vec<u8>,
-    rest: Pieces<'_>,
+    rest: ByteStream<'_>,
     to: &Recipients,
 ) -> Result<u64> {
     let mut pieces = if to.is_empty() {
@@ -265,7 +265,7 @@ pub(super) async fn write(
     Ok(size)
 }
 
-fn stored(file: &Place, size: u64) -> Pieces<'static> {
+fn stored(file: &StoragePath, size: u64) -> ByteStream<'static> {
     let file = file.clone();
     let read = move |from: u64| {
         let file = file.clone();
@@ -275,7 +275,7 @@ fn stored(file: &Place, size: u64) -> Pieces<'static> {
 }
 
 /// Reads the plain bytes of a file with `size` bytes.
-pub(super) async fn read(file: &Place, size: u64, keys: &Identities) -> Result<Pieces<'static>> {
+pub(super) async fn read(file: &StoragePath, size: u64, keys: &Identities) -> Result<ByteStream<'static>> {
     let mut rest = stored(file, size);
     let first = rest.try_next().await?.unwrap_or_default();
     let is_encrypted = first.starts_with(MAGIC);
@@ -325,7 +325,7 @@ mod tests {
         let hybrid = (key.to_string().expose_secret().to_owned(), key.to_public().to_string());
         for (private, public) in [Identities::generate(), hybrid] {
             let (file, rest) =
-                (Place::local(dir.path().join("file")), stream::iter([Ok("rest".into())]));
+                (StoragePath::local(dir.path().join("file")), stream::iter([Ok("rest".into())]));
             let size =
                 write(&file, vec![7; 48], rest.boxed(), &Recipients::parse(&[public])?).await?;
             assert_eq!(*plain_start(&file.read(0..size).await?), [7; 48]);
@@ -344,7 +344,7 @@ mod tests {
         let private = std::fs::read_to_string(data.join("history/sample.key"))?;
         let public = private.split_whitespace().find(|word| word.starts_with("age1"));
         let public = public.context("no public key")?.to_owned();
-        let file = Place::local(data.join("keys/shop.db.zst.age"));
+        let file = StoragePath::local(data.join("keys/shop.db.zst.age"));
         let size = file.size().await?.context("no sample")?;
 
         let mut keys = vec![public];

@@ -17,9 +17,9 @@ use rusqlite::Connection;
 use quire_base::{DatabaseId, DatabaseName, phrases};
 
 use crate::encryption::Identities;
-use crate::history::{self, Origin, Survey, Timeline};
+use crate::history::{self, DatabaseOrigin, ArchiveSurvey, Timeline};
 use crate::listing;
-use crate::{BackupReader, Header, Place};
+use crate::{BackupReader, Header, StoragePath};
 
 /// How the row of `ev_key` begins in `sqlite_schema`. That much of a row never leaves its page.
 const KEY_TABLE: &[u8] = b"tableev_keyev_key";
@@ -47,11 +47,11 @@ pub struct SavedState {
     /// The name of its database.
     pub name: String,
     /// A plain SQLite file has none, so only its name leads to its history.
-    source: Option<Source>,
+    source: Option<StateOrigin>,
 }
 
 #[derive(Clone)]
-struct Source {
+struct StateOrigin {
     cluster: String,
     id: DatabaseId,
     lineage: String,
@@ -61,7 +61,7 @@ struct Source {
 }
 
 /// A database of a running cluster.
-pub struct Live<'a> {
+pub struct LiveDatabase<'a> {
     pub name: &'a str,
     pub id: DatabaseId,
     /// True if an import or a restore has made it.
@@ -71,7 +71,7 @@ pub struct Live<'a> {
 
 /// What a live database knows of the erasures after a saved state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Knowledge {
+pub enum ErasureCoverage {
     Nothing,
     /// It has gone on from that history, but not provably from its end.
     Part,
@@ -86,13 +86,13 @@ impl SavedState {
     pub fn of_backup(header: &Header) -> SavedState {
         let source = header.cluster.clone().zip(header.database_id).map(|(cluster, id)| {
             let lineage = header.lineage.clone().unwrap_or_else(|| format!("{cluster}-{id}"));
-            Source { cluster, id, lineage, version: header.version, timeline: None }
+            StateOrigin { cluster, id, lineage, version: header.version, timeline: None }
         });
         SavedState { name: header.database.clone(), source }
     }
 
     pub fn of_timeline(timeline: &Timeline, version: u64) -> SavedState {
-        let source = Source {
+        let source = StateOrigin {
             cluster: timeline.cluster().to_owned(),
             id: timeline.id(),
             lineage: timeline.lineage(),
@@ -113,14 +113,14 @@ impl SavedState {
     }
 
     /// `is_own` is true for the running cluster, and for those that it was recovered from.
-    pub fn known_to(&self, live: &Live<'_>, is_own: impl Fn(&str) -> bool) -> Knowledge {
+    pub fn known_to(&self, live: &LiveDatabase<'_>, is_own: impl Fn(&str) -> bool) -> ErasureCoverage {
         let has_name = live.name == self.name;
         let Some(source) = &self.source else {
             return match (has_name, live.is_imported) {
-                (false, _) => Knowledge::Nothing,
+                (false, _) => ErasureCoverage::Nothing,
                 // An application may have created it again after a drop.
-                (true, false) => Knowledge::Part,
-                (true, true) => Knowledge::All,
+                (true, false) => ErasureCoverage::Part,
+                (true, true) => ErasureCoverage::All,
             };
         };
 
@@ -129,11 +129,11 @@ impl SavedState {
         // An import or a swap by renames continues a database, and leaves no record of that.
         let has_taken_over = is_own && has_name && live.is_imported && live.lineage.is_none();
         if is_own && (live.id == source.id || has_lineage && live.id > source.id) {
-            Knowledge::All
+            ErasureCoverage::All
         } else if has_lineage || has_taken_over {
-            Knowledge::Part
+            ErasureCoverage::Part
         } else {
-            Knowledge::Nothing
+            ErasureCoverage::Nothing
         }
     }
 
@@ -142,12 +142,12 @@ impl SavedState {
     /// archive has followed the database to its end. Temporary files go to `directory`.
     pub async fn read_archived(
         &self,
-        survey: &Survey,
+        survey: &ArchiveSurvey,
         (own, read): (&str, &[DatabaseId]),
         (keys, directory): (&Identities, &Path),
         subjects: &mut Vec<String>,
     ) -> Result<bool> {
-        if let Some(Source { cluster, id, .. }) = &self.source
+        if let Some(StateOrigin { cluster, id, .. }) = &self.source
             && let Some(error) = survey.unread_directories.get(&format!("{cluster}-{id}"))
         {
             bail!("{error:#}");
@@ -165,8 +165,8 @@ impl SavedState {
 
     /// Returns the last timeline of the database itself in each cluster, and the last timeline of
     /// the databases that have replaced it. Each has got the erasures of the one before it.
-    fn ends_in<'a>(&self, survey: &'a Survey, own: &str, read: &[DatabaseId]) -> Vec<&'a Timeline> {
-        let mut timelines = Vec::from_iter(&survey.lines);
+    fn ends_in<'a>(&self, survey: &'a ArchiveSurvey, own: &str, read: &[DatabaseId]) -> Vec<&'a Timeline> {
+        let mut timelines = Vec::from_iter(&survey.timelines);
         timelines.retain(|it| it.cluster() != own || !read.contains(&it.id()));
         timelines.retain(|it| it.last_version() > 0);
         let Some(source) = &self.source else {
@@ -183,7 +183,7 @@ impl SavedState {
             let has_same_ids = cluster == source.cluster || timeline.descends_from(&source.cluster);
             let is_heir = if has_same_ids {
                 let has_taken_over = timeline.database() == self.name
-                    && timeline.origin() == Some(Origin::Imported)
+                    && timeline.origin() == Some(DatabaseOrigin::Imported)
                     && timeline.lineage() == format!("{cluster}-{}", timeline.id());
                 timeline.id() > source.id
                     && (timeline.lineage() == source.lineage || has_taken_over)
@@ -192,7 +192,7 @@ impl SavedState {
                     it.cluster() == source.cluster && it.succeeded_ms(cluster).is_some()
                 };
                 timeline.lineage() == source.lineage
-                    && (cluster == own || survey.lines.iter().any(has_yielded))
+                    && (cluster == own || survey.timelines.iter().any(has_yielded))
             };
             if has_same_ids && timeline.id() == source.id && !is_other_copy {
                 same.insert(cluster, timeline);
@@ -232,7 +232,7 @@ impl SavedState {
     /// Adds the erasures of this database's last backup in `destination`, if that is a later one.
     pub async fn read_backed_up(
         &self,
-        destination: &Place,
+        destination: &StoragePath,
         (keys, directory): (&Identities, &Path),
         subjects: &mut Vec<String>,
     ) -> Result<()> {
@@ -258,7 +258,7 @@ impl SavedState {
     }
 }
 
-impl Source {
+impl StateOrigin {
     /// True if this state has all that the given one has.
     fn has(&self, cluster: &str, id: DatabaseId, version: u64) -> bool {
         self.cluster == cluster && self.id == id && self.version >= version
@@ -297,7 +297,7 @@ pub fn erase_in(file: &Path, subjects: &[String]) -> Result<()> {
 }
 
 /// Returns the directory of backups that has `file`, if it has the name of such a backup.
-pub fn destination_of_backup(file: &Place) -> Option<Place> {
+pub fn destination_of_backup(file: &StoragePath) -> Option<StoragePath> {
     listing::parse_name(file.to_string().rsplit('/').next()?)?;
     file.parent()?.parent()
 }

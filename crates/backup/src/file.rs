@@ -12,9 +12,9 @@ use futures::future::BoxFuture;
 
 use quire_store::pages::page_hash;
 
-use super::encryption::{self, Identities, KeyError, Pieces, Recipients};
-use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
-use super::place::{DestinationError, Place, Upload};
+use super::encryption::{self, Identities, KeyError, ByteStream, Recipients};
+use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, FrameEntry, HEADER_BYTES_MAX, Header};
+use super::place::{DestinationError, StoragePath, Upload};
 use super::stream::{BackupDecoder, BackupEncoder};
 use super::threads::blocking;
 
@@ -22,9 +22,9 @@ use super::threads::blocking;
 /// `to` has keys, the file is encrypted, and is checked only by its checksum. After an error there
 /// is no file, unless the error says so.
 pub async fn write_to(
-    file: &Place,
+    file: &StoragePath,
     header: &Header,
-    pages: Pieces<'_>,
+    pages: ByteStream<'_>,
     to: &Recipients,
 ) -> Result<u64> {
     if to.is_empty() {
@@ -41,9 +41,9 @@ pub async fn write_to(
 /// Like [`write_to`] without keys, with an upload to `file` that has begun.
 pub(super) async fn write_with(
     mut upload: Upload,
-    file: &Place,
+    file: &StoragePath,
     header: &Header,
-    pieces: Pieces<'_>,
+    pieces: ByteStream<'_>,
 ) -> Result<u64> {
     if let Err(error) = write_frames(&mut upload, header, pieces).await {
         upload.abort().await;
@@ -72,7 +72,7 @@ pub(super) async fn write_with(
 
 /// Reads a whole backup. Returns false if it is damaged or gone, and fails if its disk or store
 /// fails. Of an encrypted backup, only the header can be checked.
-pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
+pub fn is_sound(file: &StoragePath) -> BoxFuture<'_, Result<bool>> {
     Box::pin(async move {
         match async { BackupReader::open(file, &Identities::default()).await?.verify().await }.await
         {
@@ -90,17 +90,17 @@ pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
 }
 
 /// Reads the header of a backup with `size` bytes.
-pub(super) async fn read_header(file: &Place, size: u64) -> Result<Header> {
+pub(super) async fn read_header(file: &StoragePath, size: u64) -> Result<Header> {
     let (header, _) = decode_header(file, &file.read(0..size.min(HEADER_BYTES_MAX)).await?)?;
     Ok(header)
 }
 
-fn decode_header(file: &Place, start: &[u8]) -> Result<(Header, u64)> {
+fn decode_header(file: &StoragePath, start: &[u8]) -> Result<(Header, u64)> {
     ensure!(!start.is_empty(), "{file} is cut short: it is empty");
     Header::decode(&encryption::plain_start(start)).map_err(|why| anyhow!("{file} {why}"))
 }
 
-async fn write_frames(upload: &mut Upload, header: &Header, pieces: Pieces<'_>) -> Result<()> {
+async fn write_frames(upload: &mut Upload, header: &Header, pieces: ByteStream<'_>) -> Result<()> {
     let mut encoder = BackupEncoder::new(header, pieces)?;
     while let Some(frame) = encoder.next().await? {
         upload.write(frame).await?;
@@ -109,17 +109,17 @@ async fn write_frames(upload: &mut Upload, header: &Header, pieces: Pieces<'_>) 
 }
 
 pub struct BackupReader {
-    file: Place,
+    file: StoragePath,
     size: u64,
     header: Header,
-    frames: std::vec::IntoIter<Frame>,
+    frames: std::vec::IntoIter<FrameEntry>,
     /// Offset of the next frame in the file.
     offset: u64,
     /// Number and digest of the pages that were read.
     pages: u32,
     digest: u128,
     /// An encrypted file is read in order, without `frames`. The mutex keeps the reader `Sync`.
-    decrypted: Option<Mutex<BackupDecoder<Pieces<'static>>>>,
+    decrypted: Option<Mutex<BackupDecoder<ByteStream<'static>>>>,
 }
 
 impl BackupReader {
@@ -128,7 +128,7 @@ impl BackupReader {
     }
 
     /// Opens a backup, and checks its header and its closing frame. `keys` may decrypt it.
-    pub async fn open(file: &Place, keys: &Identities) -> Result<BackupReader> {
+    pub async fn open(file: &StoragePath, keys: &Identities) -> Result<BackupReader> {
         let size = file.size().await?.ok_or_else(|| anyhow!("there is no file {file}"))?;
         let start = file.read(0..size.min(HEADER_BYTES_MAX)).await?;
         let (header, offset) = decode_header(file, &start)?;

@@ -107,7 +107,7 @@ pub(super) mod hexadecimal {
 
 /// Entry of the closing frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Frame {
+pub(super) struct FrameEntry {
     pub(super) bytes: u32,
     pub(super) checksum: u32,
 }
@@ -207,7 +207,7 @@ pub(super) fn closing_bytes(frames: u64) -> u64 {
     8 + 8 * frames + 4 + END.len() as u64
 }
 
-pub(super) fn encode_closing(frames: &[Frame]) -> Vec<u8> {
+pub(super) fn encode_closing(frames: &[FrameEntry]) -> Vec<u8> {
     let numbers = frames.iter().flat_map(|frame| [frame.bytes, frame.checksum]);
     skippable(&numbers.flat_map(u32::to_le_bytes).collect::<Vec<u8>>(), END)
 }
@@ -217,24 +217,24 @@ pub(super) fn is_closed(tail: &[u8]) -> bool {
     tail.ends_with(END)
 }
 
-pub(super) fn decode_closing(bytes: &[u8]) -> Option<Vec<Frame>> {
+pub(super) fn decode_closing(bytes: &[u8]) -> Option<Vec<FrameEntry>> {
     let (content, _) = read_skippable(bytes, END).filter(|(_, read)| *read == bytes.len())?;
     let mut reader = Reader::new(content);
-    let frame = |_| Some(Frame { bytes: reader.u32().ok()?, checksum: reader.u32().ok()? });
+    let frame = |_| Some(FrameEntry { bytes: reader.u32().ok()?, checksum: reader.u32().ok()? });
     (0..content.len() / 8).map(frame).collect()
 }
 
-pub(super) fn compress(pages: &[u8]) -> io::Result<(Vec<u8>, Frame)> {
+pub(super) fn compress(pages: &[u8]) -> io::Result<(Vec<u8>, FrameEntry)> {
     let mut compressor = zstd::bulk::Compressor::new(COMPRESSION_LEVEL)?;
     compressor.include_checksum(true)?;
     let compressed = compressor.compress(pages)?;
     let bytes = u32::try_from(compressed.len()).map_err(io::Error::other)?;
-    let frame = Frame { bytes, checksum: crc32c::crc32c(&compressed) };
+    let frame = FrameEntry { bytes, checksum: crc32c::crc32c(&compressed) };
     Ok((compressed, frame))
 }
 
 /// Returns the `bytes` bytes of the database in a compressed frame, or `None` if it is damaged.
-pub(super) fn decompress(compressed: &[u8], frame: Frame, bytes: usize) -> Option<Vec<u8>> {
+pub(super) fn decompress(compressed: &[u8], frame: FrameEntry, bytes: usize) -> Option<Vec<u8>> {
     (crc32c::crc32c(compressed) == frame.checksum).then_some(())?;
     zstd::bulk::decompress(compressed, bytes).ok().filter(|pages| pages.len() == bytes)
 }
@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(header(2).encode().unwrap(), first);
         assert_eq!(Header::decode(&first), Ok((header(2), first.len() as u64)));
 
-        let frames = vec![Frame { bytes: 258, checksum: 7 }];
+        let frames = vec![FrameEntry { bytes: 258, checksum: 7 }];
         let mut closing = with_crc(b"\x51\x2a\x4d\x18\x14\0\0\0\x02\x01\0\0\x07\0\0\0");
         closing.extend(b"QUIREEND");
         assert_eq!(encode_closing(&frames), closing);
@@ -302,7 +302,7 @@ mod tests {
         fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
             let marked = [&MAGIC[..], &bytes].concat();
             for bytes in [skippable(&bytes, b""), skippable(&bytes, END), marked, bytes] {
-                let frame = Frame { bytes: 0, checksum: crc32c::crc32c(&bytes) };
+                let frame = FrameEntry { bytes: 0, checksum: crc32c::crc32c(&bytes) };
                 let _ = Header::decode(&bytes);
                 let _ = decode_closing(&bytes);
                 let _ = decompress(&bytes, frame, 4096);

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use quire_base::{DatabaseId, DatabaseSet};
 
 use super::format::Header;
-use super::place::Place;
+use super::place::StoragePath;
 
 const FORMAT: u32 = 1;
 
@@ -33,14 +33,14 @@ pub struct Inventory {
     pub taken: String,
     /// The list has all changes up to this entry of the cluster's log.
     pub log_index: u64,
-    pub databases: Vec<Listed>,
+    pub databases: Vec<InventoryEntry>,
     /// The destinations of their archives, as far as the writer may know them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub archived_to: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Listed {
+pub struct InventoryEntry {
     pub id: DatabaseId,
     pub name: String,
     /// The version that its newest backup must have reached, or 0 if it needs none.
@@ -54,7 +54,7 @@ impl Inventory {
         set: &DatabaseSet,
         unix: Duration,
         log_index: u64,
-        databases: Vec<Listed>,
+        databases: Vec<InventoryEntry>,
     ) -> Inventory {
         let taken = humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + unix).to_string();
         let prefix = set.prefix().to_owned();
@@ -81,7 +81,7 @@ impl Inventory {
     }
 
     /// Replaces the list of the same cluster and set, unless that is a later one.
-    pub async fn write(&self, destination: &Place) -> Result<()> {
+    pub async fn write(&self, destination: &StoragePath) -> Result<()> {
         let file = destination.join(DIRECTORY).join(&self.file_name());
         if let Some(bytes) = file.size().await?
             && Inventory::read(&file, bytes).await.is_ok_and(|it| it.log_index > self.log_index)
@@ -92,7 +92,7 @@ impl Inventory {
     }
 
     /// Returns each list of the destination or why it cannot be read, after its cluster.
-    pub async fn read_all(destination: &Place) -> Result<Vec<(String, Result<Inventory>)>> {
+    pub async fn read_all(destination: &StoragePath) -> Result<Vec<(String, Result<Inventory>)>> {
         let directory = destination.join(DIRECTORY);
         let mut all = Vec::new();
         for entry in directory.list().await? {
@@ -111,7 +111,7 @@ impl Inventory {
         Ok(all)
     }
 
-    async fn read(file: &Place, bytes: u64) -> Result<Inventory> {
+    async fn read(file: &StoragePath, bytes: u64) -> Result<Inventory> {
         ensure!(bytes <= BYTES_MAX, "{file} is damaged");
         Inventory::parse(&file.read(0..bytes).await?).with_context(|| format!("{file} is damaged"))
     }
@@ -139,7 +139,7 @@ mod tests {
     fn the_stored_sample_is_read() {
         let list = sample();
         assert_eq!(list.file_name(), "3af0bf3e3249e19a-t_all.json");
-        assert_eq!(list.databases[0], Listed { id: 4, name: "t_acme".to_owned(), version: 12 });
+        assert_eq!(list.databases[0], InventoryEntry { id: 4, name: "t_acme".to_owned(), version: 12 });
         assert!(list.archived_to.contains("s3://bucket/quire"));
         assert!(list.covers("t_new") && !list.covers("shop"));
     }

@@ -43,5 +43,5 @@ mod threads;
 
 pub use file::{BackupReader, is_sound, write_to};
 pub use format::{Header, MAGIC};
-pub use place::{DestinationError, Place};
+pub use place::{DestinationError, StoragePath};
 pub use threads::blocking;

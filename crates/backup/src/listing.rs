@@ -13,9 +13,9 @@ use futures::future::BoxFuture;
 
 use quire_base::DatabaseName;
 
-use super::encryption::{self, Pieces, Recipients};
+use super::encryption::{self, ByteStream, Recipients};
 use super::format::Header;
-use super::place::{DestinationError, Place};
+use super::place::{DestinationError, StoragePath};
 
 use super::threads::blocking;
 
@@ -28,7 +28,7 @@ const READS_MAX: usize = 16;
 
 /// A backup in an archive.
 pub struct Backup {
-    pub file: Place,
+    pub file: StoragePath,
     pub taken: SystemTime,
     pub version: u64,
     /// Size of the file.
@@ -36,13 +36,13 @@ pub struct Backup {
 }
 
 /// A backup with its header, or with the reason why the header cannot be read.
-pub struct Found {
+pub struct ListedBackup {
     pub backup: Backup,
     pub header: Result<Header>,
 }
 
 /// Returns the names of the directories that can hold backups, sorted.
-pub async fn databases(archive: &Place) -> Result<Vec<DatabaseName>> {
+pub async fn databases(archive: &StoragePath) -> Result<Vec<DatabaseName>> {
     let directories = archive.list().await?.into_iter().filter(|entry| entry.bytes.is_none());
     let mut names: Vec<_> = directories.filter_map(|it| DatabaseName::new(&it.name).ok()).collect();
     names.sort();
@@ -50,9 +50,9 @@ pub async fn databases(archive: &Place) -> Result<Vec<DatabaseName>> {
 }
 
 /// Returns the backups of a database, the oldest first.
-pub async fn backups(archive: &Place, database: &DatabaseName) -> Result<Vec<Backup>> {
+pub async fn backups(archive: &StoragePath, database: &DatabaseName) -> Result<Vec<Backup>> {
     let directory = archive.join(database.as_str());
-    let backup = |entry: super::place::Entry| {
+    let backup = |entry: super::place::StorageEntry| {
         let (taken, version) = parse_name(&entry.name)?;
         let file = directory.join(&entry.name);
         Some(Backup { file, taken, version, bytes: entry.bytes? })
@@ -64,19 +64,19 @@ pub async fn backups(archive: &Place, database: &DatabaseName) -> Result<Vec<Bac
 
 /// Like [`backups`], with the headers.
 pub fn survey<'a>(
-    archive: &'a Place,
+    archive: &'a StoragePath,
     database: &'a DatabaseName,
-) -> BoxFuture<'a, Result<Vec<Found>>> {
+) -> BoxFuture<'a, Result<Vec<ListedBackup>>> {
     Box::pin(async move {
-        async fn read(backup: Backup) -> Found {
+        async fn read(backup: Backup) -> ListedBackup {
             let header = super::file::read_header(&backup.file, backup.bytes).await;
-            Found { backup, header }
+            ListedBackup { backup, header }
         }
         let reads: Vec<_> = backups(archive, database).await?.into_iter().map(read).collect();
-        let mut found: Vec<Found> =
+        let mut found: Vec<ListedBackup> =
             futures::stream::iter(reads).buffered(READS_MAX).collect().await;
         // Another cluster may have removed one of its backups meanwhile. A broken link has no bytes.
-        let is_gone = |it: &Found| it.header.as_ref().is_err_and(DestinationError::is_missing);
+        let is_gone = |it: &ListedBackup| it.header.as_ref().is_err_and(DestinationError::is_missing);
         found.retain(|it| it.backup.bytes == 0 || !is_gone(it));
         Ok(found)
     })
@@ -84,7 +84,7 @@ pub fn survey<'a>(
 
 /// True if `found` can stand for a new backup with `header` for the keys `to`: it has the same
 /// content and origin, and is [sound](super::is_sound).
-pub async fn is_unchanged(found: &Found, header: &Header, to: &Recipients) -> Result<bool> {
+pub async fn is_unchanged(found: &ListedBackup, header: &Header, to: &Recipients) -> Result<bool> {
     let Ok(old) = &found.header else { return Ok(false) };
     let is_same = old.cluster.is_some()
         && (&old.cluster, &old.schedule) == (&header.cluster, &header.schedule)
@@ -106,12 +106,12 @@ pub async fn is_unchanged(found: &Found, header: &Header, to: &Recipients) -> Re
 /// Adds a backup. Returns the new file and its size. The header records which of `earlier` are of
 /// other clusters, and its time may move forward by some seconds.
 pub fn add_after<'a>(
-    archive: &'a Place,
-    earlier: &'a [Found],
+    archive: &'a StoragePath,
+    earlier: &'a [ListedBackup],
     header: &'a mut Header,
-    pieces: Pieces<'a>,
+    pieces: ByteStream<'a>,
     to: &'a Recipients,
-) -> BoxFuture<'a, Result<(Place, u64)>> {
+) -> BoxFuture<'a, Result<(StoragePath, u64)>> {
     Box::pin(async move {
         let file = name_next(archive, earlier, header, to.suffix()).await?;
         let bytes = if to.is_empty() {
@@ -125,11 +125,11 @@ pub fn add_after<'a>(
 }
 
 async fn name_next(
-    archive: &Place,
-    earlier: &[Found],
+    archive: &StoragePath,
+    earlier: &[ListedBackup],
     header: &mut Header,
     suffix: &str,
-) -> Result<Place> {
+) -> Result<StoragePath> {
     let headers: Vec<&Header> = earlier.iter().filter_map(|it| it.header.as_ref().ok()).collect();
     header.foreign_until = header.find_foreign(&headers);
     let database = DatabaseName::new(&header.database)?;
@@ -146,9 +146,9 @@ async fn name_next(
 }
 
 /// Writes, reads and removes a small file, to find out if backups would work.
-pub fn probe<'a>(archive: &'a Place, name: &'a str) -> BoxFuture<'a, Result<()>> {
+pub fn probe<'a>(archive: &'a StoragePath, name: &'a str) -> BoxFuture<'a, Result<()>> {
     Box::pin(async move {
-        if let Place::Local { path, .. } = archive.clone() {
+        if let StoragePath::Local { path, .. } = archive.clone() {
             // There, the directory of a database's backups could take the name of a node's file.
             let is_inside = move || {
                 let mut above = path.ancestors();

@@ -53,10 +53,10 @@ impl DestinationError {
 }
 
 #[derive(Clone)]
-pub enum Place {
+pub enum StoragePath {
     Local {
         path: PathBuf,
-        /// A directory that no write creates. See `Place::never_created`.
+        /// A directory that no write creates. See `StoragePath::never_created`.
         anchor: Option<Arc<Path>>,
     },
     Bucket {
@@ -67,7 +67,7 @@ pub enum Place {
 }
 
 /// Entry of a directory.
-pub(super) struct Entry {
+pub(super) struct StorageEntry {
     pub(super) name: String,
     /// Size of a file. `None` for a directory.
     pub(super) bytes: Option<u64>,
@@ -77,40 +77,40 @@ pub(super) struct Entry {
 
 /// A file that is being written.
 pub(super) struct Upload {
-    file: Place,
-    sink: Sink,
+    file: StoragePath,
+    sink: UploadSink,
     may_replace: bool,
 }
 
-enum Sink {
+enum UploadSink {
     /// Dropping the file removes it.
     Local(Arc<NamedTempFile>, PathBuf),
     Bucket(WriteMultipart),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for StoragePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Place::Local { path, .. } => path.display().fmt(f),
-            Place::Bucket { bucket, key, .. } => write!(f, "s3://{bucket}/{key}"),
+            StoragePath::Local { path, .. } => path.display().fmt(f),
+            StoragePath::Bucket { bucket, key, .. } => write!(f, "s3://{bucket}/{key}"),
         }
     }
 }
 
-impl Place {
-    pub fn local(path: impl Into<PathBuf>) -> Place {
-        Place::Local { path: path.into(), anchor: None }
+impl StoragePath {
+    pub fn local(path: impl Into<PathBuf>) -> StoragePath {
+        StoragePath::Local { path: path.into(), anchor: None }
     }
 
     /// Reads a path, or `s3://bucket/key`. For a bucket this makes a request, so keep the result.
-    pub fn parse(text: &str) -> BoxFuture<'_, Result<Place>> {
+    pub fn parse(text: &str) -> BoxFuture<'_, Result<StoragePath>> {
         Box::pin(async move {
             let Some((scheme, rest)) = text.split_once("://") else {
                 // These are an unset variable, standard output, and a typing error.
                 if text.is_empty() || text == "-" || text.starts_with("s3:") {
                     bail!("`{text}`: write a path, or s3://bucket/prefix");
                 }
-                return Ok(Place::local(text));
+                return Ok(StoragePath::local(text));
             };
             let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
             let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
@@ -121,7 +121,7 @@ impl Place {
             let clients = Clients::of(bucket).await.map_err(|error| anyhow!("{text}: {error}"))?;
             let Clients { hasty, patient } = clients;
             let inside = key.clone().join(".quire-probe");
-            let parsed = Place::Bucket { store: patient, bucket: bucket.to_owned(), key };
+            let parsed = StoragePath::Bucket { store: patient, bucket: bucket.to_owned(), key };
             // A wrong address or missing credentials must show at once. Any answer will do.
             let contact = async {
                 match hasty.head(&inside).await {
@@ -134,30 +134,30 @@ impl Place {
         })
     }
 
-    pub fn join(&self, name: &str) -> Place {
+    pub fn join(&self, name: &str) -> StoragePath {
         match self.clone() {
-            Place::Local { path, anchor } => Place::Local { path: path.join(name), anchor },
-            Place::Bucket { store, bucket, key } => {
-                Place::Bucket { store, bucket, key: key.join(name) }
+            StoragePath::Local { path, anchor } => StoragePath::Local { path: path.join(name), anchor },
+            StoragePath::Bucket { store, bucket, key } => {
+                StoragePath::Bucket { store, bucket, key: key.join(name) }
             }
         }
     }
 
     /// Makes each write below this directory fail while it is missing, as on a mount point without
     /// its storage. A check before the write could not ensure that.
-    pub(super) fn never_created(self) -> Place {
+    pub(super) fn never_created(self) -> StoragePath {
         match self {
-            Place::Local { path, .. } => Place::Local { anchor: Some(path.as_path().into()), path },
-            bucket @ Place::Bucket { .. } => bucket,
+            StoragePath::Local { path, .. } => StoragePath::Local { anchor: Some(path.as_path().into()), path },
+            bucket @ StoragePath::Bucket { .. } => bucket,
         }
     }
 
     /// Returns the directory above this path.
-    pub(super) fn parent(&self) -> Option<Place> {
+    pub(super) fn parent(&self) -> Option<StoragePath> {
         Some(match self.clone() {
-            Place::Local { path, .. } => Place::local(std::path::absolute(path).ok()?.parent()?),
-            Place::Bucket { store, bucket, key } => {
-                Place::Bucket { store, bucket, key: key.parent()? }
+            StoragePath::Local { path, .. } => StoragePath::local(std::path::absolute(path).ok()?.parent()?),
+            StoragePath::Bucket { store, bucket, key } => {
+                StoragePath::Bucket { store, bucket, key: key.parent()? }
             }
         })
     }
@@ -193,15 +193,15 @@ impl Place {
     /// Returns the size of this file, or `None` if there is no such file.
     pub async fn size(&self) -> Result<Option<u64>> {
         match self {
-            Place::Local { path, .. } => {
+            StoragePath::Local { path, .. } => {
                 let size = |path: &Path| match fs::metadata(path) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
                     found => found.map(|found| found.is_file().then_some(found.len())),
                 };
                 self.on_disk(path, size).await
             }
-            Place::Bucket { key, .. } if key.as_ref().is_empty() => Ok(None),
-            Place::Bucket { store, key, .. } => {
+            StoragePath::Bucket { key, .. } if key.as_ref().is_empty() => Ok(None),
+            StoragePath::Bucket { store, key, .. } => {
                 let list = || async {
                     let listed = store.list_with_delimiter(key.parent().as_ref()).await?;
                     let mut files = listed.objects.into_iter();
@@ -224,15 +224,15 @@ impl Place {
     /// True when this directory exists. In a bucket it does only while it has files.
     pub(super) async fn is_directory(&self) -> Result<bool> {
         match self {
-            Place::Local { path, .. } => self.on_disk(path, |path| Ok(path.is_dir())).await,
-            Place::Bucket { .. } => Ok(!self.list().await?.is_empty()),
+            StoragePath::Local { path, .. } => self.on_disk(path, |path| Ok(path.is_dir())).await,
+            StoragePath::Bucket { .. } => Ok(!self.list().await?.is_empty()),
         }
     }
 
     pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes> {
         match self {
             _ if range.is_empty() => Ok(Bytes::new()),
-            Place::Local { path, .. } => {
+            StoragePath::Local { path, .. } => {
                 let mut bytes = vec![0; usize::try_from(range.end - range.start)?];
                 let read = move |path: &Path| {
                     let file = fs::OpenOptions::new().read(true).open(path)?;
@@ -240,22 +240,22 @@ impl Place {
                 };
                 self.on_disk(path, read).await
             }
-            Place::Bucket { store, key, .. } => self.within(store.get_range(key, range)).await,
+            StoragePath::Bucket { store, key, .. } => self.within(store.get_range(key, range)).await,
         }
     }
 
     /// Lists this directory. A missing directory is empty.
-    pub(super) async fn list(&self) -> Result<Vec<Entry>> {
+    pub(super) async fn list(&self) -> Result<Vec<StorageEntry>> {
         match self {
-            Place::Local { path, .. } => self.on_disk(path, list_directory).await,
-            Place::Bucket { store, key, .. } => {
+            StoragePath::Local { path, .. } => self.on_disk(path, list_directory).await,
+            StoragePath::Bucket { store, key, .. } => {
                 let found = self.within(store.list_with_delimiter(Some(key))).await?;
                 let files = found.objects.into_iter();
                 let files = files.map(|it| (it.location, Some((it.size, it.last_modified.into()))));
                 let all = files.chain(found.common_prefixes.into_iter().map(|key| (key, None)));
                 let entry = |(key, about): (Key, Option<_>)| {
                     let (bytes, modified) = about.unzip();
-                    Some(Entry { name: key.filename()?.into(), bytes, modified })
+                    Some(StorageEntry { name: key.filename()?.into(), bytes, modified })
                 };
                 Ok(all.filter_map(entry).collect())
             }
@@ -265,8 +265,8 @@ impl Place {
     /// Removes this file, if it exists.
     pub(super) async fn remove(&self) -> Result<()> {
         let removed = match self {
-            Place::Local { path, .. } => self.on_disk(path, |path| fs::remove_file(path)).await,
-            Place::Bucket { store, key, .. } => self.within(store.delete(key)).await,
+            StoragePath::Local { path, .. } => self.on_disk(path, |path| fs::remove_file(path)).await,
+            StoragePath::Bucket { store, key, .. } => self.within(store.delete(key)).await,
         };
         removed
             .or_else(|error| if DestinationError::is_missing(&error) { Ok(()) } else { Err(error) })
@@ -274,7 +274,7 @@ impl Place {
 
     /// Removes this directory, if it is empty. A bucket has no empty directories.
     pub(super) async fn remove_if_empty(&self) {
-        let Place::Local { path, .. } = self else { return };
+        let StoragePath::Local { path, .. } = self else { return };
         let remove = |path: &Path| remove_abandoned(path).and_then(|()| fs::remove_dir(path));
         // If it has files, this fails. Any other failure only leaves an empty directory.
         let _ = self.on_disk(path, remove).await;
@@ -283,7 +283,7 @@ impl Place {
     /// Writes a small file, in one request.
     pub(super) async fn put(&self, bytes: Vec<u8>) -> Result<()> {
         match self {
-            Place::Local { path, anchor } => {
+            StoragePath::Local { path, anchor } => {
                 let anchor = anchor.clone();
                 let put = move |path: &Path| {
                     let mut file = new_partial(directory_of(path), anchor.as_deref())?;
@@ -292,7 +292,7 @@ impl Place {
                 };
                 self.on_disk(path, put).await
             }
-            Place::Bucket { store, key, .. } => {
+            StoragePath::Bucket { store, key, .. } => {
                 self.within(store.put(key, bytes.into())).await.map(drop)
             }
         }
@@ -301,14 +301,14 @@ impl Place {
     /// Begins to write this file. Creates missing directories, for this user only.
     pub(super) async fn create(&self) -> Result<Upload> {
         let sink = match self {
-            Place::Local { path, anchor } => {
+            StoragePath::Local { path, anchor } => {
                 let anchor = anchor.clone();
                 let create = move |path: &Path| create_partial(path, anchor.as_deref());
-                Sink::Local(Arc::new(self.on_disk(path, create).await?), path.clone())
+                UploadSink::Local(Arc::new(self.on_disk(path, create).await?), path.clone())
             }
-            Place::Bucket { store, key, .. } => {
+            StoragePath::Bucket { store, key, .. } => {
                 let upload = self.within(store.put_multipart(key)).await?;
-                Sink::Bucket(WriteMultipart::new_with_chunk_size(upload, UPLOAD_PART_BYTES))
+                UploadSink::Bucket(WriteMultipart::new_with_chunk_size(upload, UPLOAD_PART_BYTES))
             }
         };
         Ok(Upload { file: self.clone(), sink, may_replace: true })
@@ -323,11 +323,11 @@ impl Upload {
 
     pub(super) async fn write(&mut self, bytes: Vec<u8>) -> Result<()> {
         match &mut self.sink {
-            Sink::Local(file, _) => {
+            UploadSink::Local(file, _) => {
                 let file = file.clone();
                 self.file.within(blocking(move || file.as_file().write_all(&bytes))).await
             }
-            Sink::Bucket(parts) => {
+            UploadSink::Bucket(parts) => {
                 self.file.within(parts.wait_for_capacity(UPLOAD_PARTS_MAX)).await?;
                 parts.put(bytes.into());
                 Ok(())
@@ -338,7 +338,7 @@ impl Upload {
     /// Makes the file durable and gives it its name.
     pub(super) async fn finish(self) -> Result<()> {
         match self.sink {
-            Sink::Local(file, path) => {
+            UploadSink::Local(file, path) => {
                 let may_replace = self.may_replace;
                 let finish = move |path: &Path| {
                     let file = Arc::into_inner(file).ok_or(io::ErrorKind::ResourceBusy)?;
@@ -346,13 +346,13 @@ impl Upload {
                 };
                 self.file.on_disk(&path, finish).await
             }
-            Sink::Bucket(parts) => self.file.within(parts.finish()).await.map(drop),
+            UploadSink::Bucket(parts) => self.file.within(parts.finish()).await.map(drop),
         }
     }
 
     /// Removes what was written. An error is ignored, because the file has no name yet.
     pub(super) async fn abort(self) {
-        if let Sink::Bucket(parts) = self.sink {
+        if let UploadSink::Bucket(parts) = self.sink {
             let _ = self.file.within(parts.abort()).await;
         }
     }
@@ -407,7 +407,7 @@ fn create_partial(path: &Path, anchor: Option<&Path>) -> io::Result<NamedTempFil
 
 fn remove_abandoned(directory: &Path) -> io::Result<()> {
     let (prefix, suffix) = PARTIAL;
-    for Entry { name, .. } in list_directory(directory)? {
+    for StorageEntry { name, .. } in list_directory(directory)? {
         let path = directory.join(&name);
         let age = || path.metadata().ok()?.modified().ok()?.elapsed().ok();
         if name.starts_with(prefix) && name.ends_with(suffix) && age() > Some(PARTIAL_AGE_MAX) {
@@ -430,7 +430,7 @@ fn new_partial(directory: &Path, anchor: Option<&Path>) -> io::Result<NamedTempF
     }
 }
 
-fn list_directory(path: &Path) -> io::Result<Vec<Entry>> {
+fn list_directory(path: &Path) -> io::Result<Vec<StorageEntry>> {
     let entries = match fs::read_dir(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,
@@ -442,13 +442,13 @@ fn list_directory(path: &Path) -> io::Result<Vec<Entry>> {
         match entry.path().metadata() {
             Ok(about) => {
                 let bytes = about.is_file().then_some(about.len());
-                found.push(Entry { name, bytes, modified: about.modified().ok() });
+                found.push(StorageEntry { name, bytes, modified: about.modified().ok() });
             }
             // The file was removed meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound && !entry.path().is_symlink() => {
             }
             // One that cannot be reached counts as empty, so that no older file is used instead.
-            Err(_) => found.push(Entry { name, bytes: Some(0), modified: None }),
+            Err(_) => found.push(StorageEntry { name, bytes: Some(0), modified: None }),
         }
     }
     Ok(found)

@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use super::file::is_sound;
 use super::format::Header;
 use super::place::DestinationError;
-use crate::listing::Found;
+use crate::listing::ListedBackup;
 
 /// Start of the error of a retention. The new backup is good in spite of this error.
 pub const NOT_REMOVED: &str = quire_base::phrases::NOT_REMOVED;
@@ -35,7 +35,7 @@ impl Retention {
     /// Lowers `keep`, so that a backup is removed if the next one is also older than `since`. If
     /// unchanged databases get no backups, the count alone would keep deleted rows many times as
     /// long. `newest` must be later than `since`.
-    pub fn since(self, since: SystemTime, newest: &Header, earlier: &[Found]) -> Retention {
+    pub fn since(self, since: SystemTime, newest: &Header, earlier: &[ListedBackup]) -> Retention {
         let own = earlier.iter().filter(|it| it.header.as_ref().is_ok_and(|it| newest.owns(it)));
         let later = own.filter(|it| it.backup.taken >= since).count() as u64;
         // Two more stay: `newest`, and the last one before `since`, which has that time's state.
@@ -45,18 +45,18 @@ impl Retention {
     /// Applies the retention to the backups before `newest`. Returns the number of backups that it
     /// has left alone, because they belong to another cluster or schedule, or to an unknown one.
     /// Those of the clusters that this one was restored from also stay, but are not counted.
-    pub fn apply(self, newest: &Header, earlier: Vec<Found>) -> BoxFuture<'_, Result<usize>> {
+    pub fn apply(self, newest: &Header, earlier: Vec<ListedBackup>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move { self.remove_surplus(newest, earlier).await.context(NOT_REMOVED) })
     }
 
-    async fn remove_surplus(self, newest: &Header, earlier: Vec<Found>) -> Result<usize> {
+    async fn remove_surplus(self, newest: &Header, earlier: Vec<ListedBackup>) -> Result<usize> {
         let predecessors = predecessors(newest, &earlier);
 
         // Only these may be removed. Another may be the last backup of some cluster or schedule.
         let mut own = Vec::new();
         let mut foreign = 0;
         let mut unread = None;
-        for Found { backup, header } in earlier {
+        for ListedBackup { backup, header } in earlier {
             match header {
                 // The new backup is from a member that is behind, or from a copy of the cluster.
                 Ok(header) if header.is_ahead_of(newest) => {}
@@ -100,7 +100,7 @@ impl Retention {
 }
 
 /// Returns the clusters that the one of `newest` was restored from, and theirs in turn.
-fn predecessors(newest: &Header, earlier: &[Found]) -> BTreeSet<String> {
+fn predecessors(newest: &Header, earlier: &[ListedBackup]) -> BTreeSet<String> {
     let named_by = |header: &Header| header.restored_from.clone().into_iter().map(|it| it.cluster);
     let mut clusters: BTreeSet<String> = named_by(newest).collect();
     for header in earlier.iter().rev().filter_map(|it| it.header.as_ref().ok()) {

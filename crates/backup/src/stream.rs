@@ -7,18 +7,18 @@ use anyhow::{Result, anyhow, bail, ensure};
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::{Stream, TryStreamExt as _};
 
-use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
+use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, FrameEntry, HEADER_BYTES_MAX, Header};
 use super::threads::blocking;
 
 /// Collects the pieces of a stream, so that a reader can take any number of bytes.
-pub struct Collected<S> {
+pub struct StreamBuffer<S> {
     pieces: S,
     pub bytes: BytesMut,
 }
 
-impl<S: Stream<Item = Result<Bytes>> + Unpin> Collected<S> {
-    pub fn new(pieces: S) -> Collected<S> {
-        Collected { pieces, bytes: BytesMut::new() }
+impl<S: Stream<Item = Result<Bytes>> + Unpin> StreamBuffer<S> {
+    pub fn new(pieces: S) -> StreamBuffer<S> {
+        StreamBuffer { pieces, bytes: BytesMut::new() }
     }
 
     /// Reads until `count` bytes are collected. Returns false if the stream ends before.
@@ -33,18 +33,18 @@ impl<S: Stream<Item = Result<Bytes>> + Unpin> Collected<S> {
 
 /// Turns the pages of a database into the frames of a backup.
 pub struct BackupEncoder<S> {
-    pages: Collected<S>,
+    pages: StreamBuffer<S>,
     first: Option<Vec<u8>>,
     bytes_left: usize,
     /// The frames so far. `None` after the closing frame.
-    frames: Option<Vec<Frame>>,
+    frames: Option<Vec<FrameEntry>>,
 }
 
 impl<S: Stream<Item = Result<Bytes>> + Unpin> BackupEncoder<S> {
     pub fn new(header: &Header, pages: S) -> Result<BackupEncoder<S>> {
         let first = Some(header.encode()?);
         let bytes_left = usize::try_from(header.bytes())?;
-        Ok(BackupEncoder { pages: Collected::new(pages), first, bytes_left, frames: Some(vec![]) })
+        Ok(BackupEncoder { pages: StreamBuffer::new(pages), first, bytes_left, frames: Some(vec![]) })
     }
 
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>> {
@@ -66,16 +66,16 @@ impl<S: Stream<Item = Result<Bytes>> + Unpin> BackupEncoder<S> {
 
 /// Turns the bytes of a backup into pages. The caller must compare them with the header's digest.
 pub struct BackupDecoder<S> {
-    input: Collected<S>,
+    input: StreamBuffer<S>,
     pub header: Header,
-    frames: Vec<Frame>,
+    frames: Vec<FrameEntry>,
     /// Offset of the next frame.
     offset: u64,
 }
 
 impl<S: Stream<Item = Result<Bytes>> + Unpin> BackupDecoder<S> {
     pub async fn open(pieces: S) -> Result<BackupDecoder<S>> {
-        let mut input = Collected::new(pieces);
+        let mut input = StreamBuffer::new(pieces);
         input.fill(usize::try_from(HEADER_BYTES_MAX)?).await?;
         let (header, offset) =
             Header::decode(&input.bytes).map_err(|why| anyhow!("the body {why}"))?;
@@ -102,7 +102,7 @@ impl<S: Stream<Item = Result<Bytes>> + Unpin> BackupDecoder<S> {
             bail!("the backup is cut short or damaged in the frame at byte {offset}");
         };
         let compressed = input.bytes.split_to(length);
-        let frame = Frame { bytes: u32::try_from(length)?, checksum: crc32c::crc32c(&compressed) };
+        let frame = FrameEntry { bytes: u32::try_from(length)?, checksum: crc32c::crc32c(&compressed) };
         let bytes = usize::try_from(left)?.min(FRAME_BYTES);
         let pages = blocking(move || Ok(format::decompress(&compressed, frame, bytes))).await?;
         self.offset += length as u64;

@@ -15,7 +15,7 @@ const ADDRESS_BYTES_MAX: usize = 261;
 
 /// Form of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind<'a> {
+pub enum AddressKind<'a> {
     /// `host:port`.
     Tcp,
     /// Path of a Unix socket: `/run/q.sock` or `unix:q.sock`.
@@ -24,15 +24,15 @@ pub enum Kind<'a> {
     Abstract(&'a str),
 }
 
-impl Kind<'_> {
-    pub fn of(address: &str) -> Kind<'_> {
+impl AddressKind<'_> {
+    pub fn of(address: &str) -> AddressKind<'_> {
         let path = address.strip_prefix("unix:").unwrap_or(address);
         if let Some(name) = path.strip_prefix('@') {
-            Kind::Abstract(name)
+            AddressKind::Abstract(name)
         } else if path.len() < address.len() || path.starts_with('/') {
-            Kind::Path(path)
+            AddressKind::Path(path)
         } else {
-            Kind::Tcp
+            AddressKind::Tcp
         }
     }
 }
@@ -92,7 +92,7 @@ pub fn check_listen(address: &str) -> Result<(), String> {
     if address.is_empty() || address.contains(char::is_whitespace) || address.contains('\0') {
         return unclear("is not an address");
     }
-    if let Kind::Path(name) | Kind::Abstract(name) = Kind::of(address) {
+    if let AddressKind::Path(name) | AddressKind::Abstract(name) = AddressKind::of(address) {
         return match name.len() {
             0 => unclear("has no name"),
             1..=SOCKET_PATH_BYTES_MAX => Ok(()),
@@ -123,20 +123,20 @@ pub fn check_listen(address: &str) -> Result<(), String> {
 /// Returns the host of an address, without brackets. A Unix socket has the host `localhost`.
 pub fn host(address: &str) -> &str {
     match address.rsplit_once(':') {
-        Some((host, _)) if Kind::of(address) == Kind::Tcp => host.trim_matches(['[', ']']),
+        Some((host, _)) if AddressKind::of(address) == AddressKind::Tcp => host.trim_matches(['[', ']']),
         _ => "localhost",
     }
 }
 
 /// True when the host is a name, which a name service must resolve.
 pub fn has_host_name(address: &str) -> bool {
-    Kind::of(address) == Kind::Tcp && ip_of(address).is_none()
+    AddressKind::of(address) == AddressKind::Tcp && ip_of(address).is_none()
 }
 
 /// True when traffic to this address stays on the machine.
 pub fn is_local(address: &str) -> bool {
     let is_localhost = |(host, _): (&str, _)| host.eq_ignore_ascii_case("localhost");
-    Kind::of(address) != Kind::Tcp
+    AddressKind::of(address) != AddressKind::Tcp
         || ip_of(address).is_some_and(|ip| ip.is_loopback())
         || address.rsplit_once(':').is_some_and(is_localhost)
 }

@@ -78,7 +78,7 @@ pub const CONNECTING_MAX: i32 = 4096;
 
 /// Interval at which a node saves what it remembers of the voters' high-water marks: the term and
 /// the log length that each has acknowledged.
-pub const PROMISES_EVERY: Duration = Duration::from_secs(10);
+pub const HIGH_WATER_MARKS_EVERY: Duration = Duration::from_secs(10);
 
 /// Most statements in one batch. The count is limited because a decoded statement needs up to ten
 /// times as much memory as its bytes in the request.
@@ -102,7 +102,7 @@ pub const REFUSAL_READ_MAX: Duration = Duration::from_secs(5);
 pub const SOCKETS_SPARE: usize = 512;
 
 /// When file descriptors run out, the node may close a socket that has been idle for this long.
-pub const SOCKET_SILENCE_MIN: Duration = Duration::from_secs(1);
+pub const SOCKET_IDLE_MIN: Duration = Duration::from_secs(1);
 
 /// File descriptors reserved for files and members. If a quarter of the process's limit is less
 /// than this number, the node reserves only that quarter.
@@ -122,7 +122,7 @@ pub const CLOSINGS_LOG_EVERY: Duration = Duration::from_secs(60);
 pub const CLOSING_REASONS_MAX: usize = 32;
 
 /// A connection is closed when the other machine acknowledges nothing for this long.
-pub const TCP_SILENCE_MAX: Duration = Duration::from_secs(60);
+pub const TCP_UNACKED_MAX: Duration = Duration::from_secs(60);
 
 /// Idle time before the first TCP keepalive probe of a connection. The interval of further probes
 /// is a third of this time.
@@ -343,12 +343,12 @@ pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection is closed when the peer leaves an append unanswered for this long. Longer than an
 /// acceptable fsync, but short enough for a waiting user.
-pub const PEER_SILENCE_MAX: Duration = Duration::from_secs(3);
+pub const PEER_UNANSWERED_MAX: Duration = Duration::from_secs(3);
 
 /// A snapshot transfer fails when one side sends nothing for this long. A busy receiver sends
 /// keepalive messages to prevent that. After a failure, the next transfer sends only the pages that
 /// are still missing.
-pub const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(15);
+pub const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(15);
 
 /// Largest chunk of a snapshot's pages, before compression.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1 << 20;
@@ -383,7 +383,7 @@ pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Limit of the requests that wait while their caller is not admitted: for the check of a password,
 /// for newer rules, or for the end of a refused body.
-pub const STRANGERS_WAITING_MAX: usize = 512;
+pub const UNAUTHENTICATED_MAX: usize = 512;
 
 /// Longest time that a stopping node spends on handing over its leadership and its vote.
 pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(7);
@@ -391,7 +391,7 @@ pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(7);
 /// Idle time after which a stopping node closes a client's connection. Until then the node answers
 /// requests with "not leader". An immediate close could lose a request that has just arrived, and
 /// its client would not know if the request was executed.
-pub const SHUTDOWN_QUIET: Duration = Duration::from_millis(50);
+pub const SHUTDOWN_IDLE: Duration = Duration::from_millis(50);
 
 /// Time within which a stopping node closes all connections.
 pub const SHUTDOWN_CLOSE_MAX: Duration = Duration::from_millis(500);

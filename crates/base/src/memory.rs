@@ -45,13 +45,13 @@ pub struct Account {
     "{OUT_OF_MEMORY} ({bytes_max} bytes), and one connection gets at most half of it: request \
      less at a time, or raise the limit"
 )]
-pub struct Exhausted {
+pub struct MemoryExhausted {
     pub bytes_max: u64,
 }
 
 /// Bytes taken from an account. Dropping this gives them back.
 #[derive(Debug)]
-pub struct Held {
+pub struct Reservation {
     account: Arc<Account>,
     bytes: u64,
 }
@@ -85,16 +85,16 @@ impl Memory {
 }
 
 impl Account {
-    pub fn take(&self, bytes: u64) -> Result<(), Exhausted> {
+    pub fn take(&self, bytes: u64) -> Result<(), MemoryExhausted> {
         let Memory { bytes_max, used_bytes } = &*self.memory;
         if !take(&self.used_bytes, bytes, bytes_max / ACCOUNT_SHARE) {
-            return Err(Exhausted { bytes_max: *bytes_max });
+            return Err(MemoryExhausted { bytes_max: *bytes_max });
         }
         let is_large = self.used_bytes() > bytes_max / LARGE_SHARE;
         let left = if is_large { bytes_max / OTHERS_SHARE } else { 0 };
         if !take(used_bytes, bytes, bytes_max - left) {
             self.used_bytes.fetch_sub(bytes, Ordering::AcqRel);
-            return Err(Exhausted { bytes_max: *bytes_max });
+            return Err(MemoryExhausted { bytes_max: *bytes_max });
         }
         Ok(())
     }
@@ -129,14 +129,14 @@ impl Account {
     }
 
     /// Takes `bytes` until the returned value is dropped.
-    pub fn hold(self: &Arc<Account>, bytes: u64) -> Result<Held, Exhausted> {
+    pub fn hold(self: &Arc<Account>, bytes: u64) -> Result<Reservation, MemoryExhausted> {
         self.take(bytes)?;
-        Ok(Held { account: self.clone(), bytes })
+        Ok(Reservation { account: self.clone(), bytes })
     }
 
     /// Returns a value that holds 0 bytes and can grow.
-    pub fn hold_nothing(self: &Arc<Account>) -> Held {
-        Held { account: self.clone(), bytes: 0 }
+    pub fn hold_nothing(self: &Arc<Account>) -> Reservation {
+        Reservation { account: self.clone(), bytes: 0 }
     }
 
     /// Greatest size of SQLite's page cache of one connection, in KiB.
@@ -158,7 +158,7 @@ impl Drop for Account {
     }
 }
 
-impl Held {
+impl Reservation {
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -169,7 +169,7 @@ impl Held {
     }
 
     /// Takes or gives back bytes until `bytes` are held.
-    pub fn resize(&mut self, bytes: u64) -> Result<(), Exhausted> {
+    pub fn resize(&mut self, bytes: u64) -> Result<(), MemoryExhausted> {
         if bytes > self.bytes {
             self.account.take(bytes - self.bytes)?;
         } else if bytes < self.bytes {
@@ -179,9 +179,9 @@ impl Held {
         Ok(())
     }
 
-    /// Same as [`Held::resize`], for a request that is still arriving. Refuses growth that would
+    /// Same as [`Reservation::resize`], for a request that is still arriving. Refuses growth that would
     /// leave less than a quarter of the budget free.
-    pub fn resize_arriving(&mut self, bytes: u64) -> Result<(), Exhausted> {
+    pub fn resize_arriving(&mut self, bytes: u64) -> Result<(), MemoryExhausted> {
         if bytes == self.bytes {
             return Ok(());
         }
@@ -190,13 +190,13 @@ impl Held {
         let more = bytes.saturating_sub(self.bytes);
         let used = memory.used_bytes().saturating_add(more);
         if more > 0 && used > bytes_max - bytes_max / SPARE_SHARE {
-            return Err(Exhausted { bytes_max });
+            return Err(MemoryExhausted { bytes_max });
         }
         self.resize(bytes)
     }
 }
 
-impl Drop for Held {
+impl Drop for Reservation {
     fn drop(&mut self) {
         // Even giving back 0 bytes would write to the counter that all threads share.
         if self.bytes > 0 {
@@ -214,7 +214,7 @@ mod tests {
         let memory = Memory::new(1000);
         let (greedy, modest) = (memory.open_account(), memory.open_account());
         let mut held = greedy.hold(400).unwrap();
-        assert_eq!(held.resize(501), Err(Exhausted { bytes_max: 1000 }));
+        assert_eq!(held.resize(501), Err(MemoryExhausted { bytes_max: 1000 }));
         assert_eq!(held.resize(500), Ok(()));
         assert!(modest.take(375).is_ok() && modest.take(1).is_err());
         let small = memory.open_account();
@@ -232,7 +232,7 @@ mod tests {
         let mut held = accounts.each_ref().map(|account| account.hold(0).unwrap());
         assert_eq!(held[0].resize_arriving(400), Ok(()));
         assert_eq!(held[1].resize_arriving(350), Ok(()));
-        assert_eq!(held[2].resize_arriving(1), Err(Exhausted { bytes_max: 1000 }));
+        assert_eq!(held[2].resize_arriving(1), Err(MemoryExhausted { bytes_max: 1000 }));
         assert_eq!(accounts[2].take(125), Ok(()));
         assert_eq!(held[0].resize_arriving(100), Ok(()), "an account can always shrink");
         accounts[2].give_back(125);

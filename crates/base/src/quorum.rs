@@ -20,7 +20,7 @@ pub const MAJORITY_ADVICE: &str =
 pub enum Reachability {
     Answers,
     /// No answer, with the cause, such as `refused the connection`.
-    Silent(String),
+    Unreachable(String),
 }
 
 /// Number of votes that make a majority of `voters`.
@@ -53,7 +53,7 @@ pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
         .iter()
         .filter_map(|(address, contact)| match contact {
             Reachability::Answers => None,
-            Reachability::Silent(how) => Some(format!("{address} {how}")),
+            Reachability::Unreachable(how) => Some(format!("{address} {how}")),
         })
         .collect();
     if !unreachable.is_empty() {
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     fn unreachable(how: &str) -> Reachability {
-        Reachability::Silent(how.to_owned())
+        Reachability::Unreachable(how.to_owned())
     }
 
     #[test]

@@ -66,12 +66,12 @@ pub fn is_invisible(c: char) -> bool {
 
 /// The number of the current line, as an editor shows it. LF, CRLF and CR each end a line.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Line {
+pub struct LineCounter {
     ends: u64,
     last_byte: u8,
 }
 
-impl Line {
+impl LineCounter {
     #[inline]
     pub fn pass(&mut self, bytes: &[u8]) {
         let [first, rest @ ..] = bytes else { return };
@@ -101,7 +101,7 @@ pub struct Reader<R> {
     decoder: Decoder,
     text: String,
     consumed: usize,
-    line: Line,
+    line: LineCounter,
     has_ended: bool,
 }
 
@@ -117,7 +117,7 @@ impl<R: Read> Reader<R> {
             decoder: encoding.unwrap_or(UTF_8).new_decoder(),
             text: String::new(),
             consumed: 0,
-            line: Line::default(),
+            line: LineCounter::default(),
             has_ended: false,
         }
     }

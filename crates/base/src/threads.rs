@@ -12,7 +12,7 @@
 //! runtime. The threads of both blocking pools have a lower priority than the other threads.
 //!
 //! Consensus must never wait for SQLite or a file, because the node would lose its leadership.
-//! SQLite, the real disk and the sockets of clients with an open database call [`note_blocking`].
+//! SQLite, the real disk and the sockets of clients with an open database call [`check_may_block`].
 //! [`consensus_blocked`] counts such calls on a consensus thread.
 //!
 //! *Invariant*: when [`Threads::end`] returns, no task of the node is left.
@@ -48,21 +48,21 @@ static BLOCKED: AtomicU64 = AtomicU64::new(0);
 /// Number of nodes in this process that are shutting down and may still hold files and ports.
 static ENDING: AtomicUsize = AtomicUsize::new(0);
 
-/// Number of times that a consensus thread of this process called [`note_blocking`].
+/// Number of times that a consensus thread of this process called [`check_may_block`].
 pub fn consensus_blocked() -> u64 {
     BLOCKED.load(Ordering::Relaxed)
 }
 
 /// Must be called before this thread runs SQL, uses a file, or uses the socket of a session.
 #[inline]
-pub fn note_blocking() {
+pub fn check_may_block() {
     if IS_CONSENSUS.get() {
-        note_blocked();
+        count_blocked();
     }
 }
 
 #[cold]
-fn note_blocked() {
+fn count_blocked() {
     if BLOCKED.fetch_add(1, Ordering::Relaxed) == 0 {
         let backtrace = match cfg!(debug_assertions) {
             true => std::backtrace::Backtrace::force_capture(),
@@ -137,16 +137,16 @@ pub fn is_any_ending() -> bool {
 }
 
 /// Guard that counts one node in `ENDING`.
-struct Ending;
+struct EndingGuard;
 
-impl Ending {
-    fn begin() -> Ending {
+impl EndingGuard {
+    fn begin() -> EndingGuard {
         ENDING.fetch_add(1, Ordering::AcqRel);
-        Ending
+        EndingGuard
     }
 }
 
-impl Drop for Ending {
+impl Drop for EndingGuard {
     fn drop(&mut self) {
         *LAST_END.lock() = Some(Instant::now());
         ENDING.fetch_sub(1, Ordering::AcqRel);
@@ -227,7 +227,7 @@ impl Threads {
     /// Starts the shutdown of the runtimes and does not wait. `last` runs after the shutdown.
     pub fn begin_end(&mut self, last: impl FnOnce() + Send + 'static) {
         let Some(end) = self.end.take() else { return };
-        let ending = Ending::begin();
+        let ending = EndingGuard::begin();
         // Fails only when the consensus thread has panicked. Then `last` is dropped without
         // running.
         let _ = end.send(Box::new(move || {
@@ -343,7 +343,7 @@ fn run(consensus: Runtime, clients: Runtime, end_requested: oneshot::Receiver<La
             never = relieve(clients.handle().clone(), resting) => match never {},
         }
     });
-    // The shutdown drops tasks on this thread, and they may close files. `note_blocking` must not
+    // The shutdown drops tasks on this thread, and they may close files. `check_may_block` must not
     // report that as a bug.
     IS_CONSENSUS.set(false);
     let began = Instant::now();

@@ -31,7 +31,7 @@ use quire_client::{ClusterId, Options};
 use super::{ask, credentials};
 
 /// Routes that a member answers by itself, also without a leader.
-const OWN_STATE: [&str; 4] = ["/cluster", "/metrics", "/slow", "/version"];
+const LOCAL_ROUTES: [&str; 4] = ["/cluster", "/metrics", "/slow", "/version"];
 
 /// Probe that each running member answers at once.
 const PROBE_OF_MEMBER: &str = "/livez";
@@ -62,9 +62,9 @@ pub struct Api {
     pub timeout: Duration,
 }
 
-type Outgoing = Request<Full<Bytes>>;
+type ApiRequest = Request<Full<Bytes>>;
 
-struct Answer {
+struct ApiResponse {
     status: StatusCode,
     has_code: bool,
     cluster: Option<ClusterId>,
@@ -72,7 +72,7 @@ struct Answer {
 }
 
 /// Why a member gave no final answer to a request.
-enum Miss {
+enum RequestMiss {
     /// The request has not reached the member.
     NotSent(String),
     /// The member says that it has executed nothing, for example because it has no leader.
@@ -85,12 +85,12 @@ enum Miss {
 /// nothing.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Unanswered(String);
+pub(crate) struct UnansweredRequest(String);
 
 /// The error with which a member has answered a request.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(crate) struct Refused {
+pub(crate) struct RefusedRequest {
     pub status: StatusCode,
     message: String,
 }
@@ -99,7 +99,7 @@ pub(crate) struct Refused {
 /// error stays one: a check must not pass because an election was under way, or a member has
 /// failed.
 pub(crate) fn unless_refused<T>(answer: Result<T>) -> Result<Option<T>> {
-    let is_refusal = |refused: &Refused| refused.status.is_client_error();
+    let is_refusal = |refused: &RefusedRequest| refused.status.is_client_error();
     match answer {
         Err(error) if error.downcast_ref().is_some_and(is_refusal) => Ok(None),
         answer => answer.map(Some),
@@ -146,7 +146,7 @@ impl Api {
         ensure!(!self.addresses.is_empty(), "no address given");
         let is_read = method == Method::GET;
         let mut request = build(method, path, body)?;
-        let probe_path = if OWN_STATE.contains(&path) { PROBE_OF_MEMBER } else { PROBE_OF_LEADER };
+        let probe_path = if LOCAL_ROUTES.contains(&path) { PROBE_OF_MEMBER } else { PROBE_OF_LEADER };
         let mut probe = build(Method::GET, probe_path, String::new())?;
         let ping = anonymous(PROBE_OF_MEMBER);
 
@@ -154,8 +154,8 @@ impl Api {
         ask::learn_any_name(&self.addresses).await;
         let deadline = Instant::now() + self.timeout;
         let choice = cluster::choose(&self.addresses, deadline).await?;
-        choice.name_in(&mut request);
-        choice.name_in(&mut probe);
+        choice.add_header_to(&mut request);
+        choice.add_header_to(&mut probe);
         let mut untried: Vec<&str> = self.addresses.iter().map(String::as_str).collect();
         untried.retain(|address| !choice.excludes(address));
         let last = LAST_ANSWERED.lock().clone();
@@ -173,7 +173,7 @@ impl Api {
 
             let given_up = async {
                 loop {
-                    frozen(address, &ping).await;
+                    wait_until_frozen(address, &ping).await;
                     // A read can go to another member at once. A change cannot be repeated, so it
                     // keeps waiting for a frozen member until the others serve without that member.
                     let ask_other = |other| exchange(other, &probe, deadline);
@@ -185,7 +185,7 @@ impl Api {
             let answer = tokio::select! {
                 answer = exchange(address, &request, deadline) => answer,
                 () = given_up, if !untried.is_empty() => {
-                    Err(Miss::Lost(format!("{address} has stopped answering")))
+                    Err(RequestMiss::Lost(format!("{address} has stopped answering")))
                 }
             };
             match answer {
@@ -194,7 +194,7 @@ impl Api {
                     return answer.into_body();
                 }
                 // Another member would make the change a second time.
-                Err(Miss::Lost(why)) if !is_read => bail!("{why}. {OUTCOME_UNKNOWN}"),
+                Err(RequestMiss::Lost(why)) if !is_read => bail!("{why}. {OUTCOME_UNKNOWN}"),
                 Err(miss) => misses.push(miss),
             }
         }
@@ -209,11 +209,11 @@ pub(crate) async fn probe(address: &str, path: &'static str, within: Duration) -
     ask::learn_name(address).await;
     match exchange(address, &request, Instant::now() + within).await {
         Ok(answer) => answer.into_body().map(drop).with_context(|| address.to_owned()),
-        Err(Miss::NotSent(why) | Miss::Unavailable(why) | Miss::Lost(why)) => bail!("{why}"),
+        Err(RequestMiss::NotSent(why) | RequestMiss::Unavailable(why) | RequestMiss::Lost(why)) => bail!("{why}"),
     }
 }
 
-fn build(method: Method, path: &str, body: String) -> Result<Outgoing> {
+fn build(method: Method, path: &str, body: String) -> Result<ApiRequest> {
     let mut request = Request::builder().method(method).uri(path).header(HOST, "localhost");
     if let Some(token) = credentials::apply(Options::default()).token {
         request = request.header(AUTHORIZATION, format!("Bearer {}", token.trim()));
@@ -222,8 +222,8 @@ fn build(method: Method, path: &str, body: String) -> Result<Outgoing> {
 }
 
 /// Makes a GET without the token.
-fn anonymous(path: &'static str) -> Outgoing {
-    let mut request = Outgoing::default();
+fn anonymous(path: &'static str) -> ApiRequest {
+    let mut request = ApiRequest::default();
     *request.uri_mut() = Uri::from_static(path);
     request.headers_mut().insert(HOST, HeaderValue::from_static("localhost"));
     request
@@ -232,9 +232,9 @@ fn anonymous(path: &'static str) -> Outgoing {
 /// Returns the first of `untried` that answers `probe`. Those that fail it move to `misses`.
 async fn choose<'a>(
     untried: &mut Vec<&'a str>,
-    probe: &Outgoing,
+    probe: &ApiRequest,
     deadline: Instant,
-    misses: &mut Vec<Miss>,
+    misses: &mut Vec<RequestMiss>,
 ) -> Option<&'a str> {
     let race = ask::race(untried, |address| exchange(address, probe, deadline)).await;
     for (address, miss) in race.failures {
@@ -245,7 +245,7 @@ async fn choose<'a>(
 }
 
 /// Waits until a member does not answer `probe` in time.
-async fn frozen(address: &str, probe: &Outgoing) {
+async fn wait_until_frozen(address: &str, probe: &ApiRequest) {
     loop {
         sleep(WATCH_EVERY).await;
         let deadline = Instant::now() + WATCH_ANSWER_MAX;
@@ -259,14 +259,14 @@ async fn frozen(address: &str, probe: &Outgoing) {
 
 /// Sends one request to one member. A node that refuses plain text gets no token, and no body,
 /// which may hold a password.
-async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Result<Answer, Miss> {
+async fn exchange(address: &str, request: &ApiRequest, deadline: Instant) -> Result<ApiResponse, RequestMiss> {
     let has_secret =
         request.headers().contains_key(AUTHORIZATION) || !request.body().is_end_stream();
     if has_secret && !credentials::apply(Options::default()).dial.is_encrypted() {
         match transmit(address, &anonymous(PROBE_OF_PLAIN_TEXT), deadline).await {
             Ok(answer) if answer.status == StatusCode::FORBIDDEN => return Ok(answer),
             Ok(_) => {}
-            Err(Miss::Lost(why)) => return Err(Miss::NotSent(why)),
+            Err(RequestMiss::Lost(why)) => return Err(RequestMiss::NotSent(why)),
             Err(miss) => return Err(miss),
         }
     }
@@ -274,16 +274,16 @@ async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Resul
 }
 
 /// Sends one request on a connection of its own.
-async fn transmit(address: &str, request: &Outgoing, deadline: Instant) -> Result<Answer, Miss> {
+async fn transmit(address: &str, request: &ApiRequest, deadline: Instant) -> Result<ApiResponse, RequestMiss> {
     let options = credentials::apply(Options::default());
     if timeout_at(deadline, options.dial.learn_name(address)).await.is_err() {
-        return Err(Miss::NotSent(format!("{address}: its name was not resolved in time")));
+        return Err(RequestMiss::NotSent(format!("{address}: its name was not resolved in time")));
     }
     let dial_limit = options.dial_timeout.min(deadline.saturating_duration_since(Instant::now()));
     let stream = match timeout(dial_limit, options.dial.dial(address)).await {
         Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => return Err(Miss::NotSent(format!("{address}: {error}"))),
-        Err(_) => return Err(Miss::NotSent(format!("{address} did not answer in time"))),
+        Ok(Err(error)) => return Err(RequestMiss::NotSent(format!("{address}: {error}"))),
+        Err(_) => return Err(RequestMiss::NotSent(format!("{address} did not answer in time"))),
     };
 
     let talk = async {
@@ -291,7 +291,7 @@ async fn transmit(address: &str, request: &Outgoing, deadline: Instant) -> Resul
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
         tokio::spawn(connection);
         let (head, body) = sender.send_request(request.clone()).await?.into_parts();
-        Ok::<_, hyper::Error>(Answer {
+        Ok::<_, hyper::Error>(ApiResponse {
             status: head.status,
             has_code: head.headers.contains_key(CODE_HEADER),
             cluster: head.headers.get(CLUSTER_HEADER).and_then(cluster::parse),
@@ -301,35 +301,35 @@ async fn transmit(address: &str, request: &Outgoing, deadline: Instant) -> Resul
     match timeout_at(deadline, talk).await {
         Ok(Ok(answer)) => answer.unless_missed(address, request.method()),
         Ok(Err(error)) => {
-            Err(Miss::Lost(format!("{address} did not answer (has it stopped?): {error}")))
+            Err(RequestMiss::Lost(format!("{address} did not answer (has it stopped?): {error}")))
         }
-        Err(_) => Err(Miss::Lost(format!("{address} did not answer in time"))),
+        Err(_) => Err(RequestMiss::Lost(format!("{address} did not answer in time"))),
     }
 }
 
-fn describe(misses: &[Miss]) -> Unanswered {
-    let has_answer = misses.iter().any(|miss| matches!(miss, Miss::Unavailable(_)));
+fn describe(misses: &[RequestMiss]) -> UnansweredRequest {
+    let has_answer = misses.iter().any(|miss| matches!(miss, RequestMiss::Unavailable(_)));
     let reasons = misses.iter().map(|miss| match miss {
-        Miss::NotSent(why) | Miss::Unavailable(why) | Miss::Lost(why) => why.as_str(),
+        RequestMiss::NotSent(why) | RequestMiss::Unavailable(why) | RequestMiss::Lost(why) => why.as_str(),
     });
     let reasons = reasons.collect::<Vec<_>>().join("; ");
     if has_answer {
-        Unanswered(format!("no member can serve the request: {reasons}"))
+        UnansweredRequest(format!("no member can serve the request: {reasons}"))
     } else {
-        Unanswered(format!("no member can be reached: {reasons}"))
+        UnansweredRequest(format!("no member can be reached: {reasons}"))
     }
 }
 
-impl Answer {
-    /// Turns a 503, or the server error of a proxy, into a [`Miss`].
-    fn unless_missed(self, address: &str, method: &Method) -> Result<Answer, Miss> {
+impl ApiResponse {
+    /// Turns a 503, or the server error of a proxy, into a [`RequestMiss`].
+    fn unless_missed(self, address: &str, method: &Method) -> Result<ApiResponse, RequestMiss> {
         // A proxy also sends 503 if the node has died after the change.
         let is_unexplained = self.status.is_server_error() && !self.has_code;
         if is_unexplained && *method != Method::GET {
-            return Err(Miss::Lost(format!("{address}: a proxy answered {}", self.status)));
+            return Err(RequestMiss::Lost(format!("{address}: a proxy answered {}", self.status)));
         }
         if is_unexplained || self.status == StatusCode::SERVICE_UNAVAILABLE {
-            return Err(Miss::Unavailable(format!("{address}: {}", self.message())));
+            return Err(RequestMiss::Unavailable(format!("{address}: {}", self.message())));
         }
         Ok(self)
     }
@@ -348,6 +348,6 @@ impl Answer {
         if self.status == StatusCode::UNAUTHORIZED {
             message += ": use --token-file, or --control on a member's machine";
         }
-        Err(Refused { status: self.status, message }.into())
+        Err(RefusedRequest { status: self.status, message }.into())
     }
 }

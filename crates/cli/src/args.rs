@@ -21,7 +21,7 @@ use super::process::{CommandError, note};
 const DEFAULT_SERVER: &str = "127.0.0.1:9001";
 
 /// Longest search for the leader before the command tells the user why it waits.
-const SILENCE_MAX: Duration = Duration::from_secs(2);
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 const TIMEOUT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
@@ -42,11 +42,11 @@ pub struct LogArgs {
         ignore_case = true,
         help_heading = "Logging"
     )]
-    pub log_format: Option<Format>,
+    pub log_format: Option<LogFormatArg>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+pub enum LogFormatArg {
     /// Plain text
     Text,
     /// One JSON object per line
@@ -55,7 +55,7 @@ pub enum Format {
 
 /// Action of a node if another member has a later schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Policy {
+pub enum GatePolicyArg {
     /// Refuse clients until this node is upgraded or the other members are downgraded
     Wait,
     /// Stop the node
@@ -130,10 +130,10 @@ pub struct NodeArgs {
     pub schema_baseline: Option<u32>,
     /// Action if the schema gate fails at the start; `wait` keeps the node voting [default: exit]
     #[arg(long, value_name = "POLICY", ignore_case = true)]
-    pub when_gate_fails: Option<Policy>,
+    pub when_gate_fails: Option<GatePolicyArg>,
     /// Action if another member has a later schema [default: exit]
     #[arg(long, value_name = "POLICY", ignore_case = true)]
-    pub when_behind: Option<Policy>,
+    pub when_behind: Option<GatePolicyArg>,
     /// Allow plain text on the network
     #[arg(long)]
     pub insecure: bool,
@@ -241,12 +241,12 @@ impl ServerArgs {
         if self.server.is_empty() {
             if !credentials::finds_control() {
                 let address = this_machines_node();
-                name_choice(&address, "the environment");
+                announce_node(&address, "the environment");
                 return vec![address];
             }
             if let Some(dir) = credentials::found_dir() {
                 let address = local::last_address(&local::data_dir(dir));
-                name_choice(address.as_deref().unwrap_or("?"), dir.display());
+                announce_node(address.as_deref().unwrap_or("?"), dir.display());
             }
             return vec![credentials::THIS_NODE.into()];
         }
@@ -257,11 +257,11 @@ impl ServerArgs {
     pub fn client(&self, options: Options) -> Result<Client, DriverError> {
         static WATCHED: Once = Once::new();
         let limit = options.call_timeout;
-        let probe = Options { call_timeout: SILENCE_MAX, ..Options::default() };
+        let probe = Options { call_timeout: LEADER_WAIT_MAX, ..Options::default() };
         let probe = Client::new(self.addresses(), credentials::apply(probe))?;
         let addresses = self.addresses();
         let explain = async move {
-            tokio::time::sleep(SILENCE_MAX / 2).await;
+            tokio::time::sleep(LEADER_WAIT_MAX / 2).await;
             crate::ask::learn_any_name(&addresses).await;
             let mut answer = probe.ping().await;
             if answer.as_ref().is_err_and(|error| error.to_string().contains(MAJORITY_ADVICE)) {
@@ -275,7 +275,7 @@ impl ServerArgs {
                 ));
             }
         };
-        if limit > 2 * SILENCE_MAX {
+        if limit > 2 * LEADER_WAIT_MAX {
             WATCHED.call_once(|| drop(tokio::spawn(explain)));
         }
         Client::new(self.addresses(), credentials::apply(options))
@@ -284,7 +284,7 @@ impl ServerArgs {
 
 /// Tells the user which node a command without `--server` has chosen, unless it is the default
 /// one. The node may belong to another cluster than the user expects.
-fn name_choice(address: &str, source: impl Display) {
+fn announce_node(address: &str, source: impl Display) {
     static NAMED: Once = Once::new();
     if address != DEFAULT_SERVER {
         NAMED.call_once(|| note(format_args!("using the node at {address} (from {source})")));

@@ -9,10 +9,10 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
-use crate::output::escape::{Escaped, one_line};
+use crate::output::escape::{EscapingWriter, one_line};
 use quire_config::{Log, LogFormat};
 
-use super::args::{Format, LogArgs};
+use super::args::{LogFormatArg, LogArgs};
 use super::process::CommandError;
 
 /// Starts logging. The caller does this once, before anything logs.
@@ -34,7 +34,7 @@ pub fn start(log: &Log) -> Result<(), CommandError> {
         LogFormat::Text => builder.fmt_fields(EscapedFields).try_init(),
         LogFormat::Json => {
             // JSON itself escapes only the control characters below U+0020.
-            let builder = builder.with_writer(|| Escaped(std::io::stderr()));
+            let builder = builder.with_writer(|| EscapingWriter(std::io::stderr()));
             builder.json().flatten_event(true).try_init()
         }
     };
@@ -56,8 +56,8 @@ impl<'a> FormatFields<'a> for EscapedFields {
 pub fn start_client(args: &LogArgs) -> Result<(), CommandError> {
     start(&Log {
         format: match args.log_format {
-            Some(Format::Json) => LogFormat::Json,
-            Some(Format::Text) | None => LogFormat::Text,
+            Some(LogFormatArg::Json) => LogFormat::Json,
+            Some(LogFormatArg::Text) | None => LogFormat::Text,
         },
         level: args.log_level.clone().unwrap_or_else(|| "warn".to_owned()),
         ..Log::default()

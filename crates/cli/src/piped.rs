@@ -15,26 +15,26 @@ use crate::scratch;
 pub(crate) const NAME: &str = "-";
 
 /// A temporary file, so that piped bytes get the same checks as any other file.
-pub(crate) struct Spool {
+pub(crate) struct PipeSpool {
     pub path: String,
     _directory: TempDir,
 }
 
-impl Spool {
-    fn new(name: &str) -> Result<Spool> {
+impl PipeSpool {
+    fn new(name: &str) -> Result<PipeSpool> {
         let directory = scratch::new_directory()?;
         std::fs::set_permissions(directory.path(), Permissions::from_mode(0o700))?;
         let path = directory.path().join(name).display().to_string();
-        Ok(Spool { path, _directory: directory })
+        Ok(PipeSpool { path, _directory: directory })
     }
 
     /// Returns a spool at whose `path` the caller writes a file, and which it then sends.
-    pub(crate) fn for_output() -> Result<Spool> {
+    pub(crate) fn for_output() -> Result<PipeSpool> {
         ensure!(
             !io::stdout().is_terminal(),
             "a terminal would damage the file: redirect the output, and use `exec` without -t"
         );
-        Spool::new("standard-output")
+        PipeSpool::new("standard-output")
     }
 
     pub(crate) async fn send(&self) -> Result<()> {
@@ -45,11 +45,11 @@ impl Spool {
     }
 
     /// Stores standard input, if `named` stands for it.
-    pub(crate) async fn of_input(named: &str) -> Result<Option<Spool>> {
+    pub(crate) async fn of_input(named: &str) -> Result<Option<PipeSpool>> {
         if named != NAME {
             return Ok(None);
         }
-        let spool = Spool::new("standard-input")?;
+        let spool = PipeSpool::new("standard-input")?;
         let mut file = File::create(&spool.path)?;
         let copy = move || io::copy(&mut io::stdin(), &mut file).map(drop);
         on_own_thread(copy).await.with_context(|| spool.path.clone())?;

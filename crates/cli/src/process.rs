@@ -106,7 +106,7 @@ fn can_start_threads(count: u8) -> bool {
 /// The error of a step that Ctrl-C or SIGTERM has ended, with the word for that signal.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Interrupted(&'static str);
+pub(crate) struct InterruptedError(&'static str);
 
 /// Ends at the first Ctrl-C or SIGTERM, with the word for it.
 type Interruption = Shared<BoxFuture<'static, &'static str>>;
@@ -140,7 +140,7 @@ pub async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Res
     let interruption = REMEMBERED.get().cloned().map_or_else(next_interruption, Ok)?;
     tokio::select! {
         biased;
-        word = interruption => Err(Interrupted(word).into()),
+        word = interruption => Err(InterruptedError(word).into()),
         done = work => done,
     }
 }

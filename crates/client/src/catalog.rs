@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::Client;
 use super::error::DriverError;
-use super::retry::attempt::{AttemptError, Effect, classify_failure, unexpected};
+use super::retry::attempt::{AttemptError, CallEffect, classify_failure, unexpected};
 use super::retry::op::Op;
 use super::transport::leader::Backoff;
 use crate::wire::{
@@ -118,7 +118,7 @@ impl Import {
         let (id, first) = (self.id, self.sent.saturating_add(1));
         let request = |pages| Request::Import(ImportAction::Pages { id, first, pages });
         // The empty request finds the leader, and allows large requests on its connection.
-        let (call, ask) = (self.client.call(Effect::Read, deadline), request(Bytes::new()));
+        let (call, ask) = (self.client.call(CallEffect::Read, deadline), request(Bytes::new()));
         let (mut lent, answer) = self.client.inner.run(call, &Op::Plain(ask)).await?;
         let answer = match (answer, lent.get()) {
             (Response::ImportOk { pages, .. }, Ok(connection)) if pages == self.sent => {
@@ -129,7 +129,7 @@ impl Import {
         match answer {
             Some(Response::ImportOk { pages, .. }) => Ok(pages),
             Some(Response::Failure { code, message }) => {
-                match classify_failure(Effect::Read, code, &message) {
+                match classify_failure(CallEffect::Read, code, &message) {
                     AttemptError::Again(_) => Ok(self.sent),
                     AttemptError::Fail(error) => Err(error),
                 }
@@ -175,7 +175,7 @@ impl Import {
         let bytes = u64::from(self.target.pages) * u64::from(self.target.page_size);
         let deadline = self.deadline() + Duration::from_secs(bytes / CHECKED_BYTES_PER_SECOND_MIN);
         let finish = ImportAction::Finish { id: self.id, target, digest };
-        let call = self.client.call(Effect::Read, deadline);
+        let call = self.client.call(CallEffect::Read, deadline);
         self.client.inner.run(call, &Op::Plain(Request::Import(finish))).await.map(drop)
     }
 

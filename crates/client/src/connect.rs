@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use quire_base::ReadLevel;
-use quire_base::address::Kind;
+use quire_base::address::AddressKind;
 
 use super::error::DriverError;
 use super::{Client, Database, Options, ReadFrom};
@@ -70,7 +70,7 @@ impl Database {
             return Err(form());
         }
 
-        let mut settings = Settings::default();
+        let mut settings = UrlSettings::default();
         for setting in query.split('&').filter(|setting| !setting.is_empty()) {
             settings.add(setting, &mut options)?;
         }
@@ -82,7 +82,7 @@ impl Database {
         let members = lists.filter(|list| !list.is_empty()).flat_map(|list| list.split(','));
         let client = Client::new(members.map(with_port), options)?;
         if let Some(is_on) = settings.has_foreign_keys {
-            client.inner.pool.settings.note(name, &format!("PRAGMA foreign_keys = {is_on}"), false);
+            client.inner.pool.settings.record(name, &format!("PRAGMA foreign_keys = {is_on}"), false);
         }
         let database = client.database(name);
         Ok(match settings.level {
@@ -94,7 +94,7 @@ impl Database {
 
 /// The settings of a URL that are no fields of [`Options`].
 #[derive(Default)]
-struct Settings {
+struct UrlSettings {
     level: Option<ReadLevel>,
     timeout: Option<Duration>,
     failover_timeout: Option<Duration>,
@@ -106,7 +106,7 @@ struct Settings {
     key_file: Option<String>,
 }
 
-impl Settings {
+impl UrlSettings {
     /// Applies one `key=value`.
     fn add(&mut self, setting: &str, options: &mut Options) -> Result<(), DriverError> {
         let wrong = || invalid(format!("`{setting}` has no valid value: {KEYS}"));
@@ -184,8 +184,8 @@ fn invalid(why: impl Into<String>) -> DriverError {
 
 fn with_port(address: &str) -> String {
     let lacks_port = !address.contains(':') || address.ends_with(']');
-    match Kind::of(address) {
-        Kind::Tcp if lacks_port && !address.is_empty() => format!("{address}:{DEFAULT_PORT}"),
+    match AddressKind::of(address) {
+        AddressKind::Tcp if lacks_port && !address.is_empty() => format!("{address}:{DEFAULT_PORT}"),
         _ => address.to_owned(),
     }
 }

@@ -21,11 +21,11 @@ use tokio::time::Instant;
 use super::error::DriverError;
 use super::last_writes::LastWrites;
 use super::options::ReadFrom;
-use super::retry::attempt::{Effect, unexpected};
+use super::retry::attempt::{CallEffect, unexpected};
 use super::retry::call::Call;
 use super::retry::op::Op;
 use super::statements::statement_methods;
-use super::types::rows::{ExecResult, RowStream, Rows, Source};
+use super::types::rows::{ExecResult, RowStream, Rows, RowOrigin};
 use super::{Client, sql};
 use crate::wire::{DatabaseVersion, EXTENSION_VERSION_WATCH, Params, Request, Response};
 use quire_base::{Freshness, ReadLevel, limits};
@@ -61,23 +61,23 @@ pub struct Database {
 debug_fields!(Database { name, level, from, timeout });
 
 /// Properties of an SQL text, found without running it.
-pub(super) struct Shape {
-    pub(super) effect: Effect,
+pub(super) struct SqlShape {
+    pub(super) effect: CallEffect,
     /// True when a statement of the text begins or ends a transaction.
     pub(super) controls: bool,
 }
 
-impl Shape {
-    pub(super) fn of(text: &str) -> Shape {
+impl SqlShape {
+    pub(super) fn of(text: &str) -> SqlShape {
         let mut pieces = sql::pieces(text);
         let (first, second) = (pieces.next(), pieces.next());
         let controls = sql::pieces(text).any(|piece| sql::control(piece.text).is_some());
         let effect = match (first, second) {
-            (_, Some(_)) => Effect::Script,
-            (Some(piece), None) if sql::is_read_only(piece.text) => Effect::Read,
-            _ => Effect::Write,
+            (_, Some(_)) => CallEffect::Script,
+            (Some(piece), None) if sql::is_read_only(piece.text) => CallEffect::Read,
+            _ => CallEffect::Write,
         };
-        Shape { effect, controls }
+        SqlShape { effect, controls }
     }
 }
 
@@ -136,7 +136,7 @@ impl Database {
         self.timeout
     }
 
-    pub(super) fn call(&self, effect: Effect, opens_transaction: bool) -> Call<'_> {
+    pub(super) fn call(&self, effect: CallEffect, opens_transaction: bool) -> Call<'_> {
         Call {
             database: Some(&self.name),
             level: self.level.map(|level| Freshness { level, staleness_max: self.staleness_max }),
@@ -153,10 +153,10 @@ impl Database {
     statement_methods!(self: &Self, (sql), sql, 'static);
 
     async fn run_execute(&self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
-        let shape = Shape::of(sql);
+        let shape = SqlShape::of(sql);
         // The pool would roll back a transaction that a script leaves open.
         if shape.controls
-            && (shape.effect != Effect::Script || super::session::leaves_transaction(sql))
+            && (shape.effect != CallEffect::Script || super::session::leaves_transaction(sql))
         {
             return Err(refuse_control());
         }
@@ -167,19 +167,19 @@ impl Database {
         &self,
         sql: &str,
         op: &Op,
-        shape: Shape,
+        shape: SqlShape,
     ) -> Result<ExecResult, DriverError> {
         let id = self.own_id(sql, shape.effect);
         let call = self.call(shape.effect, shape.controls).with_id(id.as_ref());
         let (_lent, response) = self.client.inner.run(call, op).await?;
-        self.note_settings(sql, shape.effect, shape.controls);
+        self.record_pragmas(sql, shape.effect, shape.controls);
         ExecResult::from_response(&response)
     }
 
     /// Records the PRAGMAs of `sql`, which has succeeded, for the other connections of the pool.
-    fn note_settings(&self, sql: &str, effect: Effect, controls: bool) {
-        if effect == Effect::Script || sql::Verb::of(sql) == sql::Verb::Pragma {
-            self.client.inner.pool.settings.note(&self.name, sql, controls);
+    fn record_pragmas(&self, sql: &str, effect: CallEffect, controls: bool) {
+        if effect == CallEffect::Script || sql::Verb::of(sql) == sql::Verb::Pragma {
+            self.client.inner.pool.settings.record(&self.name, sql, controls);
         }
     }
 
@@ -188,11 +188,11 @@ impl Database {
         self.query_op(sql, &Op::Query(sql.into(), params), effect).await
     }
 
-    async fn query_op(&self, sql: &str, op: &Op, effect: Effect) -> Result<Rows, DriverError> {
+    async fn query_op(&self, sql: &str, op: &Op, effect: CallEffect) -> Result<Rows, DriverError> {
         let id = self.own_id(sql, effect);
         let call = self.call(effect, false).with_id(id.as_ref());
         let rows = self.client.inner.collect(call, op).await?;
-        self.note_settings(sql, effect, false);
+        self.record_pragmas(sql, effect, false);
         Ok(rows)
     }
 
@@ -204,8 +204,8 @@ impl Database {
         let call = self.call(effect_without_control(sql)?, false);
         let op = Op::Query(sql.into(), params);
         let (lent, first) = self.client.inner.run(call, &op).await?;
-        self.note_settings(sql, call.effect, false);
-        RowStream::new(Source::Own(lent), &first, call.effect, self.timeout)
+        self.record_pragmas(sql, call.effect, false);
+        RowStream::new(RowOrigin::Owned(lent), &first, call.effect, self.timeout)
     }
 
     /// Runs any number of statements without parameters. If a statement fails, the changes of the
@@ -222,7 +222,7 @@ impl Database {
     pub async fn changed(&self, seen: DatabaseVersion) -> Result<DatabaseVersion, DriverError> {
         let op = Op::Plain(Request::Watch { database: 0, seen });
         loop {
-            let mut call = self.call(Effect::Read, false);
+            let mut call = self.call(CallEffect::Read, false);
             (call.from, call.version_min) = (ReadFrom::Leader, EXTENSION_VERSION_WATCH);
             call.deadline += limits::WATCH_WAIT_MAX;
             match self.client.inner.run(call, &op).await? {
@@ -237,7 +237,7 @@ impl Database {
     pub async fn prepare(&self, sql: &str) -> Result<Statement, DriverError> {
         let effect = effect_without_control(sql)?;
         let sql = Arc::<str>::from(sql);
-        let call = self.call(Effect::Read, false);
+        let call = self.call(CallEffect::Read, false);
         let op = Op::Prepare(sql.clone());
         match self.client.inner.run(call, &op).await? {
             (_lent, Response::Stmt { params, .. }) => {
@@ -249,8 +249,8 @@ impl Database {
 }
 
 /// Returns the effect of `sql`. Refuses a text that begins or ends a transaction.
-pub(super) fn effect_without_control(sql: &str) -> Result<Effect, DriverError> {
-    let shape = Shape::of(sql);
+pub(super) fn effect_without_control(sql: &str) -> Result<CallEffect, DriverError> {
+    let shape = SqlShape::of(sql);
     if shape.controls { Err(refuse_control()) } else { Ok(shape.effect) }
 }
 
@@ -265,7 +265,7 @@ pub struct Statement {
     database: Database,
     sql: Arc<str>,
     params: u64,
-    effect: Effect,
+    effect: CallEffect,
 }
 
 impl Statement {
@@ -283,7 +283,7 @@ impl Statement {
 
     async fn run_execute(&self, params: Params) -> Result<ExecResult, DriverError> {
         let op = Op::ExecPrepared(self.sql.clone(), params);
-        let shape = Shape { effect: self.effect, controls: false };
+        let shape = SqlShape { effect: self.effect, controls: false };
         self.database.execute_op(&self.sql, &op, shape).await
     }
 
@@ -296,7 +296,7 @@ impl Statement {
         let op = Op::QueryPrepared(self.sql.clone(), params);
         let call = self.database.call(self.effect, false);
         let (lent, first) = self.database.client.inner.run(call, &op).await?;
-        self.database.note_settings(&self.sql, self.effect, false);
-        RowStream::new(Source::Own(lent), &first, self.effect, self.database.timeout)
+        self.database.record_pragmas(&self.sql, self.effect, false);
+        RowStream::new(RowOrigin::Owned(lent), &first, self.effect, self.database.timeout)
     }
 }

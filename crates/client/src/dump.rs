@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Client;
 use super::error::{DriverError, Outcome};
-use super::retry::attempt::{AttemptError, Effect, broke, classify_failure, unexpected};
+use super::retry::attempt::{AttemptError, CallEffect, broke, classify_failure, unexpected};
 use super::transport::address::Stream;
 use super::transport::background::callers_runtime;
 use super::transport::leader::Backoff;
@@ -42,7 +42,7 @@ pub struct Dump {
 debug_fields!(Dump { bytes });
 
 /// A download, with the digest that the server has sent before it.
-type Download = (Dump, Option<Digest>);
+type DumpWithDigest = (Dump, Option<Digest>);
 
 impl Client {
     /// Downloads a consistent copy of a database. A client of one member ([`Client::at`]) may get
@@ -58,7 +58,7 @@ impl Client {
         Ok((dump, digest.ok_or_else(|| unexpected("no digest"))?))
     }
 
-    async fn download(&self, request: &Request) -> Result<Download, DriverError> {
+    async fn download(&self, request: &Request) -> Result<DumpWithDigest, DriverError> {
         callers_runtime()?;
         let options = &self.inner.options;
         let deadline = Instant::now() + options.call_timeout;
@@ -82,7 +82,7 @@ impl Client {
         address: &Arc<str>,
         request: &Request,
         deadline: Instant,
-    ) -> Result<Download, AttemptError> {
+    ) -> Result<DumpWithDigest, AttemptError> {
         let options = &self.inner.options;
         let stream = self.inner.open(address, false, false, deadline).await?.into_stream();
         let asked = Instant::now();
@@ -98,7 +98,7 @@ impl Dump {
         mut stream: Box<dyn Stream>,
         request: &Request,
         read_timeout: Duration,
-    ) -> Result<Download, AttemptError> {
+    ) -> Result<DumpWithDigest, AttemptError> {
         let wrong = |_: WireError| AttemptError::Fail(unexpected("its files"));
         let mut out = BytesMut::new();
         request.encode(&mut out).map_err(wrong)?;
@@ -116,7 +116,7 @@ impl Dump {
             match read_response(&mut *stream, header).await? {
                 Response::DigestOk(sent) if digest.is_none() => digest = Some(sent),
                 Response::Failure { code, message } => {
-                    return Err(classify_failure(Effect::Read, code, &message));
+                    return Err(classify_failure(CallEffect::Read, code, &message));
                 }
                 _ => return Err(AttemptError::Fail(unexpected("no files"))),
             }

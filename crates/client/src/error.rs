@@ -73,13 +73,13 @@ impl fmt::Display for Outcome {
 impl Outcome {
     /// Returns whether the server answered, so that an error can say how many voters are reachable.
     /// A refused request counts as an answer, a refused connection does not.
-    pub(super) fn voice(&self) -> Reachability {
+    pub(super) fn reachability(&self) -> Reachability {
         match self {
             Outcome::NamedLeader(_)
             | Outcome::KnowsNoLeader
             | Outcome::NotLeader
             | Outcome::ClientsRefused(_) => Reachability::Answers,
-            failure => Reachability::Silent(failure.to_string()),
+            failure => Reachability::Unreachable(failure.to_string()),
         }
     }
 }
@@ -182,7 +182,7 @@ impl DriverError {
 
     /// Sets the reason of a `NoLeader` error to `refusal`, the message of a leader whose schema
     /// gate is closed.
-    pub(super) fn because(self, refusal: Option<String>) -> DriverError {
+    pub(super) fn with_refusal(self, refusal: Option<String>) -> DriverError {
         match (self, refusal) {
             (DriverError::NoLeader { attempts, .. }, Some(why)) => {
                 DriverError::NoLeader { why, attempts }

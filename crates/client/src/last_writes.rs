@@ -20,10 +20,10 @@ pub(super) fn are_needed_by(op: &Op) -> bool {
 
 /// Numbers of the connections on which a session last wrote.
 #[derive(Debug, Default)]
-pub(super) struct LastWrites(Mutex<Numbers>);
+pub(super) struct LastWrites(Mutex<WriteConnections>);
 
 #[derive(Debug, Default)]
-struct Numbers {
+struct WriteConnections {
     /// Connection that holds the session's `last_insert_rowid()`.
     inserted_on: Option<u64>,
     /// Connection that holds the session's `changes()`.
@@ -45,7 +45,7 @@ impl LastWrites {
     }
 }
 
-impl Numbers {
+impl WriteConnections {
     /// Checks and records the statements of `text`, which are about to run on connection `here`.
     fn admit(&mut self, text: &str, here: u64) -> Result<(), DriverError> {
         if (self.inserted_on, self.changed_on) == (Some(here), Some(here)) {

@@ -128,7 +128,7 @@ pub use transport::polling::Polling;
 #[cfg(feature = "tls")]
 pub use transport::tls::TlsDial;
 #[doc(hidden)]
-pub use transport::vote::{ClusterId, Verdict, Vote};
+pub use transport::vote::{ClusterId, VoteVerdict, Vote};
 #[cfg(feature = "serde_json")]
 pub use types::json::{Json, from_json};
 pub use types::params::{IntoParams, NamedParams};
@@ -144,12 +144,12 @@ pub use quire_base::ReadLevel;
 
 use crate::wire::{Request, Response, ScheduleAction};
 use metrics::Counters;
-use retry::attempt::{Effect, unexpected};
-use retry::call::{Call, Inner, Target};
+use retry::attempt::{CallEffect, unexpected};
+use retry::call::{Call, Inner, CallTarget};
 use retry::op::Op;
 use transport::address;
 use transport::background::{Background, callers_runtime};
-use transport::leader::{Given, Leaders};
+use transport::leader::{AddressSource, Leaders};
 use transport::pool::Pool;
 
 /// A client of a cluster, which sends its calls to the leader. A client made by [`Client::at`]
@@ -197,25 +197,25 @@ impl Client {
         }
         addresses.iter().try_for_each(|address| address::check(address))?;
         let servers = addresses.into_iter().map(Server::at).collect();
-        Ok(Client::of_cluster(Given::Fixed(servers), options))
+        Ok(Client::of_cluster(AddressSource::Fixed(servers), options))
     }
 
     /// Makes a client that reads its servers from a store. It updates the store when members
     /// change. The client connects at its first call.
     pub fn with_store(store: Arc<dyn ServerStore>, options: Options) -> Client {
-        Client::of_cluster(Given::Stored(store), options)
+        Client::of_cluster(AddressSource::Stored(store), options)
     }
 
-    fn of_cluster(given: Given, options: Options) -> Client {
+    fn of_cluster(given: AddressSource, options: Options) -> Client {
         let (options, counters) = (Arc::new(options), Arc::new(Counters::default()));
         let background = Arc::new(Background::new(&*options.dial));
         let leaders = Leaders::new(given, options.clone(), counters.clone(), background.clone());
-        Client::with_target(options, Target::Leader(Arc::new(leaders)), counters, background)
+        Client::with_target(options, CallTarget::Leader(Arc::new(leaders)), counters, background)
     }
 
     fn with_target(
         options: Arc<Options>,
-        target: Target,
+        target: CallTarget,
         counters: Arc<Counters>,
         background: Arc<Background>,
     ) -> Client {
@@ -246,7 +246,7 @@ impl Client {
     pub fn at(&self, address: &str) -> Result<Client, DriverError> {
         address::check_for(&*self.inner.options.dial, address)?;
         let (options, background) = (self.inner.options.clone(), self.inner.pool.background());
-        let target = Target::Member(address.into());
+        let target = CallTarget::Member(address.into());
         Ok(Client::with_target(options, target, Arc::default(), background))
     }
 
@@ -258,7 +258,7 @@ impl Client {
     /// [`DriverError::Member`]: no address leads to that member. It holds the result of `listed`.
     pub async fn locate(&self, id: u64, listed: &str) -> Result<String, DriverError> {
         callers_runtime()?;
-        let Target::Leader(leaders) = &self.inner.target else { return Ok(listed.to_owned()) };
+        let CallTarget::Leader(leaders) = &self.inner.target else { return Ok(listed.to_owned()) };
         leaders.locate(id, listed).await.map_err(|outcome| DriverError::at_member(listed, outcome))
     }
 
@@ -266,7 +266,7 @@ impl Client {
     #[doc(hidden)]
     pub async fn check_address(&self, address: &str) -> Result<(), DriverError> {
         callers_runtime()?;
-        let Target::Leader(leaders) = &self.inner.target else { return Ok(()) };
+        let CallTarget::Leader(leaders) = &self.inner.target else { return Ok(()) };
         leaders
             .identify(address)
             .await
@@ -277,7 +277,7 @@ impl Client {
     /// Returns the address to which calls go now. The leader may know itself by another one.
     #[doc(hidden)]
     pub async fn address_in_use(&self) -> Result<String, DriverError> {
-        let call = self.call(Effect::Read, Instant::now() + self.inner.options.call_timeout);
+        let call = self.call(CallEffect::Read, Instant::now() + self.inner.options.call_timeout);
         let (mut lent, _) = self.inner.run(call, &Op::Plain(Request::Leader)).await?;
         Ok(lent.get().map_err(|fault| unexpected(fault.cause()))?.address().to_string())
     }
@@ -288,7 +288,7 @@ impl Client {
     /// Dropping all clones also closes the connections: idle connections at once, the others when
     /// their call ends.
     pub async fn close(&self, within: Duration) -> bool {
-        if let Target::Leader(leaders) = &self.inner.target {
+        if let CallTarget::Leader(leaders) = &self.inner.target {
             leaders.close();
         }
         self.inner.pool.close(Instant::now() + within).await
@@ -454,7 +454,7 @@ impl Client {
             | Request::Checkpoint { .. }
             | Request::Import(_)
             | Request::Schedule(ScheduleAction::List | ScheduleAction::Add(_))
-            | Request::Dump { .. } => Effect::Read,
+            | Request::Dump { .. } => CallEffect::Read,
             Request::Client { .. }
             | Request::Catalog(_)
             | Request::Schedule(ScheduleAction::Remove(..))
@@ -464,7 +464,7 @@ impl Client {
             | Request::Transfer { .. }
             | Request::EndSession { .. }
             | Request::Replace { .. }
-            | Request::Weight { .. } => Effect::Write,
+            | Request::Weight { .. } => CallEffect::Write,
             _ => return Err(DriverError::Invalid("that request needs a database".to_owned())),
         };
         let call = self.call(effect, Instant::now() + self.inner.options.call_timeout);
@@ -473,7 +473,7 @@ impl Client {
     }
 
     /// Describes a call that needs no open database.
-    fn call(&self, effect: Effect, deadline: Instant) -> Call<'static> {
+    fn call(&self, effect: CallEffect, deadline: Instant) -> Call<'static> {
         Call {
             database: None,
             level: None,

@@ -106,19 +106,19 @@ const CONNECTIONS_OPEN: &str = "quire_client_connections_open";
 
 /// Guard that counts one connection as open.
 #[derive(Debug)]
-pub(super) struct OpenMark(Arc<AtomicU64>);
+pub(super) struct OpenConnectionGuard(Arc<AtomicU64>);
 
-impl OpenMark {
-    pub(super) fn new(counters: &Counters) -> OpenMark {
+impl OpenConnectionGuard {
+    pub(super) fn new(counters: &Counters) -> OpenConnectionGuard {
         counters.dials.add();
         counters.open.fetch_add(1, Ordering::Relaxed);
         #[cfg(feature = "metrics")]
         ::metrics::gauge!(CONNECTIONS_OPEN).increment(1.0);
-        OpenMark(counters.open.clone())
+        OpenConnectionGuard(counters.open.clone())
     }
 }
 
-impl Drop for OpenMark {
+impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
         #[cfg(feature = "metrics")]

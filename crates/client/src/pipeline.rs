@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::retry::attempt::{AttemptError, Effect, classify_failure};
+use crate::retry::attempt::{AttemptError, CallEffect, classify_failure};
 use crate::retry::op::Op;
-use crate::transport::pool::Lent;
-use crate::types::rows::{RowStream, Source};
+use crate::transport::pool::LentConnection;
+use crate::types::rows::{RowStream, RowOrigin};
 use crate::wire::{Params, Request, Response};
 use crate::{DriverError, Session, sql};
 use quire_base::limits::REQUESTS_AHEAD_MAX;
@@ -21,7 +21,7 @@ const TEXT_BYTES_MAX: usize = 16 << 10;
 
 /// Reads that are sent, and whose answers are still due. It holds a connection of the pool.
 pub struct Pipeline {
-    lent: Lent,
+    lent: LentConnection,
     timeout: Duration,
     due: usize,
 }
@@ -55,7 +55,7 @@ impl Pipeline {
             return Ok(None);
         }
 
-        let call = database.call(Effect::Read, false);
+        let call = database.call(CallEffect::Read, false);
         let (mut lent, _) = database.client().inner.run(call, &Op::Connect).await?;
         // dqlite takes no request while it answers another one.
         let Some(connection) = lent.get().ok().filter(|it| it.is_quire()) else { return Ok(None) };
@@ -82,10 +82,10 @@ impl Pipeline {
         let answer = connection.response(Instant::now() + self.timeout).await.ok()?;
         self.due -= 1;
         let Response::Failure { code, message } = answer else {
-            let source = Source::Pinned(&mut self.lent);
-            return Some(RowStream::new(source, &answer, Effect::Read, self.timeout));
+            let source = RowOrigin::Pinned(&mut self.lent);
+            return Some(RowStream::new(source, &answer, CallEffect::Read, self.timeout));
         };
-        match classify_failure(Effect::Read, code, &message) {
+        match classify_failure(CallEffect::Read, code, &message) {
             AttemptError::Fail(error) => Some(Err(error)),
             AttemptError::Again(_) => {
                 self.lent.discard();

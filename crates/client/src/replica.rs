@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use crate::wire::pull::Revision;
 use crate::{Database, DriverError, ExecResult, IntoParams};
-use file::{Applied, LocalFile};
+use file::{DownloadResult, LocalFile};
 
 /// An SQLite file that follows a database of the cluster. Clones share the file.
 ///
@@ -82,8 +82,8 @@ impl Replica {
             let (staging, synced) = pull::pull(&self.database, known, wait, staging).await?;
             let file = self.file.clone();
             match blocking(move || file.lock().apply(staging)).await? {
-                Applied::Done => return Ok(synced),
-                Applied::Forgotten(turn) => syncing = turn,
+                DownloadResult::Done => return Ok(synced),
+                DownloadResult::Forgotten(turn) => syncing = turn,
             }
         }
     }

@@ -25,18 +25,18 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::database::{Database, Shape};
+use super::database::{Database, SqlShape};
 use super::error::DriverError;
 use super::retry::attempt::{
-    AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected,
+    AttemptError, CallEffect, SendFault, classify_failure, classify_fault, unexpected,
 };
 use super::retry::op::Op;
 use super::retry::request_id::RequestId;
 use super::sql::{self, Control};
 use super::statements::statement_methods;
 use super::transaction::batch::{self, BatchResult};
-use super::transport::pool::Lent;
-use super::types::rows::{ExecResult, RowStream, Rows, Source};
+use super::transport::pool::LentConnection;
+use super::types::rows::{ExecResult, RowStream, Rows, RowOrigin};
 use crate::wire::{self, EXTENSION_VERSION_BATCH, Params, Request, Response, code};
 
 /// Transaction that the caller has begun and not ended. The variant says how it began.
@@ -116,7 +116,7 @@ pub struct Session {
     begun: OpenTransaction,
     /// Connection that the session keeps during a transaction, or while `has_state` is set. `None`
     /// at such a time means that the connection is lost.
-    open: Option<Lent>,
+    open: Option<LentConnection>,
     /// True after a statement that left state in the connection.
     has_state: bool,
     /// True while the transaction is known to be open on the server. False after a statement has
@@ -211,7 +211,7 @@ impl Session {
         if self.has_state || self.in_transaction() {
             return ExecResult::from_response(&self.on_own_connection(sql, &op).await?);
         }
-        let shape = Shape::of(sql);
+        let shape = SqlShape::of(sql);
         let response = if shape.controls || leaves_state(sql) {
             self.begin(sql, &op).await?
         } else {
@@ -248,24 +248,24 @@ impl Session {
         let first = self.on_own_connection(sql, &Op::Query(sql.into(), params)).await?;
         let timeout = self.database.call_timeout();
         let Some(lent) = &mut self.open else { return Err(unexpected("no connection")) };
-        RowStream::new(Source::Pinned(lent), &first, Shape::of(sql).effect, timeout)
+        RowStream::new(RowOrigin::Pinned(lent), &first, SqlShape::of(sql).effect, timeout)
     }
 
     /// Runs SQL that controls a transaction or leaves state, while the session has no connection.
     async fn begin(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
         // A single statement such as BEGIN or PRAGMA changes no data, so it can be retried like a
         // read. A CREATE of a temporary object still counts as a write.
-        let effect = match Shape::of(sql).effect {
-            Effect::Write if sql::Verb::of(sql) != sql::Verb::Create => Effect::Read,
+        let effect = match SqlShape::of(sql).effect {
+            CallEffect::Write if sql::Verb::of(sql) != sql::Verb::Create => CallEffect::Read,
             effect => effect,
         };
         // A script (several statements in one text) may leave state and then fail. The session then
         // has no connection, and the state is lost. So `has_state` is set before the call, which
         // makes the session refuse later statements after such a failure.
-        self.has_state = effect == Effect::Script && leaves_state(sql);
+        self.has_state = effect == CallEffect::Script && leaves_state(sql);
         let call = self.database.call(effect, true);
         let result = self.database.client().inner.run(call, op).await;
-        let (lent, response) = result.inspect_err(|error| self.note_failed_begin(sql, error))?;
+        let (lent, response) = result.inspect_err(|error| self.record_failed_begin(sql, error))?;
         (self.certain, self.has_state) = (true, leaves_state(sql));
         self.keep(lent, OpenTransaction::No.after(sql));
         Ok(response)
@@ -273,10 +273,10 @@ impl Session {
 
     /// Records that `sql` failed while no transaction was open. If `sql` may have begun a
     /// transaction, that transaction counts as begun, and the caller has to end it.
-    fn note_failed_begin(&mut self, sql: &str, error: &DriverError) {
-        let Shape { effect, controls } = Shape::of(sql);
+    fn record_failed_begin(&mut self, sql: &str, error: &DriverError) {
+        let SqlShape { effect, controls } = SqlShape::of(sql);
         self.begun = match error {
-            DriverError::Sqlite { .. } if effect == Effect::Script && controls => {
+            DriverError::Sqlite { .. } if effect == CallEffect::Script && controls => {
                 OpenTransaction::ByBegin
             }
             DriverError::OutcomeUnknown { .. } => OpenTransaction::No.after(sql),
@@ -292,9 +292,9 @@ impl Session {
         let Some(mut lent) = self.open.take() else { return Err(lost_state()) };
         if self.in_transaction() {
             self.has_state |= leaves_state(sql);
-            return self.within(lent, sql, op).await;
+            return self.run_in_transaction(lent, sql, op).await;
         }
-        let Shape { effect, controls } = Shape::of(sql);
+        let SqlShape { effect, controls } = SqlShape::of(sql);
         let failure = match self.exchange(&mut lent, op).await {
             Ok(Response::Failure { code, message }) => classify_failure(effect, code, &message),
             Ok(response) => {
@@ -311,8 +311,8 @@ impl Session {
                 DriverError::at_member(&address, outcome)
             }
         };
-        self.note_failed_begin(sql, &error);
-        if matches!(error, DriverError::Sqlite { .. }) && !(controls && effect == Effect::Script) {
+        self.record_failed_begin(sql, &error);
+        if matches!(error, DriverError::Sqlite { .. }) && !(controls && effect == CallEffect::Script) {
             self.open = Some(lent);
         }
         Err(error)
@@ -321,7 +321,7 @@ impl Session {
     /// Refuses `op` if it calls `last_insert_rowid()` or `changes()` for a write that the session
     /// made on another connection. Otherwise records the writes of `op`.
     fn admit(&mut self, op: &Op) -> Result<(), DriverError> {
-        match (&self.database.last_writes, self.open.as_mut().map(Lent::get)) {
+        match (&self.database.last_writes, self.open.as_mut().map(LentConnection::get)) {
             (Some(last_writes), Some(Ok(connection))) => last_writes.admit(op, connection),
             _ => Ok(()),
         }
@@ -334,7 +334,7 @@ impl Session {
         sql: &str,
         id: &RequestId,
     ) -> Result<Option<Vec<u8>>, DriverError> {
-        let call = self.database.call(Effect::Read, true).with_id(Some(id));
+        let call = self.database.call(CallEffect::Read, true).with_id(Some(id));
         let op = Op::Exec(sql.into(), Params::default());
         let (lent, response) = self.database.client().inner.run(call, &op).await?;
         let before = match response {
@@ -354,7 +354,7 @@ impl Session {
         let Some(lent) = self.open.take() else { return Ok(()) };
         let outcome = outcome.to_vec().into();
         let op = Op::Plain(Request::Outcome { database: 0, outcome });
-        self.within(lent, "", &op).await.map(drop)
+        self.run_in_transaction(lent, "", &op).await.map(drop)
     }
 
     pub(super) async fn batch(
@@ -373,7 +373,7 @@ impl Session {
         let first = self.send_batch(&op, wire::EXTENSION_VERSION_WATCH).await?;
         let timeout = self.database.call_timeout();
         let Some(lent) = &mut self.open else { return Err(unexpected("no connection")) };
-        let rows = RowStream::new(Source::Pinned(lent), &first, Effect::Read, timeout)?;
+        let rows = RowStream::new(RowOrigin::Pinned(lent), &first, CallEffect::Read, timeout)?;
         batch::results(&rows.collect(usize::MAX).await?)
     }
 
@@ -385,13 +385,13 @@ impl Session {
             let text = "the server does not know batches within a transaction; nothing was sent";
             return Err(DriverError::Invalid(text.to_owned()));
         }
-        self.within(lent, "", op).await
+        self.run_in_transaction(lent, "", op).await
     }
 
     pub(super) async fn exempt(&mut self) -> Result<(), DriverError> {
         let Some(mut lent) = self.open.take() else { return Ok(()) };
         match lent.get().ok().and_then(|connection| connection.exemption()) {
-            Some(request) => self.within(lent, "", &Op::Plain(request)).await.map(drop),
+            Some(request) => self.run_in_transaction(lent, "", &Op::Plain(request)).await.map(drop),
             None => {
                 self.open = Some(lent);
                 Ok(())
@@ -400,9 +400,9 @@ impl Session {
     }
 
     /// Runs statements within the transaction. Dropping this future loses the transaction.
-    async fn within(
+    async fn run_in_transaction(
         &mut self,
-        mut lent: Lent,
+        mut lent: LentConnection,
         sql: &str,
         op: &Op,
     ) -> Result<Response, DriverError> {
@@ -424,12 +424,12 @@ impl Session {
                 self.keep(lent, after);
                 return Ok(response);
             }
-            Err(Fault::NotSent(cause)) => return Err(self.lose(self.certain, cause)),
-            Err(Fault::Lost(cause)) => return Err(self.lose(self.certain && !commits(), cause)),
+            Err(SendFault::NotSent(cause)) => return Err(self.lose(self.certain, cause)),
+            Err(SendFault::Lost(cause)) => return Err(self.lose(self.certain && !commits(), cause)),
         };
 
-        let is_single = Shape::of(sql).effect != Effect::Script;
-        match classify_failure(Effect::Write, code, &message) {
+        let is_single = SqlShape::of(sql).effect != CallEffect::Script;
+        match classify_failure(CallEffect::Write, code, &message) {
             // The server can no longer run this transaction, for example because it does not lead.
             // If `sql` has several statements, a COMMIT among them may have run first.
             AttemptError::Again(_) => {
@@ -471,19 +471,19 @@ impl Session {
         }
     }
 
-    async fn exchange(&self, lent: &mut Lent, op: &Op) -> Result<Response, Fault> {
+    async fn exchange(&self, lent: &mut LentConnection, op: &Op) -> Result<Response, SendFault> {
         let deadline = Instant::now() + self.database.call_timeout();
         let connection = lent.get()?;
         if connection.is_busy() {
             let drained = connection.interrupt(deadline).await;
-            drained.map_err(|fault| Fault::NotSent(fault.cause().to_owned()))?;
+            drained.map_err(|fault| SendFault::NotSent(fault.cause().to_owned()))?;
         }
         op.perform(connection, None, deadline).await
     }
 
     /// Sets `self.begun`. Keeps the connection if it has an open transaction or state, and
     /// otherwise returns it to the pool.
-    fn keep(&mut self, mut lent: Lent, begun: OpenTransaction) {
+    fn keep(&mut self, mut lent: LentConnection, begun: OpenTransaction) {
         self.begun = begun;
         let open = self.in_transaction() || self.has_state;
         if let Ok(connection) = lent.get() {

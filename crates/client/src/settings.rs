@@ -10,23 +10,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::retry::attempt::{AttemptError, Effect, classify_failure, classify_fault};
+use super::retry::attempt::{AttemptError, CallEffect, classify_failure, classify_fault};
 use super::sql;
 use super::transport::connection::Connection;
 use crate::wire::{Params, Request, Response};
 
 #[derive(Default)]
-pub(super) struct Settings {
+pub(super) struct PoolPragmas {
     /// Counts the changes of `statements`.
     generation: AtomicU64,
     /// Last statements of each setting, by database and by the setting's name.
     statements: Mutex<BTreeMap<String, BTreeMap<String, Vec<String>>>>,
 }
 
-impl Settings {
+impl PoolPragmas {
     /// Records the PRAGMAs of a text that has succeeded. If the text controls transactions, its
     /// connection is closed, and new settings end with the text.
-    pub(super) fn note(&self, database: &str, text: &str, controls: bool) {
+    pub(super) fn record(&self, database: &str, text: &str, controls: bool) {
         for piece in sql::pieces(text).filter(|piece| sql::leaves_state(piece.text)) {
             let Some((name, _)) = sql::pragma_argument(piece.text) else { continue };
             let name = name.to_ascii_lowercase();
@@ -48,13 +48,13 @@ impl Settings {
     }
 
     #[cfg(feature = "diesel")]
-    pub(super) fn copy_from(&self, other: &Settings) {
+    pub(super) fn copy_from(&self, other: &PoolPragmas) {
         let statements = other.statements.lock().clone();
         *self.statements.lock() = statements;
         self.generation.fetch_add(1, Ordering::Release);
     }
 
-    /// True when `connection` needs [`Settings::repeat_on`] before its next call.
+    /// True when `connection` needs [`PoolPragmas::repeat_on`] before its next call.
     pub(super) fn are_newer_than(&self, connection: &Connection) -> bool {
         connection.settings != self.generation.load(Ordering::Acquire)
     }
@@ -71,9 +71,9 @@ impl Settings {
             let (database, params) = (u64::from(connection.database_id()), Params::default());
             let request = Request::ExecSql { database, sql: statement.as_str().into(), params };
             let answer = connection.request(&request, deadline).await;
-            let answer = answer.map_err(|fault| classify_fault(Effect::Read, &fault))?;
+            let answer = answer.map_err(|fault| classify_fault(CallEffect::Read, &fault))?;
             if let Response::Failure { code, message } = answer {
-                return Err(classify_failure(Effect::Read, code, &message));
+                return Err(classify_failure(CallEffect::Read, code, &message));
             }
         }
         connection.settings = generation;

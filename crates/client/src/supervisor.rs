@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::retry::attempt::{Effect, unexpected};
+use crate::retry::attempt::{CallEffect, unexpected};
 use crate::retry::op::Op;
-use crate::transport::pool::Lent;
-use crate::wire::supervisor::{Supervise, Supervised};
+use crate::transport::pool::LentConnection;
+use crate::wire::supervisor::{SupervisorRequest, SupervisorResponse};
 use crate::wire::{Request, Response};
 use crate::{Client, DriverError};
 
 /// A connection to the leader that no other call uses.
 pub struct SupervisorConnection {
     client: Client,
-    lent: Option<Lent>,
+    lent: Option<LentConnection>,
 }
 
 debug_fields!(SupervisorConnection {});
@@ -35,9 +35,9 @@ impl SupervisorConnection {
     /// repeats the request as needed.
     pub async fn send(
         &mut self,
-        request: Supervise,
+        request: SupervisorRequest,
         within: Duration,
-    ) -> Result<Supervised, DriverError> {
+    ) -> Result<SupervisorResponse, DriverError> {
         let request = Request::Supervise(request);
         let deadline = Instant::now() + within;
         let (lent, response) = match self.lent.take() {
@@ -48,7 +48,7 @@ impl SupervisorConnection {
                 (lent, response.map_err(|fault| lost(fault.cause()))?)
             }
             None => {
-                let call = self.client.call(Effect::Read, deadline);
+                let call = self.client.call(CallEffect::Read, deadline);
                 self.client.inner.run(call, &Op::Plain(request)).await?
             }
         };

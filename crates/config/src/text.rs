@@ -110,16 +110,16 @@ pub(crate) mod id {
 
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "it must be a whole number from 0 to 18446744073709551615")]
-    enum Written {
+    enum IdForm {
         Number(u64),
         /// TOML has no numbers from 2^63.
         Digits(String),
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
-        let id = match Written::deserialize(from)? {
-            Written::Number(id) => id,
-            Written::Digits(id) => {
+        let id = match IdForm::deserialize(from)? {
+            IdForm::Number(id) => id,
+            IdForm::Digits(id) => {
                 id.parse().map_err(|_| D::Error::custom("it must be a whole number"))?
             }
         };

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 pub use descriptors::{OpenError, with_descriptor};
 pub use real::{RealDisk, create_private_dir};
-pub use room::Room;
+pub use room::DiskRoom;
 
 use quire_base::planted::{Bug, planted};
 

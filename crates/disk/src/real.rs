@@ -29,7 +29,7 @@ use rustix::io::retry_on_intr;
 
 use super::closing::OpenFile;
 use super::{Disk, DiskFile, SqliteLock, if_found};
-use quire_base::threads::note_blocking;
+use quire_base::threads::check_may_block;
 use quire_base::{limits, owners};
 
 /// Position of SQLite's lock bytes in every database file.
@@ -44,7 +44,7 @@ pub struct RealDisk {
     root: PathBuf,
     /// The file `lock`, kept open to hold the directory's lock. `None` after `open_shared`.
     _lock: Option<File>,
-    budget: Arc<Budget>,
+    budget: Arc<DiskBudget>,
     temp_count: AtomicU64,
 }
 
@@ -99,7 +99,7 @@ impl RealDisk {
         RealDisk {
             root: root.to_owned(),
             _lock: lock,
-            budget: Arc::new(Budget {
+            budget: Arc::new(DiskBudget {
                 root: root.to_owned(),
                 bytes_max: AtomicU64::new(UNLIMITED),
                 growing: Mutex::new(()),
@@ -127,7 +127,7 @@ impl RealDisk {
     }
 
     fn at(&self, path: &str) -> io::Result<PathBuf> {
-        note_blocking();
+        check_may_block();
         let path = Path::new(path);
         if path.components().all(|part| matches!(part, Component::Normal(_))) {
             Ok(self.root.join(path))
@@ -203,7 +203,7 @@ impl Disk for RealDisk {
     }
 
     fn available_bytes(&self) -> io::Result<u64> {
-        note_blocking();
+        check_may_block();
         let stat = rustix::fs::statvfs(&self.root)?;
         Ok(stat.f_bavail.saturating_mul(stat.f_frsize).min(self.budget.available_bytes()?))
     }
@@ -241,7 +241,7 @@ const TEMP_CACHED_BYTES: u64 = 128 << 20;
 
 struct RealFile {
     file: OpenFile,
-    budget: Arc<Budget>,
+    budget: Arc<DiskBudget>,
     /// Only writes at or after this offset count in `unsynced_bytes`. The offset is
     /// `TEMP_CACHED_BYTES` for a temporary file, else 0.
     synced_from: u64,
@@ -250,7 +250,7 @@ struct RealFile {
 
 impl DiskFile for RealFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        note_blocking();
+        check_may_block();
         let mut got = 0;
         while got < buf.len() {
             match self.file.read_at(&mut buf[got..], offset + got as u64) {
@@ -264,7 +264,7 @@ impl DiskFile for RealFile {
     }
 
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()> {
-        note_blocking();
+        check_may_block();
         self.budget.growing_to(&self.file, offset.saturating_add(data.len() as u64), || {
             self.file.write_all_at(data, offset)
         })?;
@@ -278,13 +278,13 @@ impl DiskFile for RealFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        note_blocking();
+        check_may_block();
         self.unsynced_bytes.store(0, Ordering::Relaxed);
         self.file.sync_data()
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        note_blocking();
+        check_may_block();
         self.budget.growing_to(&self.file, len, || self.file.set_len(len))
     }
 
@@ -293,7 +293,7 @@ impl DiskFile for RealFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        note_blocking();
+        check_may_block();
         self.budget.growing_to(&self.file, len, || allocate(&self.file, len))
     }
 
@@ -365,7 +365,7 @@ fn allocate(file: &File, len: u64) -> io::Result<()> {
     }
 }
 
-struct Budget {
+struct DiskBudget {
     root: PathBuf,
     bytes_max: AtomicU64,
     growing: Mutex<()>,
@@ -373,7 +373,7 @@ struct Budget {
     nameless: Mutex<Vec<Weak<dyn DiskFile>>>,
 }
 
-impl Budget {
+impl DiskBudget {
     /// Runs `grow`, which extends `file` to at least `len` bytes, if the budget allows it.
     fn growing_to(
         &self,

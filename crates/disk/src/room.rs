@@ -7,18 +7,18 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Result of the last measurement.
-pub struct Room {
+pub struct DiskRoom {
     beyond_bytes: AtomicU64,
     spent: AtomicBool,
 }
 
-impl Default for Room {
-    fn default() -> Room {
-        Room { beyond_bytes: AtomicU64::new(Room::UNKNOWN), spent: AtomicBool::new(false) }
+impl Default for DiskRoom {
+    fn default() -> DiskRoom {
+        DiskRoom { beyond_bytes: AtomicU64::new(DiskRoom::UNKNOWN), spent: AtomicBool::new(false) }
     }
 }
 
-impl Room {
+impl DiskRoom {
     /// Value of `beyond_bytes` before the first measurement.
     pub const UNKNOWN: u64 = u64::MAX - 1;
 
@@ -27,7 +27,7 @@ impl Room {
     /// next file. If less than `needed_bytes` is free, `is_reserve_low` returns true.
     pub fn set(&self, available_bytes: u64, reserve_bytes: u64, needed_bytes: u64) {
         self.spent.store(available_bytes < needed_bytes, Ordering::Relaxed);
-        let beyond = available_bytes.saturating_sub(reserve_bytes).min(Room::UNKNOWN);
+        let beyond = available_bytes.saturating_sub(reserve_bytes).min(DiskRoom::UNKNOWN);
         self.beyond_bytes.store(beyond, Ordering::Relaxed);
     }
 

@@ -8,7 +8,7 @@ use std::os::unix::net::{self, UnixListener};
 use quire::internal::Listener;
 use quire_base::{Env, limits};
 
-use crate::failure::Failure;
+use crate::failure::ApiFailure;
 use crate::parked;
 
 const DEFAULT_PORT: u16 = 8080;
@@ -16,7 +16,7 @@ const DEFAULT_PORT: u16 = 8080;
 /// Attempts to find a free name.
 const NAMES_MAX: usize = 100;
 
-pub(crate) enum Bound {
+pub(crate) enum BoundSocket {
     Tcp(TcpListener),
     Abstract(UnixListener),
 }
@@ -27,13 +27,13 @@ pub(crate) fn with_port(address: &str) -> String {
     bare.map_or(address.to_owned(), |ip| SocketAddr::new(ip, DEFAULT_PORT).to_string())
 }
 
-impl Bound {
+impl BoundSocket {
     /// Also returns the address, with the chosen name for `@`.
-    pub(crate) fn at(address: &str) -> Result<(Bound, String), Failure> {
+    pub(crate) fn at(address: &str) -> Result<(BoundSocket, String), ApiFailure> {
         parked::free(address);
         let named = |name: &str| {
             let listener = UnixListener::bind_addr(&net::SocketAddr::from_abstract_name(name)?)?;
-            Ok((Bound::Abstract(listener), format!("@{name}")))
+            Ok((BoundSocket::Abstract(listener), format!("@{name}")))
         };
         // Linux's own names have five hexadecimal digits, too.
         let free = |_| named(&format!("{:05x}", Env::real().random.next_u64() >> 44)).ok();
@@ -41,25 +41,25 @@ impl Bound {
             Some("") => (0..NAMES_MAX).find_map(free).ok_or(io::ErrorKind::AddrInUse.into()),
             Some(name) => named(name),
             None => {
-                TcpListener::bind(with_port(address)).map(|it| (Bound::Tcp(it), address.into()))
+                TcpListener::bind(with_port(address)).map(|it| (BoundSocket::Tcp(it), address.into()))
             }
         };
         bound.map_err(|error| {
             let why = format!("cannot bind {address}: {error}");
             let is_misuse = error.kind() == io::ErrorKind::InvalidInput;
-            if is_misuse { Failure::Misuse(why) } else { Failure::Error(why) }
+            if is_misuse { ApiFailure::Misuse(why) } else { ApiFailure::Error(why) }
         })
     }
 
     /// Must run within a runtime.
     pub(crate) fn into_listener(self) -> io::Result<Listener> {
         Ok(match self {
-            Bound::Tcp(tcp) => {
+            BoundSocket::Tcp(tcp) => {
                 rustix::net::listen(&tcp, limits::CONNECTING_MAX)?;
                 tcp.set_nonblocking(true)?;
                 Listener::Tcp(tcp.try_into()?)
             }
-            Bound::Abstract(unix) => {
+            BoundSocket::Abstract(unix) => {
                 unix.set_nonblocking(true)?;
                 Listener::Unix(unix.try_into()?)
             }

@@ -27,7 +27,7 @@ use quire::internal::raft::connection::{NodeDial, prepare_tcp};
 use crate::bind::with_port;
 
 /// The function from `dqlite_node_set_connect_func`.
-pub(crate) type Connect = Arc<dyn Fn(&CStr) -> Option<OwnedFd> + Send + Sync>;
+pub(crate) type ConnectFn = Arc<dyn Fn(&CStr) -> Option<OwnedFd> + Send + Sync>;
 
 /// After a failed call, its address waits this many times as long as the call took.
 const BACKOFF: u32 = 3;
@@ -61,7 +61,7 @@ struct Queue {
     changed: Condvar,
 }
 
-pub(crate) struct Connector {
+pub(crate) struct HostDialer {
     /// The node's address, and where it listens.
     own: (String, String),
     /// `None` if the program has set no connect function.
@@ -69,9 +69,9 @@ pub(crate) struct Connector {
 }
 
 /// Dropping it waits for a running call, and ends the thread.
-pub(crate) struct Calls(Arc<Queue>, Option<JoinHandle<()>>);
+pub(crate) struct ConnectThread(Arc<Queue>, Option<JoinHandle<()>>);
 
-impl Drop for Calls {
+impl Drop for ConnectThread {
     fn drop(&mut self) {
         *self.0.peers.lock() = None;
         self.0.changed.notify_one();
@@ -79,22 +79,22 @@ impl Drop for Calls {
     }
 }
 
-impl Connector {
+impl HostDialer {
     pub(crate) fn start(
         own: (String, String),
-        connect: Option<Connect>,
-    ) -> io::Result<(Connector, Option<Calls>)> {
-        let Some(connect) = connect else { return Ok((Connector { own, queue: None }, None)) };
+        connect: Option<ConnectFn>,
+    ) -> io::Result<(HostDialer, Option<ConnectThread>)> {
+        let Some(connect) = connect else { return Ok((HostDialer { own, queue: None }, None)) };
         let queue =
             Arc::new(Queue { peers: Mutex::new(Some(BTreeMap::new())), ..Queue::default() });
         let of = queue.clone();
         let thread =
             Builder::new().name("quire-connect".into()).spawn(move || of.serve(&connect))?;
-        Ok((Connector { own, queue: Some(queue.clone()) }, Some(Calls(queue, Some(thread)))))
+        Ok((HostDialer { own, queue: Some(queue.clone()) }, Some(ConnectThread(queue, Some(thread)))))
     }
 }
 
-impl Dial for Connector {
+impl Dial for HostDialer {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
             match &self.queue {
@@ -147,7 +147,7 @@ impl Queue {
         receiver
     }
 
-    fn serve(&self, connect: &Connect) {
+    fn serve(&self, connect: &ConnectFn) {
         let mut guard = self.peers.lock();
         while let Some(peers) = guard.as_mut() {
             let wanted = peers.iter().filter(|(_, peer)| !peer.waiting.is_empty());
@@ -203,15 +203,15 @@ mod tests {
     use super::*;
 
     /// A connect function that names each address, and then waits to be told if the call succeeds.
-    fn host() -> (Arc<Queue>, Receiver<String>, Sender<bool>, Calls) {
+    fn host() -> (Arc<Queue>, Receiver<String>, Sender<bool>, ConnectThread) {
         let ((called, calls), (answer, answers)) = (channel(), channel());
         let answers = Mutex::new(answers);
-        let connect: Connect = Arc::new(move |address| {
+        let connect: ConnectFn = Arc::new(move |address| {
             called.send(address.to_str().unwrap().to_owned()).unwrap();
             let succeeds = answers.lock().recv() == Ok(true);
             succeeds.then(|| std::os::unix::net::UnixStream::pair().unwrap().0.into())
         });
-        let (connector, thread) = Connector::start(Default::default(), Some(connect)).unwrap();
+        let (connector, thread) = HostDialer::start(Default::default(), Some(connect)).unwrap();
         (connector.queue.unwrap(), calls, answer, thread.unwrap())
     }
 

@@ -2,20 +2,20 @@
 
 use quire::node::NodeError;
 
-pub(crate) enum Failure {
+pub(crate) enum ApiFailure {
     Error(String),
     /// The program has broken a rule of the interface.
     Misuse(String),
 }
 
-impl Failure {
-    pub(crate) fn misuse(why: &str) -> Failure {
-        Failure::Misuse(why.to_owned())
+impl ApiFailure {
+    pub(crate) fn misuse(why: &str) -> ApiFailure {
+        ApiFailure::Misuse(why.to_owned())
     }
 }
 
-impl From<NodeError> for Failure {
-    fn from(error: NodeError) -> Failure {
-        Failure::Error(error.to_string())
+impl From<NodeError> for ApiFailure {
+    fn from(error: NodeError) -> ApiFailure {
+        ApiFailure::Error(error.to_string())
     }
 }

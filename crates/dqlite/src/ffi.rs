@@ -18,7 +18,7 @@ use quire::internal::node::{HostDir, new_id};
 use quire::node::Config;
 use quire_base::{MemberInfo, Role};
 
-use crate::failure::Failure;
+use crate::failure::ApiFailure;
 use crate::handle::Handle;
 
 const OK: c_int = 0;
@@ -48,16 +48,16 @@ unsafe impl Sync for Text {}
 #[unsafe(export_name = "dqlite_version_string")]
 static VERSION_STRING: Text = Text(VERSION.1.as_ptr());
 
-fn call(node: Option<&Node>, work: impl FnOnce(&mut Handle) -> Result<(), Failure>) -> c_int {
+fn call(node: Option<&Node>, work: impl FnOnce(&mut Handle) -> Result<(), ApiFailure>) -> c_int {
     let Some(mut handle) = node.map(Mutex::lock) else { return MISUSE };
-    let panicked = |_| Err(Failure::Error("the library panicked: this is a bug".to_owned()));
+    let panicked = |_| Err(ApiFailure::Error("the library panicked: this is a bug".to_owned()));
     let done = catch_unwind(AssertUnwindSafe(|| work(&mut handle))).unwrap_or_else(panicked);
     let (code, why) = match done {
         Ok(()) => return OK,
-        Err(Failure::Error(why)) => (ERROR, why),
-        Err(Failure::Misuse(why)) => (MISUSE, why),
+        Err(ApiFailure::Error(why)) => (ERROR, why),
+        Err(ApiFailure::Misuse(why)) => (MISUSE, why),
     };
-    handle.note_failure(&why);
+    handle.record_failure(&why);
     code
 }
 
@@ -65,16 +65,16 @@ fn set(node: Option<&Node>, change: impl FnOnce(&mut Config)) -> c_int {
     call(node, |handle| handle.settings().map(change))
 }
 
-unsafe fn bytes<'a>(text: *const c_char) -> Result<&'a CStr, Failure> {
+unsafe fn bytes<'a>(text: *const c_char) -> Result<&'a CStr, ApiFailure> {
     // SAFETY: the caller passes NULL or a C string.
     (!text.is_null())
         .then(|| unsafe { CStr::from_ptr(text) })
-        .ok_or(Failure::misuse("a text is NULL"))
+        .ok_or(ApiFailure::misuse("a text is NULL"))
 }
 
-unsafe fn address<'a>(text: *const c_char) -> Result<&'a str, Failure> {
+unsafe fn address<'a>(text: *const c_char) -> Result<&'a str, ApiFailure> {
     // SAFETY: as above.
-    unsafe { bytes(text) }?.to_str().map_err(|_| Failure::misuse("an address is not UTF-8"))
+    unsafe { bytes(text) }?.to_str().map_err(|_| ApiFailure::misuse("an address is not UTF-8"))
 }
 
 #[unsafe(no_mangle)]
@@ -154,7 +154,7 @@ unsafe extern "C" fn dqlite_node_set_connect_func(
 ) -> c_int {
     let argument = argument.expose_provenance();
     call(node, |handle| {
-        let connect = connect.ok_or(Failure::misuse("the function is NULL"))?;
+        let connect = connect.ok_or(ApiFailure::misuse("the function is NULL"))?;
         handle.set_connect(Arc::new(move |to| {
             let (argument, mut fd) = (ptr::with_exposed_provenance_mut(argument), -1);
             // SAFETY: the host program lets any thread call its function. With 0, it gives a socket
@@ -221,7 +221,7 @@ extern "C" fn dqlite_node_set_snapshot_params_v2(
 ) -> c_int {
     call(node, |handle| match trailing >= threshold.max(4) && matches!(strategy, 0 | 1) {
         true => handle.settings().map(drop),
-        false => Err(Failure::misuse("dqlite allows no such parameters for snapshots")),
+        false => Err(ApiFailure::misuse("dqlite allows no such parameters for snapshots")),
     })
 }
 
@@ -243,9 +243,9 @@ without_effect! {
     dqlite_node_set_snapshot_compression(bool),
 }
 
-fn count_of<T>(members: *const T, count: c_int) -> Result<usize, Failure> {
+fn count_of<T>(members: *const T, count: c_int) -> Result<usize, ApiFailure> {
     let count = usize::try_from(count).ok().filter(|count| *count > 0 && !members.is_null());
-    count.ok_or(Failure::misuse("the list of members is empty"))
+    count.ok_or(ApiFailure::misuse("the list of members is empty"))
 }
 
 #[unsafe(no_mangle)]
@@ -262,7 +262,7 @@ unsafe extern "C" fn dqlite_node_recover(
             let address = unsafe { address(it.address) }?.to_owned();
             Ok(MemberInfo { id: it.id, address, role: Role::Voter })
         };
-        handle.recover(&members.iter().map(voter).collect::<Result<Vec<_>, Failure>>()?)
+        handle.recover(&members.iter().map(voter).collect::<Result<Vec<_>, ApiFailure>>()?)
     })
 }
 
@@ -272,7 +272,7 @@ unsafe extern "C" fn dqlite_node_recover_ext(
     mut next: *const u64,
     count: c_int,
 ) -> c_int {
-    let unknown = || Failure::misuse("a member has an unknown size, field or role");
+    let unknown = || ApiFailure::misuse("a member has an unknown size, field or role");
     call(node, |handle| {
         let mut members = Vec::new();
         for _ in 0..count_of(next, count)? {
@@ -300,7 +300,7 @@ extern "C" fn dqlite_node_describe_last_entry(
 ) -> c_int {
     call(node, |handle| {
         let (index, term) =
-            index.zip(term).ok_or(Failure::misuse("the pointer for a result is NULL"))?;
+            index.zip(term).ok_or(ApiFailure::misuse("the pointer for a result is NULL"))?;
         (*index, *term) = handle.last_entry()?;
         Ok(())
     })

@@ -9,10 +9,10 @@ use quire::node::Config;
 use quire::node::config::Timeouts;
 use quire_base::{MemberInfo, NodeId, address};
 
-use crate::bind::Bound;
-use crate::connect::Connect;
-use crate::failure::Failure;
-use crate::running::Running;
+use crate::bind::BoundSocket;
+use crate::connect::ConnectFn;
+use crate::failure::ApiFailure;
+use crate::running::NodeThread;
 
 /// Names the directory of the control socket. The commands read the same variable.
 const CONTROL: &str = "QUIRE_CONTROL";
@@ -22,9 +22,9 @@ pub(crate) struct Handle {
     config: Config,
     bind_address: Option<CString>,
     /// The socket of `bind_address`, until the start.
-    bound: Option<Bound>,
-    connect: Option<Connect>,
-    running: Option<Running>,
+    bound: Option<BoundSocket>,
+    connect: Option<ConnectFn>,
+    running: Option<NodeThread>,
     last_failure: CString,
 }
 
@@ -35,17 +35,17 @@ impl Handle {
         Handle { dir, config, bind_address, bound, connect, running, last_failure }
     }
 
-    pub(crate) fn check_arguments(&self) -> Result<(), Failure> {
+    pub(crate) fn check_arguments(&self) -> Result<(), ApiFailure> {
         if self.config.id == Some(0) {
-            return Err(Failure::misuse("no node has the id 0"));
+            return Err(ApiFailure::misuse("no node has the id 0"));
         }
         if !self.dir.path().is_dir() {
-            return Err(Failure::Error(format!("{} is no directory", self.dir.path().display())));
+            return Err(ApiFailure::Error(format!("{} is no directory", self.dir.path().display())));
         }
-        address::check_opaque(&self.config.address).map_err(Failure::Misuse)
+        address::check_opaque(&self.config.address).map_err(ApiFailure::Misuse)
     }
 
-    pub(crate) fn note_failure(&mut self, why: &str) {
+    pub(crate) fn record_failure(&mut self, why: &str) {
         self.last_failure = CString::new(why).unwrap_or_default();
     }
 
@@ -53,17 +53,17 @@ impl Handle {
         &self.last_failure
     }
 
-    pub(crate) fn settings(&mut self) -> Result<&mut Config, Failure> {
+    pub(crate) fn settings(&mut self) -> Result<&mut Config, ApiFailure> {
         match self.running {
-            Some(_) => Err(Failure::misuse("the node runs: stop it first")),
+            Some(_) => Err(ApiFailure::misuse("the node runs: stop it first")),
             None => Ok(&mut self.config),
         }
     }
 
-    pub(crate) fn bind(&mut self, address: &str) -> Result<(), Failure> {
+    pub(crate) fn bind(&mut self, address: &str) -> Result<(), ApiFailure> {
         self.settings()?;
         self.bound = None;
-        let (bound, name) = Bound::at(address)?;
+        let (bound, name) = BoundSocket::at(address)?;
         (self.bound, self.bind_address) = (Some(bound), CString::new(name).ok());
         Ok(())
     }
@@ -72,15 +72,15 @@ impl Handle {
         self.bind_address.as_deref()
     }
 
-    pub(crate) fn set_connect(&mut self, connect: Connect) -> Result<(), Failure> {
+    pub(crate) fn set_connect(&mut self, connect: ConnectFn) -> Result<(), ApiFailure> {
         self.settings()?;
         self.connect = Some(connect);
         Ok(())
     }
 
-    pub(crate) fn set_latency(&mut self, latency: Duration) -> Result<(), Failure> {
+    pub(crate) fn set_latency(&mut self, latency: Duration) -> Result<(), ApiFailure> {
         if !(Duration::from_millis(1)..=Duration::from_secs(3600)).contains(&latency) {
-            return Err(Failure::misuse("a latency is from 1 ms to an hour"));
+            return Err(ApiFailure::misuse("a latency is from 1 ms to an hour"));
         }
         let (timeouts, least) = (&mut self.settings()?.timeouts, Timeouts::default());
         timeouts.heartbeat = least.heartbeat.max(latency * 3 / 2);
@@ -91,7 +91,7 @@ impl Handle {
         Ok(())
     }
 
-    pub(crate) fn start(&mut self) -> Result<(), Failure> {
+    pub(crate) fn start(&mut self) -> Result<(), ApiFailure> {
         let mut config = self.read_environment()?;
         if let Some(hosted) = &mut config.hosted {
             hosted.control_dir = control_dir(self.dir.path())?;
@@ -99,41 +99,41 @@ impl Handle {
         let named = self.bind_address().map(CStr::to_string_lossy);
         let at = named.map_or(config.address.clone(), |it| it.into_owned());
         let (bound, at) =
-            self.bound.take().map_or_else(|| Bound::at(&at), |it| Ok((it, at.clone())))?;
+            self.bound.take().map_or_else(|| BoundSocket::at(&at), |it| Ok((it, at.clone())))?;
         self.running =
-            Some(Running::start(self.dir.clone(), config, bound, at, self.connect.clone())?);
+            Some(NodeThread::start(self.dir.clone(), config, bound, at, self.connect.clone())?);
         Ok(())
     }
 
-    pub(crate) fn hand_over(&mut self) -> Result<(), Failure> {
-        self.running.as_ref().ok_or(Failure::misuse("the node does not run"))?.hand_over()
+    pub(crate) fn hand_over(&mut self) -> Result<(), ApiFailure> {
+        self.running.as_ref().ok_or(ApiFailure::misuse("the node does not run"))?.hand_over()
     }
 
-    pub(crate) fn stop(&mut self) -> Result<(), Failure> {
-        self.running.take().ok_or(Failure::misuse("the node does not run"))?.stop()
+    pub(crate) fn stop(&mut self) -> Result<(), ApiFailure> {
+        self.running.take().ok_or(ApiFailure::misuse("the node does not run"))?.stop()
     }
 
-    pub(crate) fn recover(&mut self, members: &[MemberInfo]) -> Result<(), Failure> {
+    pub(crate) fn recover(&mut self, members: &[MemberInfo]) -> Result<(), ApiFailure> {
         self.read_environment()?;
         // go-dqlite shows only the code of this failure.
         Ok(self.dir.recover(members).inspect_err(|error| tracing::error!(%error, "no recovery"))?)
     }
 
     /// Returns its index and its term.
-    pub(crate) fn last_entry(&mut self) -> Result<(u64, u64), Failure> {
+    pub(crate) fn last_entry(&mut self) -> Result<(u64, u64), ApiFailure> {
         self.settings()?;
         Ok(self.dir.last_entry()?.map_or((0, 0), |last| (last.index, last.term)))
     }
 
     /// Returns the program's settings with the `QUIRE_` variables on top, and starts logging by
     /// them.
-    fn read_environment(&mut self) -> Result<Config, Failure> {
+    fn read_environment(&mut self) -> Result<Config, ApiFailure> {
         let mut config = self.settings()?.clone();
         // The program's other variables need not be UTF-8.
         let text = |text: OsString| text.to_string_lossy().into_owned();
         let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
         let applied = config.apply_hosted_environment(environment);
-        let ignored = applied.map_err(|error| Failure::Error(error.to_string()))?;
+        let ignored = applied.map_err(|error| ApiFailure::Error(error.to_string()))?;
 
         // Only a wrong level fails here, and that was checked above.
         let _ = quire_cli::logging::start(&config.log);
@@ -147,10 +147,10 @@ impl Handle {
     }
 }
 
-fn control_dir(data: &Path) -> Result<Option<PathBuf>, Failure> {
+fn control_dir(data: &Path) -> Result<Option<PathBuf>, ApiFailure> {
     let Some(dir) = std::env::var_os(CONTROL).filter(|it| !it.is_empty()) else { return Ok(None) };
     let dir = PathBuf::from(dir);
-    let wrong = |why: String| Failure::Error(format!("{CONTROL}={}: {why}", dir.display()));
+    let wrong = |why: String| ApiFailure::Error(format!("{CONTROL}={}: {why}", dir.display()));
     let existing = dir.ancestors().find_map(|it| it.canonicalize().ok());
     if existing.zip(data.canonicalize().ok()).is_some_and(|(it, data)| it.starts_with(data)) {
         // LXD copies that directory while it runs, and would fail at a socket.

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::bind::Bound;
+use crate::bind::BoundSocket;
 
 const KEPT_MAX: usize = 8;
 
@@ -23,10 +23,10 @@ const KEPT_MAX: usize = 8;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// The thread ends at its first failure after the sender is dropped.
-type Kept = (ParkedListener, Sender<()>, JoinHandle<()>);
+type ParkedEntry = (ParkedListener, Sender<()>, JoinHandle<()>);
 
 /// The oldest is the first.
-static KEPT: Mutex<VecDeque<Kept>> = Mutex::new(VecDeque::new());
+static KEPT: Mutex<VecDeque<ParkedEntry>> = Mutex::new(VecDeque::new());
 
 pub(crate) struct ParkedListener {
     address: String,
@@ -34,11 +34,11 @@ pub(crate) struct ParkedListener {
 }
 
 impl ParkedListener {
-    pub(crate) fn of(bound: &Bound, address: &str) -> Option<ParkedListener> {
+    pub(crate) fn of(bound: &BoundSocket, address: &str) -> Option<ParkedListener> {
         let is_chosen =
             |name: &&str| name.len() == 5 && name.bytes().all(|it| it.is_ascii_hexdigit());
         address.strip_prefix('@').filter(is_chosen)?;
-        let Bound::Abstract(listener) = bound else { return None };
+        let BoundSocket::Abstract(listener) = bound else { return None };
         Some(ParkedListener { address: address.to_owned(), listener: listener.try_clone().ok()? })
     }
 
@@ -69,7 +69,7 @@ pub(crate) fn free(address: &str) {
     at.and_then(|at| kept.remove(at)).map(end);
 }
 
-fn end((parked, goes_on, thread): Kept) -> Option<()> {
+fn end((parked, goes_on, thread): ParkedEntry) -> Option<()> {
     drop(goes_on);
     // This fails the thread's `accept`.
     rustix::net::shutdown(&parked.listener, rustix::net::Shutdown::Both).ok()?;

@@ -7,33 +7,33 @@ use std::thread::{Builder, JoinHandle};
 use tokio::sync::mpsc as orders;
 
 use quire::internal::node::HostDir;
-use quire::internal::raft::names::{Lookup, SystemLookup};
+use quire::internal::raft::names::{NameService, SystemNameService};
 use quire::node::{Config, Node};
 
-use crate::bind::Bound;
-use crate::connect::{Connect, Connector};
-use crate::failure::Failure;
+use crate::bind::BoundSocket;
+use crate::connect::{ConnectFn, HostDialer};
+use crate::failure::ApiFailure;
 use crate::parked::ParkedListener;
 use crate::signals::block_signals;
 
 /// Gets a message when the start or the handover is done.
-type Done = mpsc::SyncSender<()>;
+type DoneSender = mpsc::SyncSender<()>;
 
-pub(crate) struct Running {
+pub(crate) struct NodeThread {
     /// Dropping it stops the node.
-    handovers: orders::Sender<Done>,
+    handovers: orders::Sender<DoneSender>,
     thread: JoinHandle<Result<(), String>>,
 }
 
-impl Running {
+impl NodeThread {
     /// `bound` listens at `bind_address`.
     pub(crate) fn start(
         dir: HostDir,
         config: Config,
-        bound: Bound,
+        bound: BoundSocket,
         bind_address: String,
-        connect: Option<Connect>,
-    ) -> Result<Running, Failure> {
+        connect: Option<ConnectFn>,
+    ) -> Result<NodeThread, ApiFailure> {
         let ((started, has_started), (handovers, asked)) =
             (mpsc::sync_channel(1), orders::channel(1));
         let run = move || {
@@ -43,8 +43,8 @@ impl Running {
             let parked = ParkedListener::of(&bound, &bind_address);
             let own = (config.address.clone(), bind_address);
             // The program's connect function gets each address as the host has written it.
-            let lookup = connect.is_none().then(|| Arc::new(SystemLookup) as Arc<dyn Lookup>);
-            let (connector, _calls) = Connector::start(own, connect).map_err(text)?;
+            let lookup = connect.is_none().then(|| Arc::new(SystemNameService) as Arc<dyn NameService>);
+            let (connector, _calls) = HostDialer::start(own, connect).map_err(text)?;
             runtime.map_err(text)?.block_on(async {
                 let listener = bound.into_listener().map_err(text)?;
                 let node = dir.start(config, listener, Arc::new(connector), lookup).await;
@@ -56,31 +56,31 @@ impl Running {
             })
         };
         let thread = Builder::new().name("quire-host".to_owned()).spawn(run);
-        let thread = thread.map_err(|error| Failure::Error(format!("no thread: {error}")))?;
-        let running = Running { handovers, thread };
+        let thread = thread.map_err(|error| ApiFailure::Error(format!("no thread: {error}")))?;
+        let running = NodeThread { handovers, thread };
         match has_started.recv() {
             Ok(()) => Ok(running),
-            Err(_) => running.stop().and(Err(Failure::Error("the node did not start".to_owned()))),
+            Err(_) => running.stop().and(Err(ApiFailure::Error("the node did not start".to_owned()))),
         }
     }
 
-    pub(crate) fn hand_over(&self) -> Result<(), Failure> {
+    pub(crate) fn hand_over(&self) -> Result<(), ApiFailure> {
         let (done, is_done) = mpsc::sync_channel(1);
         // After an error, `done` is gone.
         let _ = self.handovers.try_send(done);
-        is_done.recv().map_err(|_| Failure::Error("an error has ended the node".to_owned()))
+        is_done.recv().map_err(|_| ApiFailure::Error("an error has ended the node".to_owned()))
     }
 
-    pub(crate) fn stop(self) -> Result<(), Failure> {
+    pub(crate) fn stop(self) -> Result<(), ApiFailure> {
         drop(self.handovers);
         let panicked = |_| Err("the node panicked: this is a bug".to_owned());
-        self.thread.join().unwrap_or_else(panicked).map_err(Failure::Error)
+        self.thread.join().unwrap_or_else(panicked).map_err(ApiFailure::Error)
     }
 }
 
 /// Stops the node when the program asks, or after a fatal error. Clients then look for another
 /// member.
-async fn watch(node: Node, mut handovers: orders::Receiver<Done>) -> Result<(), String> {
+async fn watch(node: Node, mut handovers: orders::Receiver<DoneSender>) -> Result<(), String> {
     let ended = loop {
         tokio::select! {
             biased;

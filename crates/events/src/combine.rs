@@ -16,7 +16,7 @@ use crate::limits::PAGE_BYTES_MAX;
 const QUEUED_MAX: usize = 1024;
 
 /// A log or a data store, which can commit several writes in one transaction.
-pub(crate) trait Target: Send + Sync + 'static {
+pub(crate) trait GroupCommitter: Send + Sync + 'static {
     /// An event or an operation. A write is a list of them.
     type Item: Send + Sync;
     type Output: Send;
@@ -37,26 +37,26 @@ pub(crate) trait Target: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Vec<Self::Output>, Self::Error>> + Send;
 }
 
-type Answer<T> = oneshot::Sender<Result<<T as Target>::Output, <T as Target>::Error>>;
-type Waiting<T> = (Vec<<T as Target>::Item>, Answer<T>);
+type ResultSender<T> = oneshot::Sender<Result<<T as GroupCommitter>::Output, <T as GroupCommitter>::Error>>;
+type WaitingWrite<T> = (Vec<<T as GroupCommitter>::Item>, ResultSender<T>);
 
 /// The queue of a task that writes. The task ends after the last clone is dropped.
-pub(crate) struct Combiner<T: Target>(mpsc::Sender<Waiting<T>>);
+pub(crate) struct Combiner<T: GroupCommitter>(mpsc::Sender<WaitingWrite<T>>);
 
-impl<T: Target> Clone for Combiner<T> {
+impl<T: GroupCommitter> Clone for Combiner<T> {
     fn clone(&self) -> Combiner<T> {
         Combiner(self.0.clone())
     }
 }
 
-impl<T: Target> Combiner<T> {
+impl<T: GroupCommitter> Combiner<T> {
     pub(crate) fn spawn(target: T) -> Combiner<T> {
         let (sender, mut queue) = mpsc::channel(QUEUED_MAX);
         tokio::spawn(async move {
             let mut waiting = Vec::new();
             while queue.recv_many(&mut waiting, QUEUED_MAX).await > 0 {
                 // A caller that has given up before its turn wants no write.
-                waiting.retain(|(_, answer): &Waiting<T>| !answer.is_closed());
+                waiting.retain(|(_, answer): &WaitingWrite<T>| !answer.is_closed());
                 // The groups run together. Otherwise their time limits would add up in an outage.
                 let mut groups = Vec::new();
                 while !waiting.is_empty() {
@@ -79,9 +79,9 @@ impl<T: Target> Combiner<T> {
 }
 
 /// Returns how many of the first writes fit into one transaction. The first one always does.
-fn group_size<T: Target>(waiting: &[Waiting<T>]) -> usize {
+fn group_size<T: GroupCommitter>(waiting: &[WaitingWrite<T>]) -> usize {
     let (mut items, mut bytes) = (0, 0);
-    let fits = |(write, _): &&Waiting<T>| {
+    let fits = |(write, _): &&WaitingWrite<T>| {
         items += write.len();
         bytes += write.iter().map(T::bytes).sum::<usize>();
         items <= T::ITEMS_MAX && bytes <= PAGE_BYTES_MAX
@@ -90,11 +90,11 @@ fn group_size<T: Target>(waiting: &[Waiting<T>]) -> usize {
 }
 
 /// Commits a group, and answers its callers. An answer to a caller that has given up is dropped.
-async fn commit_group<T: Target>(target: &T, writes: Vec<Vec<T::Item>>, answers: Vec<Answer<T>>) {
+async fn commit_group<T: GroupCommitter>(target: &T, writes: Vec<Vec<T::Item>>, answers: Vec<ResultSender<T>>) {
     match target.commit(&writes).await {
         Ok(outputs) => zip(answers, outputs).for_each(|(answer, it)| drop(answer.send(Ok(it)))),
         Err(error) if writes.len() > 1 && T::is_refusal(&error) => {
-            let alone = |(answer, write): (Answer<T>, _)| async move {
+            let alone = |(answer, write): (ResultSender<T>, _)| async move {
                 let result = target.commit(&[write]).await;
                 drop(answer.send(result.map(|mut outputs| outputs.remove(0))));
             };

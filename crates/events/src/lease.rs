@@ -157,23 +157,23 @@ pub enum Loss {
 
 /// An ownership. A task renews it. After a drop without [`Lease::release`], the lease expires.
 pub struct Lease {
-    held: Arc<Held>,
+    held: Arc<Ownership>,
     renewals: AbortHandle,
 }
 
-struct Held {
+struct Ownership {
     db: Arc<dyn Database>,
     fence: Fence,
     ttl: Duration,
     clock: Arc<dyn Clock>,
-    renewed: Mutex<Renewed>,
+    renewed: Mutex<LastRenewal>,
     /// If set, failed renewals do not end the lease. Only a takeover by another owner does.
-    is_patient: AtomicBool,
+    outlasts_outages: AtomicBool,
     /// The first reason of the loss. It never changes afterwards.
     loss: watch::Sender<Option<Loss>>,
 }
 
-struct Renewed {
+struct LastRenewal {
     /// Start of the last successful renewal, on the monotonic clock.
     at: Duration,
     /// Error of the last attempt since then.
@@ -203,9 +203,9 @@ impl Lease {
                 break (at, fence);
             }
         };
-        let is_patient = AtomicBool::new(false);
-        let (renewed, loss) = (Mutex::new(Renewed { at, error: None }), watch::Sender::default());
-        let held = Arc::new(Held { db, fence, ttl, clock, renewed, is_patient, loss });
+        let outlasts_outages = AtomicBool::new(false);
+        let (renewed, loss) = (Mutex::new(LastRenewal { at, error: None }), watch::Sender::default());
+        let held = Arc::new(Ownership { db, fence, ttl, clock, renewed, outlasts_outages, loss });
         let renewals = tokio::spawn(held.clone().keep_renewed()).abort_handle();
         Ok(Some(Lease { held, renewals }))
     }
@@ -229,13 +229,13 @@ impl Lease {
     }
 
     /// Records that a write was refused at the fence. Returns the reason of the loss.
-    pub fn note_fenced(&self) -> Loss {
+    pub fn mark_fenced(&self) -> Loss {
         self.held.lose(Loss::Expired)
     }
 
     /// Keeps the lease through outages, for an owner that checks the fence in every effect.
     pub(crate) fn outlast_outages(&self) {
-        self.held.is_patient.store(true, Ordering::Relaxed);
+        self.held.outlasts_outages.store(true, Ordering::Relaxed);
     }
 
     /// Ends the ownership for this reason, unless it has ended. Returns the first reason.
@@ -246,7 +246,7 @@ impl Lease {
     /// Gives the lease up, so that another owner need not wait. A later owner is not disturbed.
     pub async fn release(self) -> Result<(), DbError> {
         self.renewals.abort();
-        let Held { db, fence, ttl, clock, .. } = &*self.held;
+        let Ownership { db, fence, ttl, clock, .. } = &*self.held;
         let id = WriteId::random();
         tokio::select! {
             biased;
@@ -331,14 +331,14 @@ impl Drop for Lease {
     }
 }
 
-impl Held {
+impl Ownership {
     /// Returns the time at which the owner stops, on the monotonic clock.
     fn deadline(&self) -> Duration {
         self.renewed.lock().at + self.ttl * 3 / 4
     }
 
     fn loss(&self) -> Option<Loss> {
-        if !self.is_patient.load(Ordering::Relaxed) && self.clock.monotonic() >= self.deadline() {
+        if !self.outlasts_outages.load(Ordering::Relaxed) && self.clock.monotonic() >= self.deadline() {
             let error = self.renewed.lock().error.clone();
             return Some(self.lose(error.map_or(Loss::Expired, Loss::RenewalFailed)));
         }
@@ -358,12 +358,12 @@ impl Held {
         why
     }
 
-    async fn keep_renewed(self: Arc<Held>) {
+    async fn keep_renewed(self: Arc<Ownership>) {
         while self.loss().is_none() {
-            let is_patient = self.is_patient.load(Ordering::Relaxed);
+            let outlasts_outages = self.outlasts_outages.load(Ordering::Relaxed);
             tokio::select! {
                 biased;
-                () = self.clock.sleep_until(self.deadline()), if !is_patient => {}
+                () = self.clock.sleep_until(self.deadline()), if !outlasts_outages => {}
                 () = self.renew_when_due() => {}
             }
         }
@@ -380,7 +380,7 @@ impl Held {
             let (at, now) = (self.clock.monotonic(), now_of(&*self.clock));
             let renew = self.fence.renewal(self.db.dialect(), now, self.ttl);
             match self.db.write_new(renew).await {
-                Ok(_) => return *self.renewed.lock() = Renewed { at, error: None },
+                Ok(_) => return *self.renewed.lock() = LastRenewal { at, error: None },
                 Err(DbError::Unmet { .. }) => return drop(self.lose(Loss::Expired)),
                 Err(error) => self.renewed.lock().error = Some(error),
             }

@@ -76,14 +76,14 @@ pub(crate) struct Poisons {
 }
 
 /// What operators have asked for.
-pub(crate) struct Orders {
+pub(crate) struct OperatorRequests {
     pub(crate) skipped: BTreeSet<u64>,
     /// Parked events to try again.
     pub(crate) due: Vec<Poison>,
 }
 
 /// An attempt that has failed.
-pub(crate) struct Attempt<'a> {
+pub(crate) struct FailedAttempt<'a> {
     pub(crate) part: &'a str,
     pub(crate) position: u64,
     pub(crate) kind: &'a str,
@@ -133,13 +133,13 @@ impl Poisons {
         self.row(poison).bind(sql.to_owned()).bind(storable(&error.to_string()))
     }
 
-    pub(crate) async fn orders(&self, db: &dyn Database) -> Result<Orders, DbError> {
+    pub(crate) async fn orders(&self, db: &dyn Database) -> Result<OperatorRequests, DbError> {
         let sql = format!(
             "SELECT {COLUMNS}, locked FROM ev_checkpoint \
              WHERE name IN (?1, ?2) AND (name = ?1 OR locked = 1) ORDER BY position"
         );
         let query = Statement::new(sql).bind(self.name(State::Skipped));
-        let mut orders = Orders { skipped: BTreeSet::new(), due: Vec::new() };
+        let mut orders = OperatorRequests { skipped: BTreeSet::new(), due: Vec::new() };
         for mut row in db.read_all(query.bind(self.name(State::Parked))).await? {
             match row.take::<i64>(4)? {
                 0 => _ = orders.skipped.insert(row.take(0)?),
@@ -154,10 +154,10 @@ impl Poisons {
     pub(crate) async fn judge(
         &self,
         db: &dyn Database,
-        attempt: Attempt<'_>,
+        attempt: FailedAttempt<'_>,
         park_after: u32,
     ) -> Result<(Poison, bool), DbError> {
-        let Attempt { part, position, kind, error } = attempt;
+        let FailedAttempt { part, position, kind, error } = attempt;
         let sql = "SELECT (SELECT scanned_to FROM ev_checkpoint WHERE name = ?1 AND part = ?2 AND \
                    position = ?3), (SELECT COUNT(*) FROM ev_checkpoint WHERE name = ?4)";
         let query = Statement::new(sql).bind(self.name(State::Stopped)).bind(part).bind(position);

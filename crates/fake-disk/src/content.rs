@@ -30,7 +30,7 @@ impl Content {
         let got = out.len().min(self.len - start);
         let mut done = 0;
         while done < got {
-            let (block, within) = place(start + done);
+            let (block, within) = block_and_offset(start + done);
             let n = (BLOCK_BYTES - within).min(got - done);
             let into = &mut out[done..done + n];
             match &self.blocks[block] {
@@ -48,7 +48,7 @@ impl Content {
         }
         let mut done = 0;
         while done < data.len() {
-            let (block, within) = place(offset + done);
+            let (block, within) = block_and_offset(offset + done);
             let n = (BLOCK_BYTES - within).min(data.len() - done);
             let from = &data[done..done + n];
             match &mut self.blocks[block] {
@@ -66,7 +66,7 @@ impl Content {
     pub(super) fn resize(&mut self, len: usize) {
         self.len = len;
         self.blocks.resize(len.div_ceil(BLOCK_BYTES), None);
-        let (_, within) = place(len);
+        let (_, within) = block_and_offset(len);
         if within > 0
             && let Some(Some(last)) = self.blocks.last_mut()
         {
@@ -89,7 +89,7 @@ impl From<&[u8]> for Content {
     }
 }
 
-fn place(offset: usize) -> (usize, usize) {
+fn block_and_offset(offset: usize) -> (usize, usize) {
     (offset / BLOCK_BYTES, offset % BLOCK_BYTES)
 }
 

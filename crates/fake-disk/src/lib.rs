@@ -29,34 +29,34 @@ use parking_lot::{Condvar, Mutex};
 use self::state::{InodeId, Op, State};
 use quire_disk::{Disk, DiskFile, SqliteLock};
 
-/// Number of recorded calls between two saved states (`Inner::marks`). `after_cut` replays the
+/// Number of recorded calls between two saved states (`Inner::saved_states`). `after_cut` replays the
 /// calls since the nearest saved state. Damaging a file (as `flip` does) drops all saved states,
 /// and `after_cut` then replays from the first call.
-const CALLS_BETWEEN_MARKS: usize = 64;
+const CALLS_BETWEEN_SAVES: usize = 64;
 
 /// Effect of a power cut on unsynced changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cut {
+pub enum PowerCut {
     Lose,
     Keep,
     /// This seed decides which writes are lost, kept or torn, and which directory changes are kept.
     Random(u64),
 }
 
-impl Cut {
+impl PowerCut {
     /// Seed 0 loses everything, seed 1 keeps everything, and every other seed is random.
-    pub fn from_seed(seed: u64) -> Cut {
+    pub fn from_seed(seed: u64) -> PowerCut {
         match seed {
-            0 => Cut::Lose,
-            1 => Cut::Keep,
-            seed => Cut::Random(seed),
+            0 => PowerCut::Lose,
+            1 => PowerCut::Keep,
+            seed => PowerCut::Random(seed),
         }
     }
 }
 
 /// Error of a failing call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum DiskFault {
     /// EIO. A failed write still writes the first half of its data. After a failed sync, the file's
     /// unsynced writes stay unsynced, even if a later sync succeeds.
     Io,
@@ -79,19 +79,19 @@ struct Inner {
     state: State,
     initial: State,
     history: Option<Vec<Op>>,
-    /// Copies of `state`, one after every `CALLS_BETWEEN_MARKS` calls of `history`. With them
+    /// Copies of `state`, one after every `CALLS_BETWEEN_SAVES` calls of `history`. With them
     /// `after_cut` need not replay all calls.
-    marks: Vec<State>,
+    saved_states: Vec<State>,
     /// Value of `count` at each call of `history`.
     ticks: Vec<u64>,
     /// Number of mutating calls of all disks that share this counter.
     count: Arc<AtomicU64>,
     /// Number of mutating calls, failed ones included.
     calls: u64,
-    faults: BTreeMap<u64, Fault>,
-    fault_from: Option<(u64, Fault)>,
+    faults: BTreeMap<u64, DiskFault>,
+    fault_from: Option<(u64, DiskFault)>,
     reads: u64,
-    read_faults: BTreeMap<u64, Fault>,
+    read_faults: BTreeMap<u64, DiskFault>,
     bytes_max: Option<u64>,
     files_max: usize,
     /// Number of calls that failed because `files_max` files were open.
@@ -163,24 +163,24 @@ impl FakeDisk {
     }
 
     /// Returns a copy of the disk, as if the power had failed after `n` mutating calls. For `seed`
-    /// see [`Cut::from_seed`]. A disk that records no calls is cut at its present state.
+    /// see [`PowerCut::from_seed`]. A disk that records no calls is cut at its present state.
     pub fn after_cut(&self, n: u64, seed: u64) -> FakeDisk {
         let inner = self.shared.inner.lock();
         let Some(history) = &inner.history else {
-            return FakeDisk::from_state(inner.state.after_cut(Cut::from_seed(seed)), false);
+            return FakeDisk::from_state(inner.state.after_cut(PowerCut::from_seed(seed)), false);
         };
         let n = usize::try_from(n).unwrap_or(usize::MAX).min(history.len());
-        let mark = (n / CALLS_BETWEEN_MARKS).min(inner.marks.len());
-        let last = mark.checked_sub(1).and_then(|last| inner.marks.get(last));
+        let saved = (n / CALLS_BETWEEN_SAVES).min(inner.saved_states.len());
+        let last = saved.checked_sub(1).and_then(|last| inner.saved_states.get(last));
         let mut state = last.unwrap_or(&inner.initial).clone();
-        for op in &history[mark * CALLS_BETWEEN_MARKS..n] {
+        for op in &history[saved * CALLS_BETWEEN_SAVES..n] {
             state.apply(op);
         }
-        FakeDisk::from_state(state.after_cut(Cut::from_seed(seed)), true)
+        FakeDisk::from_state(state.after_cut(PowerCut::from_seed(seed)), true)
     }
 
     /// Returns a copy of the disk, as if the power failed now.
-    pub fn cut(&self, cut: Cut) -> FakeDisk {
+    pub fn cut(&self, cut: PowerCut) -> FakeDisk {
         let inner = self.shared.inner.lock();
         FakeDisk::from_state(inner.state.after_cut(cut), inner.history.is_some())
     }
@@ -192,18 +192,18 @@ impl FakeDisk {
     }
 
     /// Makes the `n`-th mutating call fail, counted from 0.
-    pub fn fail_call(&self, n: u64, fault: Fault) {
+    pub fn fail_call(&self, n: u64, fault: DiskFault) {
         self.shared.inner.lock().faults.insert(n, fault);
     }
 
     /// Makes the `n`-th mutating call and all later ones fail.
-    pub fn fail_from(&self, n: u64, fault: Fault) {
+    pub fn fail_from(&self, n: u64, fault: DiskFault) {
         self.shared.inner.lock().fault_from = Some((n, fault));
     }
 
     /// Makes the `n`-th read fail with EIO, counted from 0.
     pub fn fail_read(&self, n: u64) {
-        self.shared.inner.lock().read_faults.insert(n, Fault::Io);
+        self.shared.inner.lock().read_faults.insert(n, DiskFault::Io);
     }
 
     pub fn heal(&self) {
@@ -306,8 +306,8 @@ impl FakeDisk {
         let mut inner = self.shared.inner.lock();
         let inode = inner.state.lookup(path)?;
         inner.state.damage(inode, change);
-        let Inner { initial, history, marks, .. } = &mut *inner;
-        marks.clear();
+        let Inner { initial, history, saved_states, .. } = &mut *inner;
+        saved_states.clear();
         if history.is_some()
             && let Ok(inode) = initial.lookup(path)
         {
@@ -379,11 +379,11 @@ impl FakeDisk {
     }
 }
 
-impl Fault {
+impl DiskFault {
     fn error(self) -> io::Error {
         match self {
-            Fault::Io => io::Error::other("input/output error (planned)"),
-            Fault::Full => io::Error::new(io::ErrorKind::StorageFull, "disk full (planned)"),
+            DiskFault::Io => io::Error::other("input/output error (planned)"),
+            DiskFault::Full => io::Error::new(io::ErrorKind::StorageFull, "disk full (planned)"),
         }
     }
 }
@@ -402,16 +402,16 @@ impl Inner {
         let Some(history) = &mut self.history else { return };
         history.push(op);
         self.ticks.push(tick);
-        if history.len() == (self.marks.len() + 1) * CALLS_BETWEEN_MARKS {
-            self.marks.push(self.state.clone());
+        if history.len() == (self.saved_states.len() + 1) * CALLS_BETWEEN_SAVES {
+            self.saved_states.push(self.state.clone());
         }
     }
 
     /// Applies and records the partial effect of a failed call, such as half of a write.
-    fn record_failed(&mut self, op: Op, fault: Fault) {
+    fn record_failed(&mut self, op: Op, fault: DiskFault) {
         let left = match (op, fault) {
             (Op::Sync { inode }, _) => Op::SyncFailed { inode },
-            (Op::Write { inode, offset, data }, Fault::Io) => {
+            (Op::Write { inode, offset, data }, DiskFault::Io) => {
                 Op::Write { inode, offset, data: data[..data.len() / 2].into() }
             }
             _ => Op::Nothing,

@@ -8,7 +8,7 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-use super::Cut;
+use super::PowerCut;
 use super::content::{Content, EMPTY};
 use quire_base::{Randomness, SplitMix};
 
@@ -46,8 +46,8 @@ impl fmt::Display for Op {
 
 /// Change of a file's content that was not durable when it was made.
 #[derive(Clone)]
-struct Change {
-    what: What,
+struct UnsyncedChange {
+    edit: ContentEdit,
     /// True when a sync has made this change durable. Normally a sync empties `Inode::changes`. But
     /// if the list has a `given_up` change, all changes stay in it and only this flag is set. A
     /// power cut can then replay the synced and the failed changes in their original order.
@@ -57,7 +57,7 @@ struct Change {
 }
 
 #[derive(Clone)]
-enum What {
+enum ContentEdit {
     Write { offset: u64, data: Arc<[u8]> },
     SetLen { len: u64 },
 }
@@ -66,24 +66,24 @@ enum What {
 struct Inode {
     content: Content,
     durable: Content,
-    changes: Vec<Change>,
+    changes: Vec<UnsyncedChange>,
 }
 
 #[derive(Clone, Default)]
 struct Directory {
-    names: BTreeMap<String, Node>,
-    durable: BTreeMap<String, Node>,
-    changes: Vec<Names>,
+    names: BTreeMap<String, DirectoryEntry>,
+    durable: BTreeMap<String, DirectoryEntry>,
+    changes: Vec<NameChanges>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Node {
+enum DirectoryEntry {
     File(InodeId),
     Directory,
 }
 
 /// One unsynced change of a directory: names that are set or removed together.
-type Names = Vec<(String, Option<Node>)>;
+type NameChanges = Vec<(String, Option<DirectoryEntry>)>;
 
 #[derive(Clone)]
 pub(super) struct State {
@@ -111,7 +111,7 @@ impl State {
     pub(super) fn lookup(&self, path: &str) -> io::Result<InodeId> {
         let (dir, name) = split(path);
         match self.dirs.get(dir).and_then(|dir| dir.names.get(name)) {
-            Some(Node::File(inode)) => Ok(*inode),
+            Some(DirectoryEntry::File(inode)) => Ok(*inode),
             _ => Err(no_such_name()),
         }
     }
@@ -122,13 +122,13 @@ impl State {
 
     pub(super) fn list(&self, dir: &str) -> Vec<String> {
         let names = self.dirs.get(dir).into_iter().flat_map(|dir| &dir.names);
-        names.filter(|(_, n)| matches!(n, Node::File(_))).map(|(name, _)| name.clone()).collect()
+        names.filter(|(_, n)| matches!(n, DirectoryEntry::File(_))).map(|(name, _)| name.clone()).collect()
     }
 
     pub(super) fn paths(&self) -> Vec<String> {
         let mut paths = Vec::new();
         for (dir, entries) in &self.dirs {
-            for name in entries.names.iter().filter(|(_, n)| matches!(n, Node::File(_))) {
+            for name in entries.names.iter().filter(|(_, n)| matches!(n, DirectoryEntry::File(_))) {
                 paths.push(format!("{dir}/{}", name.0).trim_start_matches('/').to_owned());
             }
         }
@@ -169,11 +169,11 @@ impl State {
             Op::Create { path } => return Some(self.create(path)),
             Op::Temp => return Some(self.new_inode()),
             Op::Write { inode, offset, data } => {
-                self.change(*inode, What::Write { offset: *offset, data: data.clone() });
+                self.change(*inode, ContentEdit::Write { offset: *offset, data: data.clone() });
             }
             Op::SetLen { inode, len, grow_only } => {
                 if !grow_only || *len > self.content(*inode).len() as u64 {
-                    self.change(*inode, What::SetLen { len: *len });
+                    self.change(*inode, ContentEdit::SetLen { len: *len });
                 }
             }
             Op::Sync { inode } => {
@@ -205,12 +205,12 @@ impl State {
 
     fn create(&mut self, path: &str) -> InodeId {
         if let Ok(inode) = self.lookup(path) {
-            self.change(inode, What::SetLen { len: 0 });
+            self.change(inode, ContentEdit::SetLen { len: 0 });
             return inode;
         }
         let inode = self.new_inode();
         let (dir, name) = split(path);
-        self.set_names(dir, vec![(name.to_owned(), Some(Node::File(inode)))]);
+        self.set_names(dir, vec![(name.to_owned(), Some(DirectoryEntry::File(inode)))]);
         inode
     }
 
@@ -220,17 +220,17 @@ impl State {
         self.next
     }
 
-    fn change(&mut self, inode: InodeId, what: What) {
+    fn change(&mut self, inode: InodeId, edit: ContentEdit) {
         if let Some(inode) = self.inodes.get_mut(&inode) {
-            what.apply(&mut inode.content);
-            inode.changes.push(Change { what, synced: false, given_up: false });
+            edit.apply(&mut inode.content);
+            inode.changes.push(UnsyncedChange { edit, synced: false, given_up: false });
         }
     }
 
     fn rename(&mut self, from: &str, to: &str) {
         let Ok(inode) = self.lookup(from) else { return };
         let ((from_dir, from_name), (to_dir, to_name)) = (split(from), split(to));
-        let set = (to_name.to_owned(), Some(Node::File(inode)));
+        let set = (to_name.to_owned(), Some(DirectoryEntry::File(inode)));
         let unset = (from_name.to_owned(), None);
         if from == to {
             return;
@@ -243,7 +243,7 @@ impl State {
         }
     }
 
-    fn set_names(&mut self, dir: &str, names: Names) {
+    fn set_names(&mut self, dir: &str, names: NameChanges) {
         if let Some(dir) = self.dirs.get_mut(dir) {
             set_all(&mut dir.names, &names);
             dir.changes.push(names);
@@ -257,14 +257,14 @@ impl State {
         let (parent, name) = split(dir);
         self.create_dir(parent);
         self.dirs.insert(dir.to_owned(), Directory::default());
-        self.set_names(parent, vec![(name.to_owned(), Some(Node::Directory))]);
+        self.set_names(parent, vec![(name.to_owned(), Some(DirectoryEntry::Directory))]);
     }
 
     /// Drops closed files that have no name and cannot get one back through a power cut.
     pub(super) fn collect(&mut self, open: &BTreeMap<InodeId, usize>) {
         let State { inodes, dirs, .. } = self;
         inodes.retain(|id, _| {
-            let node = Node::File(*id);
+            let node = DirectoryEntry::File(*id);
             open.contains_key(id)
                 || dirs.values().any(|dir| {
                     dir.names.values().chain(dir.durable.values()).any(|n| *n == node)
@@ -284,7 +284,7 @@ impl State {
         }
     }
 
-    pub(super) fn after_cut(&self, cut: Cut) -> State {
+    pub(super) fn after_cut(&self, cut: PowerCut) -> State {
         let mut dice = CutChoices::new(cut);
         let mut left = State { next: self.next, ..State::default() };
         let mut dirs = BTreeMap::new();
@@ -299,7 +299,7 @@ impl State {
             // Runs for every file, even if the power cut has removed the file's name. So the random
             // choices for the other files do not depend on which names were lost.
             let content = inode.after_cut(&mut dice);
-            if left.dirs.values().any(|dir| dir.names.values().any(|n| *n == Node::File(*id))) {
+            if left.dirs.values().any(|dir| dir.names.values().any(|n| *n == DirectoryEntry::File(*id))) {
                 let inode = Inode { durable: content.clone(), content, changes: Vec::new() };
                 left.inodes.insert(*id, inode);
             }
@@ -307,9 +307,9 @@ impl State {
         left
     }
 
-    fn keep_dir(&mut self, path: &str, dirs: &BTreeMap<String, BTreeMap<String, Node>>) {
+    fn keep_dir(&mut self, path: &str, dirs: &BTreeMap<String, BTreeMap<String, DirectoryEntry>>) {
         let names = dirs.get(path).cloned().unwrap_or_default();
-        for (name, _) in names.iter().filter(|(_, node)| **node == Node::Directory) {
+        for (name, _) in names.iter().filter(|(_, node)| **node == DirectoryEntry::Directory) {
             let below = if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
             self.keep_dir(&below, dirs);
         }
@@ -318,7 +318,7 @@ impl State {
     }
 }
 
-fn set_all(names: &mut BTreeMap<String, Node>, change: &Names) {
+fn set_all(names: &mut BTreeMap<String, DirectoryEntry>, change: &NameChanges) {
     for (name, node) in change {
         match node {
             Some(node) => names.insert(name.clone(), *node),
@@ -327,11 +327,11 @@ fn set_all(names: &mut BTreeMap<String, Node>, change: &Names) {
     }
 }
 
-impl What {
+impl ContentEdit {
     fn apply(&self, content: &mut Content) {
         match self {
-            What::Write { offset, data } => write(content, *offset, data),
-            What::SetLen { len } => content.resize(usize::try_from(*len).unwrap_or(0)),
+            ContentEdit::Write { offset, data } => write(content, *offset, data),
+            ContentEdit::SetLen { len } => content.resize(usize::try_from(*len).unwrap_or(0)),
         }
     }
 }
@@ -347,7 +347,7 @@ impl Inode {
             return;
         }
         for change in self.changes.drain(..) {
-            change.what.apply(&mut self.durable);
+            change.edit.apply(&mut self.durable);
         }
     }
 
@@ -355,10 +355,10 @@ impl Inode {
         let mut content = self.durable.clone();
         for change in &self.changes {
             match (change.synced, dice.fate()) {
-                (true, _) | (false, WriteOutcome::Kept) => change.what.apply(&mut content),
+                (true, _) | (false, WriteOutcome::Kept) => change.edit.apply(&mut content),
                 (false, WriteOutcome::Lost) => {}
-                (false, WriteOutcome::Torn) => match &change.what {
-                    What::Write { offset, data } => tear(&mut content, *offset, data, dice),
+                (false, WriteOutcome::Torn) => match &change.edit {
+                    ContentEdit::Write { offset, data } => tear(&mut content, *offset, data, dice),
                     other => other.apply(&mut content),
                 },
             }
@@ -388,21 +388,21 @@ enum WriteOutcome {
 }
 
 struct CutChoices {
-    cut: Cut,
+    cut: PowerCut,
     random: SplitMix,
 }
 
 impl CutChoices {
-    fn new(cut: Cut) -> CutChoices {
-        let seed = if let Cut::Random(seed) = cut { seed } else { 0 };
+    fn new(cut: PowerCut) -> CutChoices {
+        let seed = if let PowerCut::Random(seed) = cut { seed } else { 0 };
         CutChoices { cut, random: SplitMix::new(seed) }
     }
 
     fn fate(&mut self) -> WriteOutcome {
         match self.cut {
-            Cut::Lose => WriteOutcome::Lost,
-            Cut::Keep => WriteOutcome::Kept,
-            Cut::Random(_) => match self.random.next_u64() % 3 {
+            PowerCut::Lose => WriteOutcome::Lost,
+            PowerCut::Keep => WriteOutcome::Kept,
+            PowerCut::Random(_) => match self.random.next_u64() % 3 {
                 0 => WriteOutcome::Lost,
                 1 => WriteOutcome::Kept,
                 _ => WriteOutcome::Torn,
@@ -416,9 +416,9 @@ impl CutChoices {
 
     fn up_to(&mut self, n: usize) -> usize {
         match self.cut {
-            Cut::Lose => 0,
-            Cut::Keep => n,
-            Cut::Random(_) => usize::try_from(self.random.next_u64() % (n as u64 + 1)).unwrap_or(n),
+            PowerCut::Lose => 0,
+            PowerCut::Keep => n,
+            PowerCut::Random(_) => usize::try_from(self.random.next_u64() % (n as u64 + 1)).unwrap_or(n),
         }
     }
 }

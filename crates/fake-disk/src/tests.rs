@@ -2,7 +2,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{Cut, FakeDisk, Fault};
+use super::{PowerCut, FakeDisk, DiskFault};
 use quire_disk::{Disk, SqliteLock, read_all, replace};
 
 const SEEDS: u64 = 50;
@@ -41,8 +41,8 @@ fn what_was_not_synced_may_be_lost_kept_or_torn() {
         seen.insert(sectors);
     }
     assert!(seen.contains(&vec![0; 4]) && seen.contains(&vec![7; 4]) && seen.len() > 5);
-    assert_eq!(read_all(&disk.cut(Cut::Lose), "f").unwrap(), [0; 2048]);
-    assert_eq!(read_all(&disk.cut(Cut::Keep), "f").unwrap(), [7; 2048]);
+    assert_eq!(read_all(&disk.cut(PowerCut::Lose), "f").unwrap(), [0; 2048]);
+    assert_eq!(read_all(&disk.cut(PowerCut::Keep), "f").unwrap(), [7; 2048]);
 }
 
 #[test]
@@ -51,15 +51,15 @@ fn names_are_lost_without_a_sync_of_their_directory() {
     disk.create_dir("a/b").unwrap();
     disk.create("a/b/f").unwrap().sync().unwrap();
     disk.sync_dir("a/b").unwrap();
-    assert!(!disk.cut(Cut::Lose).exists("a").unwrap());
+    assert!(!disk.cut(PowerCut::Lose).exists("a").unwrap());
     disk.sync_dir("").unwrap();
-    assert!(!disk.cut(Cut::Lose).exists("a/b").unwrap());
+    assert!(!disk.cut(PowerCut::Lose).exists("a/b").unwrap());
     disk.sync_dir("a").unwrap();
-    assert!(disk.cut(Cut::Lose).exists("a/b/f").unwrap());
+    assert!(disk.cut(PowerCut::Lose).exists("a/b/f").unwrap());
     disk.remove("a/b/f").unwrap();
     assert!(!disk.exists("a/b/f").unwrap());
-    assert!(disk.cut(Cut::Lose).exists("a/b/f").unwrap());
-    assert!(!disk.cut(Cut::Keep).exists("a/b/f").unwrap());
+    assert!(disk.cut(PowerCut::Lose).exists("a/b/f").unwrap());
+    assert!(!disk.cut(PowerCut::Keep).exists("a/b/f").unwrap());
 }
 
 #[test]
@@ -68,12 +68,12 @@ fn a_failed_sync_makes_no_later_one_good() {
     let file = disk.create("f").unwrap();
     disk.sync_dir("").unwrap();
     file.write_at(b"lost", 0).unwrap();
-    disk.fail_call(disk.calls(), Fault::Io);
+    disk.fail_call(disk.calls(), DiskFault::Io);
     assert!(file.sync().is_err());
     file.write_at(b"kept", 4).unwrap();
     file.sync().unwrap();
     assert_eq!(read_all(&disk, "f").unwrap(), b"lostkept");
-    assert_eq!(read_all(&disk.cut(Cut::Lose), "f").unwrap(), b"\0\0\0\0kept");
+    assert_eq!(read_all(&disk.cut(PowerCut::Lose), "f").unwrap(), b"\0\0\0\0kept");
     assert_eq!(read_all(&disk.after_cut(disk.calls(), 0), "f").unwrap(), b"\0\0\0\0kept");
 }
 
@@ -81,10 +81,10 @@ fn a_failed_sync_makes_no_later_one_good() {
 fn planned_faults_and_the_budget() {
     let disk = FakeDisk::new();
     let file = disk.create("f").unwrap();
-    disk.fail_call(1, Fault::Full);
+    disk.fail_call(1, DiskFault::Full);
     assert_eq!(file.write_at(b"x", 0).unwrap_err().kind(), io::ErrorKind::StorageFull);
     file.write_at(b"x", 0).unwrap();
-    disk.fail_from(disk.calls(), Fault::Io);
+    disk.fail_from(disk.calls(), DiskFault::Io);
     assert!(file.sync().is_err() && file.sync().is_err());
     disk.heal();
     disk.set_budget(Some(10));
@@ -140,7 +140,7 @@ fn blocks_of_elsewhere_and_files_that_end_early() {
     file.sync().unwrap();
     disk.create("e").unwrap().write_at(b"other", 0).unwrap();
     assert_eq!(disk.paths(), ["e", "d/f"]);
-    let earlier = disk.cut(Cut::Keep);
+    let earlier = disk.cut(PowerCut::Keep);
     file.write_at(&[2; 6000], 0).unwrap();
     file.sync().unwrap();
     disk.misdirect(("d/f", 4096), &disk, ("e", 1), 512).unwrap();
@@ -149,8 +149,8 @@ fn blocks_of_elsewhere_and_files_that_end_early() {
     assert_eq!(disk.bytes("d/f").unwrap()[5799..], [&[2][..], &[1; 200]].concat());
     disk.truncate("d/f", 5999).unwrap();
     assert_eq!(file.len().unwrap(), 5999);
-    assert_eq!(disk.cut(Cut::Lose).bytes("e").unwrap_or_default(), b"", "a name that was lost");
-    assert_eq!(disk.cut(Cut::Keep).bytes("d/f").unwrap().len(), 5999);
+    assert_eq!(disk.cut(PowerCut::Lose).bytes("e").unwrap_or_default(), b"", "a name that was lost");
+    assert_eq!(disk.cut(PowerCut::Keep).bytes("d/f").unwrap().len(), 5999);
 }
 
 /// Cuts the power of two disks at the same moment, for each moment of a workload. The cut keeps

@@ -8,12 +8,12 @@
 use std::collections::BTreeSet;
 
 use crate::error::Error;
-use crate::location::Location;
+use crate::location::SourcePath;
 
 pub(crate) const FILE: &str = "run-as-written";
 
 /// Reads the file `list`, which names one file of its folder on each line. It may be missing.
-pub(crate) fn read_list(dir: &Location, list: &str) -> Result<BTreeSet<String>, Error> {
+pub(crate) fn read_list(dir: &SourcePath, list: &str) -> Result<BTreeSet<String>, Error> {
     let path = dir.join(list);
     let mut listed = BTreeSet::new();
     for (number, line) in path.read_items()?.unwrap_or_default() {

@@ -15,7 +15,7 @@ use super::gate::derived::Claim;
 use super::gate::join::Registration;
 use super::gate::level::{ApiExtensions, BasicApiExtensions};
 use super::gate::wait::Notify;
-use super::handle::{Cluster, Parts};
+use super::handle::{Cluster, ClusterParts};
 use super::schema::{Module, OWN_MODULE, Schema};
 use quire_base::DatabaseName;
 use quire_client::{Client, Options, ServerStore};
@@ -141,13 +141,13 @@ impl Opener for ReplicatedOpener {
 /// Builder of a [`Cluster`].
 #[must_use]
 pub struct Builder {
-    parts: Parts,
+    parts: ClusterParts,
     database: Option<Arc<dyn Database>>,
 }
 
 impl Default for Builder {
     fn default() -> Builder {
-        let parts = Parts {
+        let parts = ClusterParts {
             extensions: Arc::new(BasicApiExtensions(0)),
             provider: Arc::new(StandardSchema),
             modules: Vec::new(),

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use include_dir::Dir;
 
-use crate::location::Location;
-use crate::migrate::{Action, Folder, Migration, Selection};
+use crate::location::SourcePath;
+use crate::migrate::{StepAction, Folder, Migration, FolderOptions};
 use crate::{Error, Module, Replicated};
 
 /// Limit of the wait for a leader, and for another instance that is migrating.
@@ -74,12 +74,12 @@ impl Migrations {
     ///
     /// A file is refused or fails. The error says whether anything may have been applied.
     pub async fn run(&self, database: &quire_client::Database) -> Result<Vec<String>, Error> {
-        let selection = Selection {
+        let selection = FolderOptions {
             allows_out_of_order: self.allows_out_of_order,
             allows_newer: true,
-            ..Selection::default()
+            ..FolderOptions::default()
         };
-        let mut folder = Folder::read_at(&Location::embedded(self.folder), &selection)?;
+        let mut folder = Folder::read_at(&SourcePath::embedded(self.folder), &selection)?;
         folder.is_embedded = true;
         let migration = Migration {
             folder: &folder,
@@ -97,7 +97,7 @@ impl Migrations {
         for warning in folder.warnings.iter().chain(&report.warnings) {
             tracing::warn!(database = database.name(), "{warning}");
         }
-        let ran = report.steps.into_iter().filter(|step| !matches!(step.action, Action::Recorded));
+        let ran = report.steps.into_iter().filter(|step| !matches!(step.action, StepAction::Recorded));
         Ok(ran.map(|step| step.file).collect())
     }
 
@@ -108,6 +108,6 @@ impl Migrations {
     ///
     /// See [`Module::read`].
     pub fn module(&self, name: &str) -> Result<Module, Error> {
-        Module::read_at(name, &Location::embedded(self.folder))
+        Module::read_at(name, &SourcePath::embedded(self.folder))
     }
 }

@@ -18,7 +18,7 @@ use super::error::{DatabaseError, DatabaseErrorKind};
 use super::statement::{self, Use};
 use quire_client::sql::{self, Verb};
 use quire_client::{Value, params};
-use reach::{Changed, may_break};
+use reach::{ChangedObjects, may_break};
 
 const OFF: &str = "PRAGMA quire_foreign_keys = OFF";
 const ON: &str = "PRAGMA quire_foreign_keys = ON";
@@ -39,7 +39,7 @@ pub fn foreign_keys_switch(sql: &str) -> Option<bool> {
 }
 
 /// Result of `PRAGMA foreign_key_check` for one table.
-enum Checked {
+enum KeyCheck {
     /// Number of references to missing rows, and the parent table of one such reference.
     Orphans(u64, String),
     /// SQLite's error for a foreign key that does not name a unique key of its parent.
@@ -52,9 +52,9 @@ pub(super) struct ForeignKeys {
     /// Setting before the update's first switch.
     was_on: Option<bool>,
     /// Each child table as it was when foreign keys were first switched off.
-    before: Option<BTreeMap<String, Checked>>,
+    before: Option<BTreeMap<String, KeyCheck>>,
     /// What the update may change. `None` for code in Rust, which may change anything.
-    changed: Option<Changed>,
+    changed: Option<ChangedObjects>,
     /// The child tables that the update cannot reach, and that `before` therefore lacks.
     spared: BTreeSet<String>,
     /// True while the update wants foreign keys off.
@@ -72,7 +72,7 @@ impl ForeignKeys {
 
     /// Limits the checks to the tables that `text` can reach. No other SQL may run.
     pub(super) fn limit_to(&mut self, text: &str) {
-        self.changed = Some(Changed::by(text));
+        self.changed = Some(ChangedObjects::by(text));
     }
 
     /// Extends the checks to all tables, because later files will run before the next check.
@@ -148,7 +148,7 @@ impl ForeignKeys {
     /// counted, so each one that it has repaired can hide one that it has broken.
     pub(super) fn may_hide_damage(&self) -> bool {
         let mut before = self.before.iter().flat_map(BTreeMap::values);
-        self.was_on.is_some() && before.any(|checked| matches!(checked, Checked::Orphans(1.., _)))
+        self.was_on.is_some() && before.any(|checked| matches!(checked, KeyCheck::Orphans(1.., _)))
     }
 
     /// Fails if the file has taken away a parent table. SQLite's check passes an empty child.
@@ -231,9 +231,9 @@ impl ForeignKeys {
     pub(super) async fn check(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
         let Some(before) = &self.before else { return Ok(None) };
         let after = check_children(tx, |table| !self.spared.contains(table)).await?;
-        let orphans = |checked: &Checked| match checked {
-            Checked::Orphans(count, _) => *count,
-            Checked::Mismatch(_) => 0,
+        let orphans = |checked: &KeyCheck| match checked {
+            KeyCheck::Orphans(count, _) => *count,
+            KeyCheck::Mismatch(_) => 0,
         };
         // A renamed table takes its broken references to its new name.
         let gone = before.iter().filter(|(table, _)| !after.contains_key(*table));
@@ -241,9 +241,9 @@ impl ForeignKeys {
         let mut mismatch = None;
         for (table, checked) in &after {
             match (before.get(table), checked) {
-                (Some(Checked::Mismatch(_)), _) => {}
-                (_, Checked::Mismatch(text)) => mismatch = Some(text.clone()),
-                (earlier, Checked::Orphans(count, parent)) => {
+                (Some(KeyCheck::Mismatch(_)), _) => {}
+                (_, KeyCheck::Mismatch(text)) => mismatch = Some(text.clone()),
+                (earlier, KeyCheck::Orphans(count, parent)) => {
                     let more = count.saturating_sub(earlier.map_or(renamed, orphans));
                     if more > 0 {
                         return Err(DatabaseError::refused(format!(
@@ -334,7 +334,7 @@ pub(super) async fn run_check(tx: &mut dyn Tx, pragma: &str) -> Result<(), Datab
 /// Returns a warning if any reference is broken.
 pub(super) async fn warn_of_orphans(tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
     Ok(check_children(tx, |_| true).await?.into_iter().find_map(|(table, checked)| match checked {
-        Checked::Orphans(count @ 1.., parent) => Some(format!(
+        KeyCheck::Orphans(count @ 1.., parent) => Some(format!(
             "{count} rows of {table} lack their row in {parent}. References were broken before \
              too, but they may have been others: see PRAGMA foreign_key_check"
         )),
@@ -347,7 +347,7 @@ pub(super) async fn warn_of_orphans(tx: &mut dyn Tx) -> Result<Option<String>, D
 async fn check_children(
     tx: &mut dyn Tx,
     is_wanted: impl Fn(&str) -> bool,
-) -> Result<BTreeMap<String, Checked>, DatabaseError> {
+) -> Result<BTreeMap<String, KeyCheck>, DatabaseError> {
     let query = "SELECT count(*), coalesce(min(parent), '') FROM pragma_foreign_key_check(?)";
     let mut all = BTreeMap::new();
     let mut tables = children(tx, None).await?;
@@ -356,10 +356,10 @@ async fn check_children(
         let checked = match rows::<(u64, String)>(tx, query, params![&table]).await {
             Ok(mut found) => {
                 let (count, parent) = found.pop().unwrap_or_default();
-                Checked::Orphans(count, parent)
+                KeyCheck::Orphans(count, parent)
             }
             Err(error) if error.text.contains("foreign key mismatch") => {
-                Checked::Mismatch(error.text)
+                KeyCheck::Mismatch(error.text)
             }
             Err(error) => return Err(error),
         };

@@ -25,11 +25,11 @@ use super::gate::join::Registration;
 use super::gate::level::{ApiExtensions, Level};
 use super::gate::status::Gate;
 use super::gate::wait::{Notify, WaitOptions, Watch, WhenBehind, pause};
-use super::gate::{Own, Tried, UNCLUSTERED, attempt, initial_row, lower_own_row};
+use super::gate::{OwnNode, GateResult, UNCLUSTERED, attempt, initial_row, lower_own_row};
 use super::nodes;
 use super::schema::{Module, Schema};
-use derived::Derived;
-use instance::Instance;
+use derived::DerivedIdentity;
+use instance::InstanceState;
 use quire_base::Fate;
 use quire_client::{Options, ServerStore};
 use quire_disk::Disk;
@@ -51,7 +51,7 @@ pub enum Status {
     Waiting(usize),
 }
 
-pub(super) struct Parts {
+pub(super) struct ClusterParts {
     pub(super) extensions: Arc<dyn ApiExtensions>,
     pub(super) provider: Arc<dyn SchemaProvider>,
     pub(super) modules: Vec<Module>,
@@ -72,7 +72,7 @@ pub struct Cluster {
 }
 
 struct Inner {
-    parts: Parts,
+    parts: ClusterParts,
     database: RwLock<Option<Arc<dyn Database>>>,
     /// Id of this node, once it is known.
     node: RwLock<Option<u64>>,
@@ -88,8 +88,8 @@ struct Inner {
     has_update_failed: AtomicBool,
     /// True when the last refusal was only for the levels of other nodes.
     fits_database: AtomicBool,
-    instance: Mutex<Instance>,
-    derived: Mutex<Option<Derived>>,
+    instance: Mutex<InstanceState>,
+    derived: Mutex<Option<DerivedIdentity>>,
 }
 
 impl Cluster {
@@ -98,7 +98,7 @@ impl Cluster {
         Builder::default()
     }
 
-    pub(super) fn of(parts: Parts, database: Option<Arc<dyn Database>>) -> Cluster {
+    pub(super) fn of(parts: ClusterParts, database: Option<Arc<dyn Database>>) -> Cluster {
         let node = parts.registration.as_ref().map(|registration| registration.id);
         Cluster {
             inner: Arc::new(Inner {
@@ -123,11 +123,11 @@ impl Cluster {
     ///
     /// The database cannot be opened. The previous one stays open.
     pub fn open(&self, store: Arc<dyn ServerStore>, options: Options) -> Result<(), Error> {
-        let Parts { opener, name, .. } = &self.inner.parts;
+        let ClusterParts { opener, name, .. } = &self.inner.parts;
         let opened = opener.open(store, options, name);
         let opened = opened.within("cannot open cluster database")?;
         *self.inner.database.write() = Some(opened);
-        *self.inner.instance.lock() = Instance::default();
+        *self.inner.instance.lock() = InstanceState::default();
         Ok(())
     }
 
@@ -140,7 +140,7 @@ impl Cluster {
         // `parts.timeout`. The wait has that limit, because an `Exclusive` can hold the lock
         // longer.
         drop(timeout(self.inner.parts.timeout, self.inner.exclusive.write()).await);
-        *self.inner.instance.lock() = Instance::default();
+        *self.inner.instance.lock() = InstanceState::default();
         if let Some(database) = database {
             self.remove_derived_row(&*database).await;
         }
@@ -279,18 +279,18 @@ impl Cluster {
     }
 
     /// Tries to pass the gate, with retries, and returns the status. If this node has or may have
-    /// migrated the schema, also returns this node's level and identity ([`Own`]).
+    /// migrated the schema, also returns this node's level and identity ([`OwnNode`]).
     async fn ensure(
         &self,
         address: &str,
         dir: &Path,
         deadline: &mut Deadline,
-    ) -> Result<(Status, Option<Arc<Own>>), Error> {
+    ) -> Result<(Status, Option<Arc<OwnNode>>), Error> {
         let database = self.database()?;
-        let Parts { files, sleeper, .. } = &self.inner.parts;
+        let ClusterParts { files, sleeper, .. } = &self.inner.parts;
         let failed = |error| Error::File(format!("{}: {error}", dir.display()));
         let disk = files.open(dir).map_err(failed)?;
-        let mut own = Arc::new(Own {
+        let mut own = Arc::new(OwnNode {
             level: self.level()?,
             address: address.to_owned(),
             dir: dir.to_owned(),
@@ -312,9 +312,9 @@ impl Cluster {
             retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
         };
 
-        self.note_awaited(&tried.awaited);
+        self.record_awaited(&tried.awaited);
         let status = tried.behind.map_or(Status::Ready, Status::Waiting);
-        self.attend(&own, status);
+        self.manage_row(&own, status);
         if status != Status::Ready {
             return Ok((status, None));
         }
@@ -334,7 +334,7 @@ impl Cluster {
         Ok((Status::Ready, None))
     }
 
-    fn note_awaited(&self, awaited: &[nodes::NodeRow]) {
+    fn record_awaited(&self, awaited: &[nodes::NodeRow]) {
         let names = |rows: &[nodes::NodeRow]| {
             Vec::from_iter(rows.iter().map(|row| format!("{} (id {})", row.name, row.id)))
                 .join(", ")
@@ -356,11 +356,11 @@ impl Cluster {
     /// the schema.
     async fn attempt(
         &self,
-        own: &mut Arc<Own>,
+        own: &mut Arc<OwnNode>,
         database: &Arc<dyn Database>,
         disk: &Arc<dyn Disk>,
         deadline: &mut Deadline,
-    ) -> Result<Tried, Error> {
+    ) -> Result<GateResult, Error> {
         let id = deadline.limit(DatabaseErrorKind::Busy, id_of(&**database)).await;
         Arc::make_mut(own).database_id = id.within("failed to begin")?;
         self.identify(Arc::make_mut(own), &**database, deadline).await?;
@@ -394,7 +394,7 @@ impl Cluster {
         tried
     }
 
-    async fn notify_nodes(&self, own: &Own) {
+    async fn notify_nodes(&self, own: &OwnNode) {
         let Some(notify) = &self.inner.parts.notify else { return };
         let read = async {
             // This read avoids [`Cluster::transaction`], which would block if the caller of

@@ -112,6 +112,6 @@ pub use handle::{Cluster, Exclusive, Status};
 #[doc(hidden)]
 pub use include_dir;
 pub use old_names::{OLD_NAMES_QUERY, with_present_names};
-pub use schema::Rehearsed;
+pub use schema::RehearsalReport;
 pub use schema::files::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
 pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script, stray_files};

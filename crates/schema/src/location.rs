@@ -12,27 +12,27 @@ use crate::error::Error;
 use quire_base::text;
 
 #[derive(Clone)]
-pub(crate) struct Location {
+pub(crate) struct SourcePath {
     path: PathBuf,
     /// The embedded folder within which `path` counts.
     embedded: Option<&'static Dir<'static>>,
 }
 
-impl Location {
-    pub(crate) fn on_disk(path: &Path) -> Location {
-        Location { path: path.to_owned(), embedded: None }
+impl SourcePath {
+    pub(crate) fn on_disk(path: &Path) -> SourcePath {
+        SourcePath { path: path.to_owned(), embedded: None }
     }
 
-    pub(crate) fn embedded(folder: &'static Dir<'static>) -> Location {
-        Location { path: PathBuf::from("."), embedded: Some(folder) }
+    pub(crate) fn embedded(folder: &'static Dir<'static>) -> SourcePath {
+        SourcePath { path: PathBuf::from("."), embedded: Some(folder) }
     }
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    pub(crate) fn join(&self, name: impl AsRef<Path>) -> Location {
-        Location { path: self.path.join(name), embedded: self.embedded }
+    pub(crate) fn join(&self, name: impl AsRef<Path>) -> SourcePath {
+        SourcePath { path: self.path.join(name), embedded: self.embedded }
     }
 
     pub(crate) fn is_dir(&self) -> bool {

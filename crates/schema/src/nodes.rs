@@ -16,7 +16,7 @@ use super::error::Error;
 use super::gate::level::Level;
 use super::gate::status::NodeStatus;
 use super::gate::{LEVEL_COLUMNS, level_of};
-use super::schema::Applied;
+use super::schema::AppliedUpdates;
 use quire_client::{SchemaNode, Value, params};
 
 /// Time without a heartbeat after which a node is offline; the key `cluster.offline_threshold` in
@@ -64,7 +64,7 @@ impl NodeRow {
 }
 
 #[derive(Deserialize)]
-struct Raw {
+struct StoredNode {
     id: i64,
     name: String,
     address: String,
@@ -91,8 +91,8 @@ async fn select(
          FROM quire_nodes"
     };
     let sql = format!("SELECT {FROM} {levels} WHERE {condition} ORDER BY id");
-    let found: Vec<Raw> = rows(tx, &sql, params).await?;
-    let row = |raw: Raw| NodeRow {
+    let found: Vec<StoredNode> = rows(tx, &sql, params).await?;
+    let row = |raw: StoredNode| NodeRow {
         id: raw.id.cast_unsigned(),
         name: raw.name,
         address: raw.address,
@@ -234,7 +234,7 @@ pub async fn statuses(
     now: i64,
     offline_after: Duration,
 ) -> Result<Vec<(NodeRow, NodeStatus)>, Error> {
-    let applied = Applied::read(tx).await?;
+    let applied = AppliedUpdates::read(tx).await?;
     let nodes = with_pending(tx).await?;
     // A node that has died before it passed the gate is no reason to upgrade the others.
     let compared =

@@ -70,7 +70,7 @@ pub async fn with_present_names<'t>(mut tx: Box<dyn Tx + 't>) -> Result<Box<dyn 
         return Ok(tx);
     }
     let taken = taken(&mut *tx).await?;
-    Ok(Box::new(Translated { tx, taken }))
+    Ok(Box::new(OldNamesTx { tx, taken }))
 }
 
 /// Renames the gate's tables, and drops the tables of Quire 0.1 that the gate no longer uses. An
@@ -104,7 +104,7 @@ pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> 
 }
 
 /// Transaction that replaces the new table names in each statement by the old ones.
-struct Translated<'t> {
+struct OldNamesTx<'t> {
     tx: Box<dyn Tx + 't>,
     /// New names that belong to the application. Only the gate's statements get them replaced.
     taken: Vec<String>,
@@ -121,7 +121,7 @@ fn translate(sql: &str, taken: &[String]) -> String {
     translated
 }
 
-impl Tx for Translated<'_> {
+impl Tx for OldNamesTx<'_> {
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
         Box::pin(async move { self.tx.execute(&translate(sql, &self.taken), params).await })
     }

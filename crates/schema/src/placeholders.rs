@@ -16,12 +16,12 @@ pub(crate) struct Placeholder<'a> {
     /// As it is written, such as `${owner}`.
     pub(crate) text: &'a str,
     pub(crate) name: &'a str,
-    pub(crate) need: Need,
+    pub(crate) need: ValueNeed,
 }
 
 /// Whether a file can run without a value for a placeholder.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need {
+pub(crate) enum ValueNeed {
     /// It stands in a comment.
     Never,
     /// It stands in a string, where it may be meant as text.
@@ -47,11 +47,11 @@ pub(crate) fn find(text: &str) -> Vec<Placeholder<'_>> {
 
         let is_quoted = token.starts_with(['\'', '"', '`', '[']);
         let need = if sql::is_blank(token) {
-            Need::Never
+            ValueNeed::Never
         } else if is_quoted && !is_envsub {
-            Need::Perhaps
+            ValueNeed::Perhaps
         } else {
-            Need::Always
+            ValueNeed::Always
         };
         for (index, _) in token.match_indices(['$', '\\']) {
             let start = lexer::offset(text, token) + index;

@@ -16,16 +16,16 @@ const TUNING: &[&str] =
     &["type", "compress_neighbors", "alpha", "search_l", "insert_l", "max_neighbors"];
 
 /// What a stored index says about its search.
-pub struct Definition<'a> {
+pub struct VectorIndexDefinition<'a> {
     /// `cos` or `l2`, as in the names of the functions for distances.
     pub metric: &'a str,
     /// The expression that selects the index's rows.
     pub condition: &'a str,
 }
 
-impl Definition<'_> {
+impl VectorIndexDefinition<'_> {
     /// Reads a statement from `sqlite_schema`. Returns `None` unless it is a vector index.
-    pub fn of_stored(sql: &str) -> Option<Definition<'_>> {
+    pub fn of_stored(sql: &str) -> Option<VectorIndexDefinition<'_>> {
         let metric = tokens(sql).last()?.strip_prefix(MARK)?.strip_suffix('\'')?;
         if !matches!(metric, "cos" | "l2") {
             return None;
@@ -33,7 +33,7 @@ impl Definition<'_> {
         let mut rest = tokens(sql).skip_while(|token| !is_any(token, &["WHERE"]));
         let open = rest.find(|token| *token == "(")?;
         let close = unmatched_close(rest)?;
-        Some(Definition { metric, condition: span(sql, open, close) })
+        Some(VectorIndexDefinition { metric, condition: span(sql, open, close) })
     }
 }
 
@@ -96,7 +96,7 @@ impl CreateIndex<'_> {
             refused(&format!("invalid parameter {option}: a metric is cosine or l2"))
         })?;
         let declared = self.column_type(connection)?;
-        let Some(Shape { dimensions, bits, bytes }) = Shape::of(&declared) else {
+        let Some(VectorShape { dimensions, bits, bytes }) = VectorShape::of(&declared) else {
             return Err(refused(&format!("the column {column} needs a type such as F32_BLOB(3)")));
         };
 
@@ -137,7 +137,7 @@ pub fn replacement(connection: &Connection, sql: &str) -> Result<Option<String>>
 }
 
 /// The size of the vectors in a column.
-struct Shape {
+struct VectorShape {
     dimensions: u64,
     /// Of one number.
     bits: u64,
@@ -145,9 +145,9 @@ struct Shape {
     bytes: u64,
 }
 
-impl Shape {
+impl VectorShape {
     /// Reads a column's type, such as `F32_BLOB(3)`.
-    fn of(declared: &str) -> Option<Shape> {
+    fn of(declared: &str) -> Option<VectorShape> {
         let (name, rest) = declared.split_once('(')?;
         let dimensions: std::num::NonZeroU32 = rest.strip_suffix(')')?.trim().parse().ok()?;
         let dimensions = u64::from(dimensions.get());
@@ -159,7 +159,7 @@ impl Shape {
             "F1BIT_BLOB" | "FLOAT1BIT" => (1, (dimensions.div_ceil(8) | 1) + 2),
             _ => return None,
         };
-        Some(Shape { dimensions, bits, bytes })
+        Some(VectorShape { dimensions, bits, bytes })
     }
 }
 

@@ -21,30 +21,30 @@ use tokio::sync::oneshot;
 
 use quire_client::SupervisorConnection;
 
-use crate::kernel::{Call, Listener};
-use crate::lease::{Lease, Supervisor};
+use crate::kernel::{PausedCall, SeccompListener};
+use crate::lease::{ProgramLease, Supervisor};
 use crate::sync::SyncedFile;
 
 /// A commit that no output follows is sent after this time.
 const SYNC_EVERY: Duration = Duration::from_millis(20);
 
 pub(crate) struct Barrier {
-    pub lease: Arc<Lease>,
+    pub lease: Arc<ProgramLease>,
     pub files: Vec<SyncedFile>,
-    waiting: Sender<Waiter>,
-    truncations: Sender<Call>,
+    waiting: Sender<SyncWaiter>,
+    truncations: Sender<PausedCall>,
 }
 
 /// One who waits for a sync.
-enum Waiter {
-    Output(Call),
+enum SyncWaiter {
+    Output(PausedCall),
     Supervisor(oneshot::Sender<()>),
 }
 
 impl Barrier {
     pub(crate) fn start(
         supervisor: Supervisor,
-        lease: Arc<Lease>,
+        lease: Arc<ProgramLease>,
         files: Vec<SyncedFile>,
     ) -> Result<Arc<Barrier>> {
         let (waiting, waiters) = mpsc::channel();
@@ -72,16 +72,16 @@ impl Barrier {
     }
 
     /// Answers the calls of a filter, until no process has that filter any more.
-    pub(crate) fn answer(&self, listener: Listener) -> std::io::Result<()> {
+    pub(crate) fn answer(&self, listener: SeccompListener) -> std::io::Result<()> {
         let listener = Arc::new(listener);
         // After the end of the lease nobody reads the queues, so the calls stay paused.
         while let Some(call) = listener.receive()? {
             if call.is_truncation {
                 let _ = self.truncations.send(call);
-            } else if self.files.iter().all(SyncedFile::is_synced) && self.lease.lasts() {
-                call.go_on();
+            } else if self.files.iter().all(SyncedFile::is_synced) && self.lease.is_valid() {
+                call.resume();
             } else {
-                let _ = self.waiting.send(Waiter::Output(call));
+                let _ = self.waiting.send(SyncWaiter::Output(call));
             }
         }
         Ok(())
@@ -90,42 +90,42 @@ impl Barrier {
     /// Waits until the cluster has all that the files have committed before the call.
     pub(crate) async fn sync(&self) -> Result<()> {
         let (tell, synced) = oneshot::channel();
-        let _ = self.waiting.send(Waiter::Supervisor(tell));
+        let _ = self.waiting.send(SyncWaiter::Supervisor(tell));
         match synced.await {
             Ok(()) => Ok(()),
             Err(_) => Err(self.lease.ended().await.into()),
         }
     }
 
-    fn run_syncs(&self, supervisor: &Supervisor, waiters: &Receiver<Waiter>) -> Result<()> {
+    fn run_syncs(&self, supervisor: &Supervisor, waiters: &Receiver<SyncWaiter>) -> Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let connect = |_| SupervisorConnection::new(supervisor.client.clone());
         let mut connections: Vec<_> = self.files.iter().map(connect).collect();
         loop {
             let first = waiters.recv_timeout(SYNC_EVERY).ok();
             let waiting: Vec<_> = first.into_iter().chain(waiters.try_iter()).collect();
-            if !self.lease.lasts() {
+            if !self.lease.is_valid() {
                 return Ok(());
             }
             let files = self.files.iter().zip(&mut connections);
             let syncs = files.map(|(file, connection)| file.sync(supervisor, connection));
             runtime.block_on(try_join_all(syncs))?;
 
-            for waiter in waiting.into_iter().take_while(|_| self.lease.lasts()) {
+            for waiter in waiting.into_iter().take_while(|_| self.lease.is_valid()) {
                 match waiter {
-                    Waiter::Output(call) => call.go_on(),
-                    Waiter::Supervisor(tell) => _ = tell.send(()),
+                    SyncWaiter::Output(call) => call.resume(),
+                    SyncWaiter::Supervisor(tell) => _ = tell.send(()),
                 }
             }
         }
     }
 
-    fn run_truncations(&self, calls: Receiver<Call>) -> Result<()> {
+    fn run_truncations(&self, calls: Receiver<PausedCall>) -> Result<()> {
         for call in calls {
             for it in &self.files {
                 it.capture.lock().advance(&it.file).with_context(|| it.label())?;
             }
-            call.go_on();
+            call.resume();
         }
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `FILE` | the program's database, or a note while the supervisor waits |
 //! | `FILE-standby` | the copy of a waiting supervisor |
-//! | `FILE-supervised` | the [`State`], the supervisor's lock, and the owner and mode for `FILE` |
+//! | `FILE-supervised` | the [`SupervisedState`], the supervisor's lock, and the owner and mode for `FILE` |
 //! | `FILE-old` | the last file that was in the way, as after a crash |
 //! | `FILE-differs` | the last file in which the guard has found a difference |
 //!
@@ -22,14 +22,14 @@ use rustix::process::{FlockType, fcntl_getlk};
 use quire_client::Replica;
 use quire_client::wire::pull::Revision;
 
-use crate::Say;
+use crate::PrintLine;
 
 /// SQLite applies these to whichever database has their name.
 const SIDE_FILES: [&str; 3] = ["-wal", "-journal", "-shm"];
 
 /// The text that stands in for the database while the supervisor waits. SQLite refuses to open it.
 /// Without any file, SQLite would create a new database, whose rows nobody keeps.
-const NOTE: &str = "This machine waits under `quire run`. The cluster has this database.\n";
+const PLACEHOLDER: &str = "This machine waits under `quire run`. The cluster has this database.\n";
 
 const LINKS_MAX: usize = 40;
 
@@ -56,7 +56,7 @@ pub(crate) fn resolve(path: &Path) -> io::Result<PathBuf> {
 
 /// What a supervisor has left at `FILE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum SupervisedState {
     /// No database. If one is there anyway, the user has put it there.
     Waiting,
     /// A file that may have commits which were never acknowledged.
@@ -70,47 +70,47 @@ pub enum State {
     Ended(Revision),
 }
 
-impl State {
-    pub fn parse(text: &str) -> Option<State> {
+impl SupervisedState {
+    pub fn parse(text: &str) -> Option<SupervisedState> {
         let number = |digits| u64::from_str_radix(digits, 16).ok();
         match text.split_whitespace().collect::<Vec<_>>()[..] {
-            [] | ["1", "waiting", ..] => Some(State::Waiting),
+            [] | ["1", "waiting", ..] => Some(SupervisedState::Waiting),
             ["1", "running", history, socket, ..] => {
-                Some(State::Running { history: number(history)?, socket: number(socket)? })
+                Some(SupervisedState::Running { history: number(history)?, socket: number(socket)? })
             }
-            ["1", "ended", revision, ..] => Revision::parse(revision).map(State::Ended),
+            ["1", "ended", revision, ..] => Revision::parse(revision).map(SupervisedState::Ended),
             _ => None,
         }
     }
 
-    pub(crate) fn of(file: &Path) -> io::Result<State> {
+    pub(crate) fn of(file: &Path) -> io::Result<SupervisedState> {
         let text = fs::read_to_string(beside(file, "-supervised"))?;
         let unknown = || io::Error::other("a later version of Quire has supervised this file");
-        State::parse(&text).ok_or_else(unknown)
+        SupervisedState::parse(&text).ok_or_else(unknown)
     }
 }
 
-impl fmt::Display for State {
+impl fmt::Display for SupervisedState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            State::Waiting => writeln!(f, "1 waiting"),
-            State::Running { history, socket } => {
+            SupervisedState::Waiting => writeln!(f, "1 waiting"),
+            SupervisedState::Running { history, socket } => {
                 writeln!(f, "1 running {history:016x} {socket:016x}")
             }
-            State::Ended(revision) => writeln!(f, "1 ended {revision}"),
+            SupervisedState::Ended(revision) => writeln!(f, "1 ended {revision}"),
         }
     }
 }
 
-pub(crate) struct Files {
+pub(crate) struct ProgramFiles {
     pub path: PathBuf,
     state: File,
-    say: Say,
+    say: PrintLine,
 }
 
-impl Files {
+impl ProgramFiles {
     /// Fails if another supervisor has the file.
-    pub(crate) fn lock(path: &Path, say: Say) -> Result<Files> {
+    pub(crate) fn lock(path: &Path, say: PrintLine) -> Result<ProgramFiles> {
         let path = resolve(path)?;
         let directory = path.parent().filter(|_| !path.is_dir()).context("this is a directory")?;
         fs::create_dir_all(directory)?;
@@ -129,14 +129,14 @@ impl Files {
             give_access(&named, &directory.metadata()?, 0o664)?;
         }
         File::open(directory)?.sync_all()?;
-        Ok(Files { path, state, say })
+        Ok(ProgramFiles { path, state, say })
     }
 
     pub(crate) fn standby(&self) -> PathBuf {
         beside(&self.path, "-standby")
     }
 
-    pub(crate) fn set_state(&self, state: State) -> io::Result<()> {
+    pub(crate) fn set_state(&self, state: SupervisedState) -> io::Result<()> {
         let text = state.to_string();
         self.state.write_all_at(text.as_bytes(), 0)?;
         self.state.set_len(text.len() as u64)?;
@@ -154,13 +154,13 @@ impl Files {
     }
 
     fn has_database(&self) -> bool {
-        let is_note = || fs::read(&self.path).is_ok_and(|bytes| bytes == NOTE.as_bytes());
-        self.path.metadata().is_ok_and(|file| file.len() != NOTE.len() as u64 || !is_note())
+        let is_placeholder = || fs::read(&self.path).is_ok_and(|bytes| bytes == PLACEHOLDER.as_bytes());
+        self.path.metadata().is_ok_and(|file| file.len() != PLACEHOLDER.len() as u64 || !is_placeholder())
     }
 
     /// Begins the standby's copy with the file of a clean end, which saves its download.
     pub(crate) fn seed_standby(&self) -> Result<()> {
-        if let State::Ended(revision) = State::of(&self.path)?
+        if let SupervisedState::Ended(revision) = SupervisedState::of(&self.path)?
             && self.has_database()
         {
             self.apply_side_files()?;
@@ -170,7 +170,7 @@ impl Files {
         Ok(())
     }
 
-    /// Replaces the file by [`NOTE`]. The standby's copy began at the revision `seeded`, and is at
+    /// Replaces the file by [`PLACEHOLDER`]. The standby's copy began at the revision `seeded`, and is at
     /// the cluster's revision `now`. Fails if the file may have rows that the user wants.
     pub(crate) fn clear(
         &self,
@@ -181,10 +181,10 @@ impl Files {
         // A restore gives the database another history, and its rows then replace the file's. But
         // an empty database with another history is not the one that this file belonged to.
         let is_known = |history| history == now.history || now.version > 0;
-        match State::of(&self.path)? {
+        match SupervisedState::of(&self.path)? {
             _ if !self.has_database() => {}
-            State::Running { history, .. } if is_known(history) => {}
-            State::Ended(left) if seeded == Some(left) && is_known(left.history) => {
+            SupervisedState::Running { history, .. } if is_known(history) => {}
+            SupervisedState::Ended(left) if seeded == Some(left) && is_known(left.history) => {
                 // The cluster has had exactly these pages, so the file need not be kept.
                 if left.history == now.history && left.version <= now.version {
                     fs::remove_file(&self.path)?;
@@ -193,8 +193,8 @@ impl Files {
             _ => self.remove_if_equal(database)?,
         }
         self.make_room()?;
-        self.set_state(State::Waiting)?;
-        Ok(fs::write(&self.path, NOTE).and_then(|()| self.give_access_to(&self.path))?)
+        self.set_state(SupervisedState::Waiting)?;
+        Ok(fs::write(&self.path, PLACEHOLDER).and_then(|()| self.give_access_to(&self.path))?)
     }
 
     /// Removes a user's file if the standby's copy is equal to it, as after an import.
@@ -242,7 +242,7 @@ impl Files {
     }
 
     /// Makes the standby's copy the program's file.
-    pub(crate) fn install(&self, copy: Replica, running: State) -> Result<()> {
+    pub(crate) fn install(&self, copy: Replica, running: SupervisedState) -> Result<()> {
         self.make_room()?;
         self.set_state(running)?;
         copy.move_out(&self.path)?;
@@ -303,12 +303,12 @@ mod tests {
     #[test]
     fn each_stored_state_is_read_and_written_again() {
         let sample = include_str!("../../../cluster-tests/data/supervised-state-1.txt");
-        let states: Vec<_> = sample.lines().map(|line| State::parse(line).unwrap()).collect();
+        let states: Vec<_> = sample.lines().map(|line| SupervisedState::parse(line).unwrap()).collect();
         let revision =
             Revision { history: 0x3af0_bf3e_3249_e19a, version: 812, digest: 6 << 64 | 5 };
-        let running = State::Running { history: revision.history, socket: 258 };
-        assert_eq!(states, [State::Waiting, running, State::Ended(revision)]);
-        assert_eq!(states.iter().map(State::to_string).collect::<String>(), sample);
-        assert_eq!(State::parse("2 running"), None);
+        let running = SupervisedState::Running { history: revision.history, socket: 258 };
+        assert_eq!(states, [SupervisedState::Waiting, running, SupervisedState::Ended(revision)]);
+        assert_eq!(states.iter().map(SupervisedState::to_string).collect::<String>(), sample);
+        assert_eq!(SupervisedState::parse("2 running"), None);
     }
 }

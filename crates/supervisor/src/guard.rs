@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
 
-use crate::Stopped;
+use crate::ProgramStopped;
 use crate::barrier::Barrier;
 
 const PAUSE_MIN: Duration = Duration::from_secs(30);
@@ -22,7 +22,7 @@ pub(crate) async fn compare(barrier: &Arc<Barrier>) -> Result<()> {
     for (index, file) in barrier.files.iter().enumerate() {
         let shared = barrier.clone();
         let compared = tokio::task::spawn_blocking(move || shared.files[index].compare()).await?;
-        compared.map_err(|error| Stopped(format!("{}: {error:#}", file.label())))?;
+        compared.map_err(|error| ProgramStopped(format!("{}: {error:#}", file.label())))?;
     }
     Ok(())
 }

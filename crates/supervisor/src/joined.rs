@@ -26,10 +26,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::barrier::Barrier;
-use crate::files::{self, State};
-use crate::kernel::Listener;
+use crate::files::{self, SupervisedState};
+use crate::kernel::SeccompListener;
 use crate::process::{self, FilteredThread};
-use crate::{Say, Signals, Stopped};
+use crate::{PrintLine, SignalForwarder, ProgramStopped};
 
 const ADMITTED: u8 = 0;
 const REFUSED: u8 = 1;
@@ -120,7 +120,7 @@ async fn serve(
     Ok(stream.read_u8().await.map(drop)?)
 }
 
-fn receive_listener(stream: &UnixStream) -> io::Result<Listener> {
+fn receive_listener(stream: &UnixStream) -> io::Result<SeccompListener> {
     let mut byte = [0];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -129,11 +129,11 @@ fn receive_listener(stream: &UnixStream) -> io::Result<Listener> {
         RecvAncillaryMessage::ScmRights(mut descriptors) => descriptors.next(),
         _ => None,
     });
-    descriptor.map(Listener).ok_or(io::ErrorKind::InvalidData.into())
+    descriptor.map(SeccompListener).ok_or(io::ErrorKind::InvalidData.into())
 }
 
-async fn hand_in(file: &Path, listener: &Listener) -> io::Result<UnixStream> {
-    let State::Running { socket, .. } = State::of(file)? else {
+async fn send_listener(file: &Path, listener: &SeccompListener) -> io::Result<UnixStream> {
+    let SupervisedState::Running { socket, .. } = SupervisedState::of(file)? else {
         return Err(io::ErrorKind::NotConnected.into());
     };
     let mut stream = UnixStream::connect(address(socket)).await?;
@@ -153,10 +153,10 @@ async fn hand_in(file: &Path, listener: &Listener) -> io::Result<UnixStream> {
     }
 }
 
-async fn wait_for_supervisor(file: &Path, listener: &Listener, say: Say) -> Result<UnixStream> {
+async fn wait_for_supervisor(file: &Path, listener: &SeccompListener, say: PrintLine) -> Result<UnixStream> {
     let mut has_told = false;
     loop {
-        match hand_in(file, listener).await {
+        match send_listener(file, listener).await {
             Ok(stream) => return Ok(stream),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 return Err(error).context(format!("join as the owner of {}", file.display()));
@@ -169,12 +169,12 @@ async fn wait_for_supervisor(file: &Path, listener: &Listener, say: Say) -> Resu
 }
 
 /// Runs a command under the barrier of the supervisor of `file`. Returns its exit code.
-pub async fn join(file: &Path, command: &[OsString], mut signals: Signals, say: Say) -> Result<u8> {
+pub async fn join(file: &Path, command: &[OsString], mut signals: SignalForwarder, say: PrintLine) -> Result<u8> {
     let file = files::resolve(file)?;
     let (filtered, listener) = FilteredThread::start()?;
     let mut supervisor = tokio::select! {
         biased;
-        () = signals.asked_to_end() => return Err(Stopped("the command was not run".into()).into()),
+        () = signals.asked_to_end() => return Err(ProgramStopped("the command was not run".into()).into()),
         stream = wait_for_supervisor(&file, &listener, say) => stream?,
     };
     // Only the supervisor may hold the listener, so that all output fails once it has ended.
@@ -199,5 +199,5 @@ pub async fn join(file: &Path, command: &[OsString], mut signals: Signals, say: 
         (None, true) => "the program has ended, and with it this command",
         (_, false) => "the supervisor has ended, so the command's last commits may be missing",
     };
-    Err(Stopped(why.into()).into())
+    Err(ProgramStopped(why.into()).into())
 }

@@ -37,11 +37,11 @@ const OUTPUT: [libc::c_long; 12] = [
 const SYNC_WAKE_UP: libc::c_ulong = 1;
 
 /// Receives the paused calls of one filter.
-pub(crate) struct Listener(pub OwnedFd);
+pub(crate) struct SeccompListener(pub OwnedFd);
 
 /// A paused call.
-pub(crate) struct Call {
-    listener: Arc<Listener>,
+pub(crate) struct PausedCall {
+    listener: Arc<SeccompListener>,
     id: u64,
     /// True for `ftruncate`, and false for output.
     pub is_truncation: bool,
@@ -55,7 +55,7 @@ fn compile(calls: &[libc::c_long], action: SeccompAction) -> io::Result<BpfProgr
 }
 
 /// Puts the calling thread under the filter for good, and with it each process that it starts.
-pub(crate) fn install_filter() -> io::Result<Listener> {
+pub(crate) fn install_filter() -> io::Result<SeccompListener> {
     // A handler of a signal writes to a pipe, so it must run on another thread.
     SigSet::all().thread_block()?;
 
@@ -90,12 +90,12 @@ pub(crate) fn install_filter() -> io::Result<Listener> {
     // SAFETY: this request takes a number, and no memory. An older kernel refuses it, and is
     // slower.
     unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
-    Ok(Listener(listener))
+    Ok(SeccompListener(listener))
 }
 
-impl Listener {
+impl SeccompListener {
     /// Waits for the next paused call. Returns `None` when no process has the filter any more.
-    pub(crate) fn receive(self: &Arc<Listener>) -> io::Result<Option<Call>> {
+    pub(crate) fn receive(self: &Arc<SeccompListener>) -> io::Result<Option<PausedCall>> {
         loop {
             let mut ready = [PollFd::new(&self.0, PollFlags::IN)];
             rustix::io::retry_on_intr(|| poll(&mut ready, None))?;
@@ -110,7 +110,7 @@ impl Listener {
                 == 0
             {
                 let is_truncation = libc::c_long::from(call.data.nr) == libc::SYS_ftruncate;
-                return Ok(Some(Call { listener: self.clone(), id: call.id, is_truncation }));
+                return Ok(Some(PausedCall { listener: self.clone(), id: call.id, is_truncation }));
             }
             let error = io::Error::last_os_error();
             // With `ENOENT`, a signal has ended the call.
@@ -121,8 +121,8 @@ impl Listener {
     }
 }
 
-impl Call {
-    pub(crate) fn go_on(self) {
+impl PausedCall {
+    pub(crate) fn resume(self) {
         let flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32;
         let mut answer = libc::seccomp_notif_resp { id: self.id, val: 0, error: 0, flags };
         // SAFETY: the request reads one such structure. It fails if a signal has ended the call.

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use quire_base::limits::SUPERVISOR_LEASE;
 use quire_base::{DatabaseName, Randomness as _, SplitMix, millis};
 use quire_client::wire::code;
-use quire_client::wire::supervisor::{Supervise, Supervised, SupervisorAction};
+use quire_client::wire::supervisor::{SupervisorRequest, SupervisorResponse, SupervisorAction};
 use quire_client::{Client, DriverError, SupervisorConnection};
 
 /// Time limit of a request about the lease. It leaves room for a second one before the lease ends.
@@ -30,7 +30,7 @@ const DRIFT_MAX: Duration = Duration::from_secs(1);
 /// The program had to end, although it has done nothing wrong. It may start again.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Stopped(pub String);
+pub struct ProgramStopped(pub String);
 
 /// A supervisor, as the cluster knows it.
 #[derive(Clone)]
@@ -45,19 +45,19 @@ impl Supervisor {
         Supervisor { client, id: SplitMix::from_system().next_u64(), databases }
     }
 
-    pub(crate) fn request(&self, of: &[DatabaseName], action: SupervisorAction) -> Supervise {
+    pub(crate) fn request(&self, of: &[DatabaseName], action: SupervisorAction) -> SupervisorRequest {
         let databases = of.iter().map(|name| name.as_str().into()).collect();
-        Supervise { supervisor: self.id, databases, action }
+        SupervisorRequest { supervisor: self.id, databases, action }
     }
 
-    pub(crate) async fn ask(&self, action: SupervisorAction) -> Result<Supervised, DriverError> {
+    pub(crate) async fn ask(&self, action: SupervisorAction) -> Result<SupervisorResponse, DriverError> {
         let request = self.request(&self.databases, action);
         SupervisorConnection::new(self.client.clone()).send(request, REQUEST_TIMEOUT).await
     }
 }
 
 /// True for a refusal that a later attempt would get too.
-pub(crate) fn is_final(error: &DriverError) -> bool {
+pub(crate) fn is_permanent(error: &DriverError) -> bool {
     use code::{AUTH, CANTOPEN, ERROR, FENCED, PARSE};
     matches!(error, DriverError::Sqlite { code: AUTH | CANTOPEN | ERROR | FENCED | PARSE, .. })
 }
@@ -67,20 +67,20 @@ pub(crate) fn now() -> Duration {
     clock_gettime(ClockId::Boottime).try_into().unwrap_or_default()
 }
 
-pub(crate) struct Lease {
+pub(crate) struct ProgramLease {
     /// On the clock of [`now`]. 0 after the end.
     until_ms: AtomicU64,
     /// The first reason for the end.
-    ended: watch::Sender<Option<Stopped>>,
+    ended: watch::Sender<Option<ProgramStopped>>,
     /// The error of the last renewal, if that has failed.
     failure: Mutex<Option<String>>,
     pub handover: Notify,
 }
 
-impl Lease {
+impl ProgramLease {
     /// Starts to renew the lease that was asked for at `asked`, and granted with `taken`.
-    pub(crate) fn keep(supervisor: &Supervisor, asked: Duration, taken: &Supervised) -> Arc<Lease> {
-        let lease = Arc::new(Lease {
+    pub(crate) fn keep(supervisor: &Supervisor, asked: Duration, taken: &SupervisorResponse) -> Arc<ProgramLease> {
+        let lease = Arc::new(ProgramLease {
             until_ms: AtomicU64::new(end_ms(asked)),
             ended: watch::Sender::new(None),
             failure: Mutex::default(),
@@ -100,20 +100,20 @@ impl Lease {
         lease
     }
 
-    pub(crate) fn lasts(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         millis(now()) < self.until_ms.load(Ordering::SeqCst)
     }
 
     /// Holds all output from now on.
     pub(crate) fn end(&self, why: impl std::fmt::Display) {
         self.until_ms.store(0, Ordering::SeqCst);
-        self.ended.send_modify(|first| _ = first.get_or_insert(Stopped(format!("{why:#}"))));
+        self.ended.send_modify(|first| _ = first.get_or_insert(ProgramStopped(format!("{why:#}"))));
     }
 
-    pub(crate) async fn ended(&self) -> Stopped {
+    pub(crate) async fn ended(&self) -> ProgramStopped {
         let mut ended = self.ended.subscribe();
         let why = ended.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
-        why.unwrap_or_else(|| Stopped("the lease has ended".to_owned()))
+        why.unwrap_or_else(|| ProgramStopped("the lease has ended".to_owned()))
     }
 
     /// Runs `work`, unless the lease ends first.
@@ -129,7 +129,7 @@ impl Lease {
     }
 
     async fn run_out(&self) -> String {
-        while self.lasts() {
+        while self.is_valid() {
             sleep(RENEW_EVERY / 5).await;
         }
         let cause = self.failure.lock().take().map(|why| format!(": {why}")).unwrap_or_default();
@@ -137,13 +137,13 @@ impl Lease {
     }
 
     /// Returns only with the reason why the lease is lost.
-    async fn renew(&self, supervisor: &Supervisor, taken: &Supervised) -> String {
+    async fn renew(&self, supervisor: &Supervisor, taken: &SupervisorResponse) -> String {
         loop {
             let asked = now();
             let next = Instant::now() + RENEW_EVERY;
             match supervisor.ask(SupervisorAction::Renew).await {
                 Ok(renewed) => {
-                    let ids = |of: &Supervised| {
+                    let ids = |of: &SupervisorResponse| {
                         Vec::from_iter(of.databases.iter().map(|it| it.at.database))
                     };
                     if ids(&renewed) != ids(taken) {
@@ -157,7 +157,7 @@ impl Lease {
                         self.handover.notify_one();
                     }
                 }
-                Err(error) if is_final(&error) => return error.to_string(),
+                Err(error) if is_permanent(&error) => return error.to_string(),
                 Err(error) => *self.failure.lock() = Some(error.to_string()),
             }
             sleep_until(next).await;

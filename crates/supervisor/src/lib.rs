@@ -50,13 +50,13 @@ use std::path::PathBuf;
 
 use quire_base::DatabaseName;
 
-pub use files::State;
+pub use files::SupervisedState;
 pub use joined::join;
-pub use lease::{REQUEST_TIMEOUT, Stopped};
+pub use lease::{REQUEST_TIMEOUT, ProgramStopped};
 pub use life::run;
-pub use process::Signals;
+pub use process::SignalForwarder;
 
-pub struct Settings {
+pub struct RunSettings {
     /// Name of this machine, for operators.
     pub machine: String,
     pub files: Vec<(DatabaseName, PathBuf)>,
@@ -67,4 +67,4 @@ pub struct Settings {
 }
 
 /// Tells the user one line.
-pub type Say = fn(&str);
+pub type PrintLine = fn(&str);

@@ -14,20 +14,20 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 
 use quire_base::{DatabaseName, Randomness as _, SplitMix};
-use quire_client::wire::supervisor::{Committed, SupervisorAction};
+use quire_client::wire::supervisor::{CommittedVersion, SupervisorAction};
 use quire_client::{Client, Replica};
 
 use crate::barrier::Barrier;
-use crate::capture::Hashes;
-use crate::files::{Files, State};
+use crate::capture::FileHashes;
+use crate::files::{ProgramFiles, SupervisedState};
 use crate::joined::JoinedCommands;
-use crate::kernel::Listener;
-use crate::lease::{Lease, Supervisor};
+use crate::kernel::SeccompListener;
+use crate::lease::{ProgramLease, Supervisor};
 use crate::process::{self, Child, FilteredThread};
-use crate::standby::{Standby, Taken};
-use crate::sync::{Installed, SyncedFile};
-use crate::unopened::Unopened;
-use crate::{Say, Settings, Signals, Stopped, guard};
+use crate::standby::{WaitingSupervisor, GrantedLease};
+use crate::sync::{InstalledFile, SyncedFile};
+use crate::unopened::UnopenedFiles;
+use crate::{PrintLine, RunSettings, SignalForwarder, ProgramStopped, guard};
 
 /// Time that the program has to end at a handover.
 const HANDOVER_GRACE: Duration = Duration::from_secs(10);
@@ -35,31 +35,31 @@ const HANDOVER_GRACE: Duration = Duration::from_secs(10);
 /// The exit code of a shell for a command that cannot be started.
 const EXIT_NOT_STARTED: u8 = 127;
 
-struct Primary {
-    settings: Settings,
+struct LeaseHolder {
+    settings: RunSettings,
     supervisor: Supervisor,
-    files: Vec<Files>,
-    lease: Arc<Lease>,
-    signals: Signals,
-    say: Say,
+    files: Vec<ProgramFiles>,
+    lease: Arc<ProgramLease>,
+    signals: SignalForwarder,
+    say: PrintLine,
     /// `None` until the files are synced.
     barrier: Option<Arc<Barrier>>,
 }
 
-enum End {
+enum ProgramEnd {
     /// With the exit code of the program, or of the command before it.
     Exited(u8),
     HandedOver,
     /// The program uses another file.
-    Mistaken(anyhow::Error),
+    WrongFile(anyhow::Error),
 }
 
 /// Runs the program when this machine gets the lease, and returns its exit code. After the error
-/// [`Stopped`], a service manager should run it again.
-pub async fn run(client: Client, settings: Settings, mut signals: Signals, say: Say) -> Result<u8> {
+/// [`ProgramStopped`], a service manager should run it again.
+pub async fn run(client: Client, settings: RunSettings, mut signals: SignalForwarder, say: PrintLine) -> Result<u8> {
     let (filtered, listener) = FilteredThread::start()?;
     let lock = |(_, path): &(_, std::path::PathBuf)| {
-        Files::lock(path, say).with_context(|| path.display().to_string())
+        ProgramFiles::lock(path, say).with_context(|| path.display().to_string())
     };
     let files = settings.files.iter().map(lock).collect::<Result<Vec<_>>>()?;
     let supervisor =
@@ -68,22 +68,22 @@ pub async fn run(client: Client, settings: Settings, mut signals: Signals, say: 
     let taken = tokio::select! {
         biased;
         () = signals.asked_to_end() => return Ok(0),
-        taken = Standby::new(&supervisor, &files, say).take_lease(&settings.machine) => taken?,
+        taken = WaitingSupervisor::new(&supervisor, &files, say).take_lease(&settings.machine) => taken?,
     };
-    let lease = Lease::keep(&supervisor, taken.asked, &taken.answer);
+    let lease = ProgramLease::keep(&supervisor, taken.asked, &taken.answer);
     let mut primary =
-        Primary { settings, supervisor, files, lease: lease.clone(), signals, say, barrier: None };
+        LeaseHolder { settings, supervisor, files, lease: lease.clone(), signals, say, barrier: None };
     let end = lease.during(primary.run(taken, &filtered, listener)).await;
     primary.finish(end).await
 }
 
-impl Primary {
+impl LeaseHolder {
     async fn run(
         &mut self,
-        taken: Taken,
+        taken: GrantedLease,
         filtered: &FilteredThread,
-        listener: Listener,
-    ) -> Result<End> {
+        listener: SeccompListener,
+    ) -> Result<ProgramEnd> {
         let socket = SplitMix::from_system().next_u64();
         let mut installed = Vec::new();
         for ((files, copy), committed) in
@@ -94,7 +94,7 @@ impl Primary {
         }
         if let code @ 1.. = self.run_before().await? {
             (self.say)("the command of --before has failed, so none of its changes is kept");
-            return Ok(End::Exited(code));
+            return Ok(ProgramEnd::Exited(code));
         }
 
         let synced = installed.into_iter().map(SyncedFile::open).collect::<Result<_>>()?;
@@ -122,29 +122,29 @@ impl Primary {
         barrier: &Arc<Barrier>,
         filtered: &FilteredThread,
         joined: &JoinedCommands,
-    ) -> Result<End> {
-        let mut unopened = Unopened::watch(&self.files);
+    ) -> Result<ProgramEnd> {
+        let mut unopened = UnopenedFiles::watch(&self.files);
         (self.say)("this machine has the lease, and starts the program");
         let program = match filtered.spawn(&self.settings.command).await {
             Ok(program) => program,
             Err(error) => {
                 (self.say)(&format!("{error:#}"));
-                return Ok(End::Exited(EXIT_NOT_STARTED));
+                return Ok(ProgramEnd::Exited(EXIT_NOT_STARTED));
             }
         };
         let end = tokio::select! {
             biased;
-            code = program.wait(&mut self.signals) => End::Exited(code?),
-            () = self.lease.handover.notified() => End::HandedOver,
+            code = program.wait(&mut self.signals) => ProgramEnd::Exited(code?),
+            () = self.lease.handover.notified() => ProgramEnd::HandedOver,
             error = guard::watch(barrier) => return Err(error),
-            mistake = unopened.find_mistake(self.say) => End::Mistaken(mistake),
+            mistake = unopened.find_mistake(self.say) => ProgramEnd::WrongFile(mistake),
         };
-        if let End::Exited(0) = end {
+        if let ProgramEnd::Exited(0) = end {
             unopened.warn(self.say);
         }
 
         let end_program = async {
-            if let End::HandedOver | End::Mistaken(_) = end {
+            if let ProgramEnd::HandedOver | ProgramEnd::WrongFile(_) = end {
                 program.end(&mut self.signals, HANDOVER_GRACE).await?;
             }
             process::kill_descendants()
@@ -152,7 +152,7 @@ impl Primary {
         tokio::join!(end_program, joined.end()).0.map(|()| end)
     }
 
-    async fn finish(self, end: Result<End>) -> Result<u8> {
+    async fn finish(self, end: Result<ProgramEnd>) -> Result<u8> {
         self.lease.end("the program has ended");
         process::kill_descendants()?;
 
@@ -165,26 +165,26 @@ impl Primary {
         let release = SupervisorAction::Release { alert: alert.as_deref().unwrap_or("").into() };
         let _ = self.supervisor.ask(release).await;
         if let Some(alert) = alert {
-            return Err(Stopped(alert).into());
+            return Err(ProgramStopped(alert).into());
         }
 
         let code = match end? {
-            End::Exited(code) => Ok(code),
-            End::HandedOver => {
-                Err(Stopped("the program was handed over to another machine".into()).into())
+            ProgramEnd::Exited(code) => Ok(code),
+            ProgramEnd::HandedOver => {
+                Err(ProgramStopped("the program was handed over to another machine".into()).into())
             }
-            End::Mistaken(error) => Err(error),
+            ProgramEnd::WrongFile(error) => Err(error),
         };
         for (files, synced) in pairs {
             if let Some(revision) = synced.close()? {
-                files.set_state(State::Ended(revision))?;
+                files.set_state(SupervisedState::Ended(revision))?;
             }
         }
         code
     }
 
     /// Moves a file in which the guard has found a difference to `FILE-differs`. Returns the alert.
-    fn keep_differing(&self, files: &Files) -> Result<String> {
+    fn keep_differing(&self, files: &ProgramFiles) -> Result<String> {
         let kept = files.set_aside("-differs")?.unwrap_or_default();
         Ok(format!(
             "something has changed {} on {} without SQLite. The program may have read wrong pages, so \
@@ -198,18 +198,18 @@ impl Primary {
 
 /// Brings the copy up to date, and makes it the program's file.
 async fn install(
-    files: &Files,
+    files: &ProgramFiles,
     copy: Replica,
-    committed: Committed,
+    committed: CommittedVersion,
     socket: u64,
-) -> Result<Installed> {
-    copy.sync().await.map_err(|error| Stopped(error.to_string()))?;
+) -> Result<InstalledFile> {
+    copy.sync().await.map_err(|error| ProgramStopped(error.to_string()))?;
     let name = DatabaseName::new(copy.database().name())?;
     let history = copy.revision().map_or(0, |revision| revision.history);
-    files.install(copy, State::Running { history, socket })?;
+    files.install(copy, SupervisedState::Running { history, socket })?;
 
-    let hashes = Hashes::of_file(&files.path, committed.page_size as usize)?;
+    let hashes = FileHashes::of_file(&files.path, committed.page_size as usize)?;
     let why = "the copy differs from the cluster's database, which may just have been replaced";
-    ensure!(hashes.digest == committed.digest, Stopped(why.into()));
-    Ok(Installed { name, path: files.path.clone(), committed, history, hashes })
+    ensure!(hashes.digest == committed.digest, ProgramStopped(why.into()));
+    Ok(InstalledFile { name, path: files.path.clone(), committed, history, hashes })
 }

@@ -14,20 +14,20 @@ use futures::stream::{self, BoxStream, SelectAll, StreamExt as _};
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpgrp, getpid, kill_process};
 use tokio::signal::unix::{self, SignalKind};
 
-use crate::kernel::{self, Listener};
+use crate::kernel::{self, SeccompListener};
 
 const PASSED_ON: [Signal; 6] =
     [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP, Signal::USR1, Signal::USR2];
 
-type Job = Box<dyn FnOnce() + Send>;
+type FilteredJob = Box<dyn FnOnce() + Send>;
 
 /// The one thread of this process that is under the filter. Its own output would be paused, so it
 /// only uses channels that need no `write` to wake their receiver.
-pub(crate) struct FilteredThread(mpsc::Sender<Job>);
+pub(crate) struct FilteredThread(mpsc::Sender<FilteredJob>);
 
 impl FilteredThread {
-    pub(crate) fn start() -> Result<(FilteredThread, Listener)> {
-        let (jobs, queue) = mpsc::channel::<Job>();
+    pub(crate) fn start() -> Result<(FilteredThread, SeccompListener)> {
+        let (jobs, queue) = mpsc::channel::<FilteredJob>();
         let (tell, installed) = mpsc::channel();
         std::thread::Builder::new().name("quire-filtered".into()).spawn(move || {
             if tell.send(kernel::install_filter()).is_ok() {
@@ -58,20 +58,20 @@ impl FilteredThread {
 }
 
 /// The signals that a supervisor passes on, and the ends of its children.
-pub struct Signals {
+pub struct SignalForwarder {
     passed_on: SelectAll<BoxStream<'static, Signal>>,
     children: unix::Signal,
 }
 
-impl Signals {
-    pub fn new(listen: fn(SignalKind) -> io::Result<unix::Signal>) -> io::Result<Signals> {
+impl SignalForwarder {
+    pub fn new(listen: fn(SignalKind) -> io::Result<unix::Signal>) -> io::Result<SignalForwarder> {
         let mut passed_on = SelectAll::new();
         for signal in PASSED_ON {
             let mut listener = listen(SignalKind::from_raw(signal.as_raw()))?;
             let arrivals = stream::poll_fn(move |context| listener.poll_recv(context));
             passed_on.push(arrivals.map(move |()| signal).boxed());
         }
-        Ok(Signals { passed_on, children: listen(SignalKind::child())? })
+        Ok(SignalForwarder { passed_on, children: listen(SignalKind::child())? })
     }
 
     /// Waits for a signal that asks to end, while no program runs.
@@ -97,7 +97,7 @@ impl Child {
     }
 
     /// Passes signals on until the command ends. Returns its exit code, as a shell would.
-    pub(crate) async fn wait(&self, signals: &mut Signals) -> Result<u8> {
+    pub(crate) async fn wait(&self, signals: &mut SignalForwarder) -> Result<u8> {
         loop {
             while let Some((pid, status)) = rustix::process::wait(WaitOptions::NOHANG)? {
                 if pid == self.0 {
@@ -117,7 +117,7 @@ impl Child {
     }
 
     /// Asks the command to end, and kills it after `grace`.
-    pub(crate) async fn end(&self, signals: &mut Signals, grace: Duration) -> Result<u8> {
+    pub(crate) async fn end(&self, signals: &mut SignalForwarder, grace: Duration) -> Result<u8> {
         self.signal(Signal::TERM);
         if let Ok(code) = tokio::time::timeout(grace, self.wait(signals)).await {
             return code;

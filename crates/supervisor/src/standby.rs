@@ -10,12 +10,12 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use quire_client::wire::code;
-use quire_client::wire::supervisor::{Supervised, SupervisorAction};
+use quire_client::wire::supervisor::{SupervisorResponse, SupervisorAction};
 use quire_client::{DriverError, Replica};
 
-use crate::Say;
-use crate::files::Files;
-use crate::lease::{self, Supervisor, is_final};
+use crate::PrintLine;
+use crate::files::ProgramFiles;
+use crate::lease::{self, Supervisor, is_permanent};
 
 const ASK_EVERY: Duration = Duration::from_millis(200);
 const COPY_EVERY: Duration = Duration::from_secs(1);
@@ -23,30 +23,30 @@ const COPY_EVERY: Duration = Duration::from_secs(1);
 /// Longest time without data during the download of a copy.
 const COPY_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(crate) struct Standby<'a> {
+pub(crate) struct WaitingSupervisor<'a> {
     supervisor: &'a Supervisor,
-    files: &'a [Files],
-    say: Say,
+    files: &'a [ProgramFiles],
+    say: PrintLine,
     /// The start of the last reason that was told. Its rest may change with each attempt.
     told: String,
 }
 
 /// The lease, with the copies that may become the program's files.
-pub(crate) struct Taken {
+pub(crate) struct GrantedLease {
     /// When it was asked for.
     pub asked: Duration,
-    pub answer: Supervised,
+    pub answer: SupervisorResponse,
     pub copies: Vec<Replica>,
 }
 
-impl<'a> Standby<'a> {
-    pub(crate) fn new(supervisor: &'a Supervisor, files: &'a [Files], say: Say) -> Standby<'a> {
-        Standby { supervisor, files, say, told: String::new() }
+impl<'a> WaitingSupervisor<'a> {
+    pub(crate) fn new(supervisor: &'a Supervisor, files: &'a [ProgramFiles], say: PrintLine) -> WaitingSupervisor<'a> {
+        WaitingSupervisor { supervisor, files, say, told: String::new() }
     }
 
-    pub(crate) async fn take_lease(mut self, machine: &str) -> Result<Taken> {
+    pub(crate) async fn take_lease(mut self, machine: &str) -> Result<GrantedLease> {
         self.check_supervised().await?;
-        self.outwait_users().await;
+        self.wait_until_closed().await;
         let mut copies = Vec::new();
         for (files, name) in self.files.iter().zip(&self.supervisor.databases) {
             let copy = self.make_copy(files, name.as_str()).await;
@@ -65,7 +65,7 @@ impl<'a> Standby<'a> {
             taken = self.ask_until_granted(machine) => taken?,
             never = follow => never,
         };
-        Ok(Taken { asked, answer, copies })
+        Ok(GrantedLease { asked, answer, copies })
     }
 
     /// Checks the database's name, the user's role and the setting `supervised`. It asks to renew a
@@ -74,48 +74,48 @@ impl<'a> Standby<'a> {
         loop {
             match self.supervisor.ask(SupervisorAction::Renew).await {
                 Ok(_) | Err(DriverError::Sqlite { code: code::FENCED, .. }) => return Ok(()),
-                Err(error) => self.outwait(error).await?,
+                Err(error) => self.wait_or_fail(error).await?,
             }
         }
     }
 
-    async fn make_copy(&mut self, files: &Files, name: &str) -> Result<Replica> {
+    async fn make_copy(&mut self, files: &ProgramFiles, name: &str) -> Result<Replica> {
         files.seed_standby()?;
         let database = self.supervisor.client.database(name).timeout(COPY_TIMEOUT);
         let copy = Replica::open(database, files.standby()).await?;
         let seeded = copy.revision();
         while let Err(error) = copy.sync().await {
-            self.outwait(error).await?;
+            self.wait_or_fail(error).await?;
         }
         files.clear(name, seeded, copy.revision().context("the copy has no revision")?)?;
         Ok(copy)
     }
 
-    async fn ask_until_granted(&mut self, machine: &str) -> Result<(Duration, Supervised)> {
+    async fn ask_until_granted(&mut self, machine: &str) -> Result<(Duration, SupervisorResponse)> {
         loop {
-            self.outwait_users().await;
+            self.wait_until_closed().await;
             let asked = lease::now();
             match self.supervisor.ask(SupervisorAction::Take { machine: machine.into() }).await {
                 Ok(answer) => return Ok((asked, answer)),
-                Err(error) => self.outwait(error).await?,
+                Err(error) => self.wait_or_fail(error).await?,
             }
         }
     }
 
-    async fn outwait_users(&mut self) {
+    async fn wait_until_closed(&mut self) {
         while let Some((files, user)) = self.files.iter().find_map(|it| Some((it, it.user()?))) {
             self.wait(&format!("{user} has {} open", files.path.display())).await;
         }
     }
 
     /// Waits a moment if a later attempt may succeed. Fails otherwise.
-    async fn outwait(&mut self, error: DriverError) -> Result<()> {
+    async fn wait_or_fail(&mut self, error: DriverError) -> Result<()> {
         match error {
             DriverError::Sqlite { code: code::PARSE, .. } => {
                 return Err(anyhow!("the cluster runs a version before 0.18: upgrade it first"));
             }
             DriverError::Invalid(_) => return Err(error.into()),
-            error if is_final(&error) => return Err(error.into()),
+            error if is_permanent(&error) => return Err(error.into()),
             DriverError::Sqlite { message, .. } => self.wait(&message).await,
             error => self.wait(&format!("the cluster does not answer: {error}")).await,
         }

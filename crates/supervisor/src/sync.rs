@@ -12,12 +12,12 @@ use parking_lot::Mutex;
 use quire_base::DatabaseName;
 use quire_base::limits::SUPERVISOR_LEASE;
 use quire_client::wire::pull::Revision;
-use quire_client::wire::supervisor::{Committed, Piece, SupervisorAction};
+use quire_client::wire::supervisor::{CommittedVersion, CommitPiece, SupervisorAction};
 use quire_client::{DriverError, SupervisorConnection};
 
-use crate::capture::wal::Header;
-use crate::capture::{Batch, Capture, Hashes, WalFile};
-use crate::lease::{Supervisor, is_final};
+use crate::capture::wal::WalIndexHeader;
+use crate::capture::{PageBatch, Capture, FileHashes, WalFile};
+use crate::lease::{Supervisor, is_permanent};
 
 /// Time limit of a piece. The last one gets more for each byte of the commit.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -26,13 +26,13 @@ const COMMITTED_BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// A file with the pages that the cluster has committed, which no program has opened yet.
-pub(crate) struct Installed {
+pub(crate) struct InstalledFile {
     pub name: DatabaseName,
     pub path: PathBuf,
-    pub committed: Committed,
+    pub committed: CommittedVersion,
     /// The `history` of its [`Revision`], which names a version with its digest.
     pub history: u64,
-    pub hashes: Hashes,
+    pub hashes: FileHashes,
 }
 
 /// A file whose commits go to a database of the cluster.
@@ -42,13 +42,13 @@ pub(crate) struct SyncedFile {
     pub file: WalFile,
     pub capture: Mutex<Capture>,
     /// The header of the last ended sync, and the cluster's version after it.
-    sent: Mutex<(Option<Header>, Committed)>,
+    sent: Mutex<(Option<WalIndexHeader>, CommittedVersion)>,
     differs: AtomicBool,
 }
 
 impl SyncedFile {
-    pub(crate) fn open(installed: Installed) -> Result<SyncedFile> {
-        let Installed { name, path, committed, history, hashes } = installed;
+    pub(crate) fn open(installed: InstalledFile) -> Result<SyncedFile> {
+        let InstalledFile { name, path, committed, history, hashes } = installed;
         let file = WalFile::open(&path, committed.page_size as usize);
         let file = file.with_context(|| path.display().to_string())?;
         let capture = Mutex::new(Capture::new(hashes, &path.with_file_name("")));
@@ -65,11 +65,11 @@ impl SyncedFile {
     /// Returns the revision of the file, if that is synced and no other process has it open.
     pub(crate) fn close(&self) -> Result<Option<Revision>> {
         let is_closed = self.is_synced() && self.file.close()?;
-        let Committed { at, digest, .. } = self.committed();
+        let CommittedVersion { at, digest, .. } = self.committed();
         Ok(is_closed.then_some(Revision { history: self.history, version: at.version, digest }))
     }
 
-    fn committed(&self) -> Committed {
+    fn committed(&self) -> CommittedVersion {
         self.sent.lock().1
     }
 
@@ -97,7 +97,7 @@ impl SyncedFile {
         self.differs.load(Ordering::SeqCst)
     }
 
-    fn take_batch(&self) -> Result<Batch> {
+    fn take_batch(&self) -> Result<PageBatch> {
         let batch = self.capture.lock().take_batch(&self.file)?;
         // After a change from outside, the file's commits may build on pages that the cluster
         // lacks.
@@ -122,7 +122,7 @@ impl SyncedFile {
                     break;
                 }
                 Ok(None) => anyhow::anyhow!("its leader has changed"),
-                Err(error) if error.downcast_ref().is_none_or(is_final) => return Err(error),
+                Err(error) if error.downcast_ref().is_none_or(is_permanent) => return Err(error),
                 Err(error) => error,
             };
             if failing_since.get_or_insert_with(Instant::now).elapsed() > SUPERVISOR_LEASE {
@@ -137,16 +137,16 @@ impl SyncedFile {
     /// Sends the batch once. Returns the cluster's version, if that is the result of the batch.
     async fn send(
         &self,
-        batch: &mut Batch,
+        batch: &mut PageBatch,
         supervisor: &Supervisor,
         connection: &mut SupervisorConnection,
-    ) -> Result<Option<Committed>> {
+    ) -> Result<Option<CommittedVersion>> {
         let base = self.committed().at;
         let is_open = connection.is_open();
-        let Batch { page_count, digest, .. } = *batch;
-        let empty = Piece { base, page_count, digest, ..Piece::default() };
+        let PageBatch { page_count, digest, .. } = *batch;
+        let empty = CommitPiece { base, page_count, digest, ..CommitPiece::default() };
         let longer = Duration::from_secs(batch.pages.bytes() / COMMITTED_BYTES_PER_SECOND_MIN);
-        let mut send = async |piece: Piece| -> Result<_, DriverError> {
+        let mut send = async |piece: CommitPiece| -> Result<_, DriverError> {
             let within = if piece.is_last { PIECE_TIMEOUT + longer } else { PIECE_TIMEOUT };
             let action = SupervisorAction::Commit(piece);
             let request = supervisor.request(std::slice::from_ref(&self.name), action);
@@ -161,7 +161,7 @@ impl SyncedFile {
         let mut number = 0;
         loop {
             let (pages, is_last) = batch.pages.piece(number)?;
-            let committed = send(Piece { number, is_last, pages, ..empty.clone() }).await?;
+            let committed = send(CommitPiece { number, is_last, pages, ..empty.clone() }).await?;
             if is_last || committed.is_some() {
                 return Ok(committed);
             }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use anyhow::{Error, anyhow};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 
-use crate::files::{Files, beside};
-use crate::{Say, process};
+use crate::files::{ProgramFiles, beside};
+use crate::{PrintLine, process};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
@@ -19,28 +19,28 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// only a warning.
 const LOOKS: u32 = 120;
 
-pub(crate) struct Unopened {
+pub(crate) struct UnopenedFiles {
     /// Each file, with a watch on its index. SQLite opens that once in each process, and this
     /// process has done so before.
     watched: Vec<(PathBuf, OwnedFd)>,
     named: Vec<PathBuf>,
 }
 
-impl Unopened {
+impl UnopenedFiles {
     /// A file for which the kernel gives no watch counts as opened.
-    pub(crate) fn watch(all: &[Files]) -> Unopened {
-        let watch = |files: &Files| {
+    pub(crate) fn watch(all: &[ProgramFiles]) -> UnopenedFiles {
+        let watch = |files: &ProgramFiles| {
             let events = inotify::init(CreateFlags::CLOEXEC).ok()?;
             let flags = WatchFlags::OPEN | WatchFlags::ONESHOT;
             inotify::add_watch(&events, beside(&files.path, "-shm"), flags).ok()?;
             Some((files.path.clone(), events))
         };
         let named = all.iter().map(|files| files.path.clone()).collect();
-        Unopened { watched: all.iter().filter_map(watch).collect(), named }
+        UnopenedFiles { watched: all.iter().filter_map(watch).collect(), named }
     }
 
     /// Returns only if the program uses a file of the same name in another directory instead.
-    pub(crate) async fn find_mistake(&mut self, say: Say) -> Error {
+    pub(crate) async fn find_mistake(&mut self, say: PrintLine) -> Error {
         for _ in 0..LOOKS {
             tokio::time::sleep(LOOK_EVERY).await;
             self.forget_opened();
@@ -54,7 +54,7 @@ impl Unopened {
     }
 
     /// Warns once, if no file has been opened.
-    pub(crate) fn warn(&mut self, say: Say) {
+    pub(crate) fn warn(&mut self, say: PrintLine) {
         self.forget_opened();
         if let Some((path, _)) = self.watched.first()
             && self.watched.len() == self.named.len()

@@ -11,27 +11,27 @@ fn schema() -> Vec<String> {
 }
 
 /// The node's own database, with a count of the rows that were read from it.
-struct Stored {
+struct SystemDatabase {
     connection: rusqlite::Connection,
     rows_read: Cell<usize>,
 }
 
-impl Stored {
-    fn with(sql: &str) -> Stored {
+impl SystemDatabase {
+    fn with(sql: &str) -> SystemDatabase {
         let connection = rusqlite::Connection::open_in_memory().unwrap();
         connection.execute_batch(sql).unwrap();
-        Stored { connection, rows_read: Cell::new(0) }
+        SystemDatabase { connection, rows_read: Cell::new(0) }
     }
 
-    fn new() -> Stored {
-        Stored::with(&schema().join(";"))
+    fn new() -> SystemDatabase {
+        SystemDatabase::with(&schema().join(";"))
     }
 
     fn run(&self, sql: &str) {
         self.connection.execute_batch(sql).unwrap();
     }
 
-    fn update(&self, tables: Tables, now: i64) -> Tables {
+    fn update(&self, tables: AccessTables, now: i64) -> AccessTables {
         self.rows_read.set(0);
         tables.update(now, |sql| Ok(self.query(sql))).unwrap()
     }
@@ -63,17 +63,17 @@ impl Stored {
     }
 }
 
-fn content(tables: &Tables) -> impl PartialEq + std::fmt::Debug + use<> {
-    let Tables { is_on, users, admins, grant_count, tokens, expiries, .. } = tables.clone();
+fn content(tables: &AccessTables) -> impl PartialEq + std::fmt::Debug + use<> {
+    let AccessTables { is_on, users, admins, grant_count, tokens, expiries, .. } = tables.clone();
     (is_on, users, admins, grant_count, tokens, expiries)
 }
 
 /// A new token must not make every member read all users and tokens again.
 #[test]
 fn a_change_reads_only_its_own_rows() {
-    let stored = Stored::new();
+    let stored = SystemDatabase::new();
     stored.add_tokens("old", 3000);
-    let tables = stored.update(Tables::default(), 0);
+    let tables = stored.update(AccessTables::default(), 0);
     assert_eq!(stored.rows_read.get(), 3001);
 
     stored.add_tokens("new", 1);
@@ -86,9 +86,9 @@ fn a_change_reads_only_its_own_rows() {
 #[test]
 fn a_revocation_counts_also_after_its_change_is_forgotten() {
     for later in [CHANGES_MAX - 1, CHANGES_MAX] {
-        let stored = Stored::new();
+        let stored = SystemDatabase::new();
         stored.add_tokens("old", 1);
-        let tables = stored.update(Tables::default(), 0);
+        let tables = stored.update(AccessTables::default(), 0);
         stored.run("DELETE FROM tokens");
         stored.add_tokens("new", later);
         let tables = stored.update(tables, 0);
@@ -98,22 +98,22 @@ fn a_revocation_counts_also_after_its_change_is_forgotten() {
 
 #[test]
 fn the_tables_of_an_earlier_build_are_read_whole_until_changes_are_tracked() {
-    let stored = Stored::with(&schema()[..6].join(";"));
+    let stored = SystemDatabase::with(&schema()[..6].join(";"));
     stored.add_tokens("old", 2);
-    let tables = stored.update(Tables::default(), 0);
-    assert_eq!((tables.tokens.size(), tables.last_note), (2, None));
+    let tables = stored.update(AccessTables::default(), 0);
+    assert_eq!((tables.tokens.size(), tables.last_change), (2, None));
 
     stored.run("DELETE FROM tokens WHERE id = 'old1'");
     stored.run(&schema().join(";"));
     let tables = stored.update(tables, 0);
-    assert_eq!((tables.tokens.size(), tables.last_note), (1, Some(0)));
+    assert_eq!((tables.tokens.size(), tables.last_change), (1, Some(0)));
 }
 
 #[test]
 fn the_stored_sample_has_a_role_on_a_set_and_tracked_changes() {
-    let stored = Stored::with(include_str!("../../../cluster-tests/data/rule-changes-1.sql"));
+    let stored = SystemDatabase::with(include_str!("../../../cluster-tests/data/rule-changes-1.sql"));
     stored.run(&schema().join(";"));
-    let tables = stored.update(Tables::default(), 0);
+    let tables = stored.update(AccessTables::default(), 0);
     let roles =
         ["t_1", "t_vip", "t_eu_1", "shop", "t_*", ALL].map(|it| tables.users["app"].role_on(it));
     let [write, schema, admin] =
@@ -122,7 +122,7 @@ fn the_stored_sample_has_a_role_on_a_set_and_tracked_changes() {
 
     stored.run("DELETE FROM grants");
     let tables = stored.update(tables, 0);
-    assert_eq!((tables.users["app"].role_on("t_1"), tables.last_note), (None, Some(9)));
+    assert_eq!((tables.users["app"].role_on("t_1"), tables.last_change), (None, Some(9)));
 }
 
 /// Each form in which this build or an earlier one changes the tables.
@@ -157,12 +157,12 @@ proptest! {
     fn reading_the_changes_equals_reading_everything(
         steps in proptest::collection::vec(proptest::collection::vec(change(), 0..5), 25),
     ) {
-        let stored = Stored::new();
-        let mut tables = Tables::default();
+        let stored = SystemDatabase::new();
+        let mut tables = AccessTables::default();
         for (changes, now) in steps.iter().zip(0..) {
             stored.run(&changes.join(";"));
             tables = stored.update(tables, now);
-            prop_assert_eq!(content(&tables), content(&stored.update(Tables::default(), now)));
+            prop_assert_eq!(content(&tables), content(&stored.update(AccessTables::default(), now)));
         }
     }
 }

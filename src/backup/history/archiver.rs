@@ -16,15 +16,15 @@ use anyhow::{Context as _, Result};
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::time::Instant;
 
-use super::cursor::{Cursor, LargeDelta, Pause, Rename, Scan, name_before_next_change, read_part};
+use super::cursor::{CommitCursor, LargeDelta, CursorStop, LoggedRename, Scan, name_before_next_change, read_part};
 use super::upkeep::Upkeep;
 use super::waiting::ask;
 use crate::backup::job::recipients;
 use crate::member::archives::{self, EVERY_MIN};
-use crate::member::{ArchiveState, Failure, Parked};
-use quire_backup::Place;
-use quire_backup::history::{Batch, Condition, Directory, End, Link, PageUse, Position, Run};
-use quire_backup::history::{Time, Writer};
+use crate::member::{ArchiveState, Failure, ParkedArchiver};
+use quire_backup::StoragePath;
+use quire_backup::history::{CommitBatch, RunCondition, ArchiveListing, ArchiveEnd, RunLink, PageUse, ArchivePosition, ArchiveRun};
+use quire_backup::history::{CommitTime, SegmentWriter};
 use quire_base::DatabaseName;
 use quire_store::pages::{Point, Snapshot};
 
@@ -41,24 +41,24 @@ pub(super) struct Archiver {
 
 /// A run that is being written.
 struct OpenRun {
-    writer: Writer,
-    cursor: Cursor,
+    writer: SegmentWriter,
+    cursor: CommitCursor,
     /// The end of the last file, and so the start of the next batch.
-    position: Position,
+    position: ArchivePosition,
     /// Unknown from the start of a run until it has caught up.
     page_use: Option<PageUse>,
 }
 
 impl OpenRun {
-    fn next_batch(&self) -> Batch {
-        let mut batch = Batch::after(self.position);
+    fn next_batch(&self) -> CommitBatch {
+        let mut batch = CommitBatch::after(self.position);
         batch.page_use = self.page_use;
         batch
     }
 }
 
 /// Why a run has ended without an error.
-enum Ending {
+enum RunEnding {
     /// The database was dropped or replaced.
     Dropped,
     /// Commits or files are missing.
@@ -68,7 +68,7 @@ enum Ending {
 }
 
 /// What one call of [`Archiver::catch_up`] must bring the archive up to.
-struct Goal {
+struct CatchUpGoal {
     /// Index after the last applied entry of the log.
     log_end: u64,
     /// The database at that entry. `None` after a drop.
@@ -79,7 +79,7 @@ struct Goal {
 
 /// True when the archive at `position` has exactly the database at `point`. The version alone would
 /// not do, because another history can have the same number of commits.
-fn is_at(position: &Position, point: Point) -> bool {
+fn is_at(position: &ArchivePosition, point: Point) -> bool {
     position.version == point.version
         && position.digest == point.digest
         && position.delta == (point.delta.term, point.delta.sequence)
@@ -105,7 +105,7 @@ impl Archiver {
 
             // The first backup comes late now, and a later leader must know that too.
             if self.has_commits() {
-                let _ = self.upkeep.note_start().await;
+                let _ = self.upkeep.record_start().await;
             }
 
             // Try again after a pause, or at once for a new request.
@@ -147,7 +147,7 @@ impl Archiver {
                 Some(link) => link,
                 None => self.choose_link(&listed, end.as_ref()).await?,
             };
-            let run = Run::begin(&listed, link, self.upkeep.now_ms(), tenure.random);
+            let run = ArchiveRun::begin(&listed, link, self.upkeep.now_ms(), tenure.random);
             // A leader that was deposed during a pause would take the files of its successor for
             // another history, and begin a second timeline beside them.
             member.confirm_by_quorum().await?;
@@ -156,14 +156,14 @@ impl Archiver {
 
             // Go on after the last segment if that is possible. Otherwise a backup comes first.
             let open = match (link, end) {
-                (Link::Continues(_), Some(end)) => Some(self.resume_timeline(&run, &listed, end)),
+                (RunLink::Continues(_), Some(end)) => Some(self.resume_timeline(&run, &listed, end)),
                 _ => self.begin_timeline(&run).await?,
             };
-            if matches!(link, Link::Gap(_)) {
+            if matches!(link, RunLink::Gap(_)) {
                 self.upkeep.record_gaps(vec![run.id]);
             }
             let Some(open) = open else { break };
-            self.upkeep.note_start().await?;
+            self.upkeep.record_start().await?;
 
             // The upkeep never returns. It runs beside the copying, and ends with it.
             let ending = tokio::select! {
@@ -172,10 +172,10 @@ impl Archiver {
                 () = self.upkeep.keep_up(&run).boxed() => continue,
             };
             gap = match ending {
-                Ending::Dropped => break,
-                Ending::Gap => Some(Link::Gap(self.replaced_run(&directory, &run).await?)),
+                RunEnding::Dropped => break,
+                RunEnding::Gap => Some(RunLink::Gap(self.replaced_run(&directory, &run).await?)),
                 // A gap that names no run leaves the files of the other history where they are.
-                Ending::OtherHistory => Some(Link::Gap(0)),
+                RunEnding::OtherHistory => Some(RunLink::Gap(0)),
             };
             tracing::error!(database = archive.database, "an archive has a gap, and begins again");
         }
@@ -184,7 +184,7 @@ impl Archiver {
     }
 
     /// Decides how a new run joins the files that are there.
-    async fn choose_link(&self, listed: &Directory, end: Option<&End>) -> Result<Link> {
+    async fn choose_link(&self, listed: &ArchiveListing, end: Option<&ArchiveEnd>) -> Result<RunLink> {
         let Upkeep { member, archive, state, .. } = &self.upkeep;
 
         // Go on from a segment that was written since the archive was turned on. An older one does
@@ -192,7 +192,7 @@ impl Archiver {
         if let Some(end) = end
             && end.position.index > archive.since
         {
-            return Ok(Link::Continues(end.run));
+            return Ok(RunLink::Continues(end.run));
         }
 
         // A new timeline begins. If commits are missing before it, its names must say so, or an
@@ -203,9 +203,9 @@ impl Archiver {
         let is_late = self.has_commits() && state.borrow().error.is_some();
 
         if has_damaged_end || has_lost_end || is_late {
-            Ok(Link::Gap(listed.last_run()))
+            Ok(RunLink::Gap(listed.last_run()))
         } else {
-            Ok(Link::Follows(listed.last_run()))
+            Ok(RunLink::Follows(listed.last_run()))
         }
     }
 
@@ -215,16 +215,16 @@ impl Archiver {
     }
 
     /// Returns the run that the timeline after `run` replaces. Later runs are another cluster's.
-    async fn replaced_run(&self, directory: &Place, run: &Run) -> Result<u64> {
+    async fn replaced_run(&self, directory: &StoragePath, run: &ArchiveRun) -> Result<u64> {
         let last_run = self.upkeep.storage.list(directory).await?.last_run();
         let is_empty = last_run == 0;
         Ok(if is_empty { run.id } else { last_run.min(run.id) })
     }
 
     /// Goes on after the last segment of an earlier run.
-    fn resume_timeline(&self, run: &Run, listed: &Directory, end: End) -> OpenRun {
-        let End { position, database, file, .. } = end;
-        let condition = Condition::of(run, listed);
+    fn resume_timeline(&self, run: &ArchiveRun, listed: &ArchiveListing, end: ArchiveEnd) -> OpenRun {
+        let ArchiveEnd { position, database, file, .. } = end;
+        let condition = RunCondition::of(run, listed);
         self.upkeep.state.send_modify(|state| {
             state.replay = position.replay;
             state.has_backup = condition.can_restore(position.version);
@@ -236,33 +236,33 @@ impl Archiver {
         });
 
         OpenRun {
-            writer: Writer::new(run.clone(), database, file),
-            cursor: Cursor::new(self.upkeep.archive.id, position.index),
+            writer: SegmentWriter::new(run.clone(), database, file),
+            cursor: CommitCursor::new(self.upkeep.archive.id, position.index),
             position,
             page_use: None,
         }
     }
 
     /// Begins a timeline with a backup and an empty segment. `None` if the database is gone.
-    async fn begin_timeline(&self, run: &Run) -> Result<Option<OpenRun>> {
+    async fn begin_timeline(&self, run: &ArchiveRun) -> Result<Option<OpenRun>> {
         let Upkeep { archive, state, storage, .. } = &self.upkeep;
         state.send_modify(|state| state.has_backup = false);
 
         // The snapshot and the cursor are of one moment, so no commit falls between them.
         let backup_permit = storage.wait_for_turn_to_back_up().await?;
         let moment = self.upkeep.moment().await?;
-        let cursor = Cursor::at(archive.id, &moment);
+        let cursor = CommitCursor::at(archive.id, &moment);
         let Some((snapshot, name)) = moment.database else { return Ok(None) };
 
         let (page_start, snapshot) = self.read_page_start(snapshot).await?;
         let Point { version, digest, delta, page_count, .. } = snapshot.point();
-        let position = Position {
+        let position = ArchivePosition {
             version,
             digest,
             delta: (delta.term, delta.sequence),
             page_size: snapshot.store().page_size(),
             cookie: page_start.last_chunk().copied().unwrap_or_default(),
-            time: Time { ms: moment.time_ms, is_known: true },
+            time: CommitTime { ms: moment.time_ms, is_known: true },
             index: cursor.needs(),
             replay: 0,
         };
@@ -272,7 +272,7 @@ impl Archiver {
         // A backup has no index of the log. Without this segment, which has one, the next leader
         // could not go on from the backup.
         let mut open = OpenRun {
-            writer: Writer::new(run.clone(), name.to_string(), file),
+            writer: SegmentWriter::new(run.clone(), name.to_string(), file),
             cursor,
             position,
             page_use: PageUse::read(page_count, &page_start),
@@ -294,7 +294,7 @@ impl Archiver {
     }
 
     /// Writes the new commits once a second, and when it is asked to, until the run must end.
-    async fn copy_commits(&self, run: &Run, mut open: OpenRun) -> Result<Ending> {
+    async fn copy_commits(&self, run: &ArchiveRun, mut open: OpenRun) -> Result<RunEnding> {
         let Upkeep { member, state, storage, .. } = &self.upkeep;
         let mut changes = state.subscribe();
         // The start of the last round that has written commits.
@@ -317,7 +317,7 @@ impl Archiver {
             let checks_asked = state.borrow().checks_asked;
             let is_check_wanted = checks_asked > state.borrow().checks_done;
             if is_check_wanted && self.has_lost_history(run, &open).await? {
-                return Ok(Ending::Gap);
+                return Ok(RunEnding::Gap);
             }
 
             if state.borrow().error.is_some() {
@@ -393,8 +393,8 @@ impl Archiver {
 
     /// Lists the files, and returns true if a restore would miss some. No merge can change them
     /// meanwhile, because this task makes the merges.
-    async fn has_lost_history(&self, run: &Run, open: &OpenRun) -> Result<bool> {
-        let condition = Condition::of(run, &self.upkeep.storage.list(&run.directory).await?);
+    async fn has_lost_history(&self, run: &ArchiveRun, open: &OpenRun) -> Result<bool> {
+        let condition = RunCondition::of(run, &self.upkeep.storage.list(&run.directory).await?);
         // The time is read after the listing, so what has expired meanwhile is not missed.
         let has_lost = condition.has_lost_history(open.position.version, self.upkeep.start_ms());
         if has_lost {
@@ -410,10 +410,10 @@ impl Archiver {
     /// all idle databases, and releases the log for them.
     async fn park(&self, open: &mut OpenRun) {
         let Upkeep { archive, state, .. } = &self.upkeep;
-        let parked = Parked {
+        let parked = ParkedArchiver {
             database: open.writer.database().to_owned(),
             version: open.position.version,
-            quiet_until: None,
+            unchanged_until: None,
             has_changed: false,
         };
         state.send_modify(|state| state.parked = Some(parked));
@@ -426,12 +426,12 @@ impl Archiver {
         // Skip the log that was released meanwhile. It has nothing for us, and may be purged.
         let mut quiet_until = None;
         state.send_modify(|state| {
-            quiet_until = state.parked.take().and_then(|parked| parked.quiet_until);
+            quiet_until = state.parked.take().and_then(|parked| parked.unchanged_until);
         });
         if let Some(quiet_until) = quiet_until
             && quiet_until.index > open.cursor.needs()
         {
-            open.cursor = Cursor::after(archive.id, quiet_until);
+            open.cursor = CommitCursor::after(archive.id, quiet_until);
         }
     }
 
@@ -443,7 +443,7 @@ impl Archiver {
         &self,
         open: &mut OpenRun,
         is_segment_wanted: bool,
-    ) -> Result<Option<Ending>> {
+    ) -> Result<Option<RunEnding>> {
         // Only a leader that is confirmed after this time knows all commits up to this time.
         let began_ms = self.upkeep.now_ms();
         if is_segment_wanted {
@@ -454,7 +454,7 @@ impl Archiver {
         let (mut batch, dropped_ms) = self.read_log(open, &goal).await?;
         let Some((point, name)) = goal.database else {
             self.append_last(open, batch, dropped_ms).await?;
-            return Ok(Some(Ending::Dropped));
+            return Ok(Some(RunEnding::Dropped));
         };
 
         // Write the last batch. An archive that lacks commits must not say that it is complete
@@ -473,7 +473,7 @@ impl Archiver {
 
         // The log has not led to the database, so only a new backup can.
         if !is_complete {
-            let ending = if open.cursor.has_skipped { Ending::Gap } else { Ending::OtherHistory };
+            let ending = if open.cursor.has_skipped { RunEnding::Gap } else { RunEnding::OtherHistory };
             return Ok(Some(ending));
         }
 
@@ -488,11 +488,11 @@ impl Archiver {
 
     /// Looks at the database as it is now. If the archive has all of that already, this moves the
     /// cursor to the end of the log, so that the commits of other databases need not be read.
-    async fn find_goal(&self, open: &mut OpenRun) -> Result<Goal> {
+    async fn find_goal(&self, open: &mut OpenRun) -> Result<CatchUpGoal> {
         let Upkeep { archive, state, .. } = &self.upkeep;
         let mut moment = self.upkeep.moment().await?;
         let Some((snapshot, name)) = moment.database.take() else {
-            return Ok(Goal { log_end: moment.end, database: None, page_use: None });
+            return Ok(CatchUpGoal { log_end: moment.end, database: None, page_use: None });
         };
 
         let point = snapshot.point();
@@ -507,15 +507,15 @@ impl Archiver {
             name.as_str() != open.writer.database() || state.borrow().error.is_some();
         let has_large_delta = moment.staged_from.is_some();
         if is_at(&open.position, point) && !has_large_delta && !may_be_renamed {
-            open.cursor = Cursor::at(archive.id, &moment);
+            open.cursor = CommitCursor::at(archive.id, &moment);
         }
 
-        Ok(Goal { log_end: moment.end, database: Some((point, name)), page_use })
+        Ok(CatchUpGoal { log_end: moment.end, database: Some((point, name)), page_use })
     }
 
     /// Reads the log up to the goal, and writes each batch but the last one. Returns the last
     /// batch, and the time of the database's drop if the log has one.
-    async fn read_log(&self, open: &mut OpenRun, goal: &Goal) -> Result<(Batch, Option<u64>)> {
+    async fn read_log(&self, open: &mut OpenRun, goal: &CatchUpGoal) -> Result<(CommitBatch, Option<u64>)> {
         let Upkeep { member, state, mentions, .. } = &self.upkeep;
         loop {
             let mut batch = open.next_batch();
@@ -524,13 +524,13 @@ impl Archiver {
                 Scan { end: goal.log_end, archive_needs, is_dropped: goal.database.is_none() };
 
             match open.cursor.read(member, mentions, &mut batch, scan).await? {
-                Pause::Full => self.append(open, batch).await?,
-                Pause::Large { delta, time_ms } => {
+                CursorStop::Full => self.append(open, batch).await?,
+                CursorStop::Large { delta, time_ms } => {
                     self.append_large(open, batch, delta, time_ms).await?;
                 }
-                Pause::Renamed(rename) => self.follow_rename(open, batch, rename, goal).await?,
-                Pause::End => return Ok((batch, None)),
-                Pause::Dropped { time_ms } => return Ok((batch, time_ms)),
+                CursorStop::Renamed(rename) => self.follow_rename(open, batch, rename, goal).await?,
+                CursorStop::End => return Ok((batch, None)),
+                CursorStop::Dropped { time_ms } => return Ok((batch, time_ms)),
             }
         }
     }
@@ -539,9 +539,9 @@ impl Archiver {
     async fn follow_rename(
         &self,
         open: &mut OpenRun,
-        mut before: Batch,
-        rename: Rename,
-        goal: &Goal,
+        mut before: CommitBatch,
+        rename: LoggedRename,
+        goal: &CatchUpGoal,
     ) -> Result<()> {
         let Upkeep { member, archive, .. } = &self.upkeep;
 
@@ -577,7 +577,7 @@ impl Archiver {
     }
 
     /// Writes a batch that has every commit that the cursor has passed.
-    async fn append(&self, open: &mut OpenRun, batch: Batch) -> Result<()> {
+    async fn append(&self, open: &mut OpenRun, batch: CommitBatch) -> Result<()> {
         let resume_index = open.cursor.needs();
         self.write_segment(open, batch, resume_index).await
     }
@@ -587,7 +587,7 @@ impl Archiver {
     async fn write_segment(
         &self,
         open: &mut OpenRun,
-        mut batch: Batch,
+        mut batch: CommitBatch,
         resume_index: u64,
     ) -> Result<()> {
         debug_assert_eq!(batch.begin, open.position, "a segment begins where the last file ends");
@@ -616,7 +616,7 @@ impl Archiver {
     async fn append_large(
         &self,
         open: &mut OpenRun,
-        before: Batch,
+        before: CommitBatch,
         delta: LargeDelta,
         time_ms: Option<u64>,
     ) -> Result<()> {
@@ -631,7 +631,7 @@ impl Archiver {
 
         let mut batch = open.next_batch();
         debug_assert!(batch.is_followed_by(&delta.header), "the cursor has checked the fence");
-        batch.note(&delta.header, &read_part(member.clone(), first_part).await?, time_ms);
+        batch.add_without_record(&delta.header, &read_part(member.clone(), first_part).await?, time_ms);
         self.finish_batch(&mut batch, open.cursor.needs());
         let keys = recipients(&member).await?;
         self.check_last_file(open).await?;
@@ -648,7 +648,7 @@ impl Archiver {
     async fn append_last(
         &self,
         open: &mut OpenRun,
-        mut batch: Batch,
+        mut batch: CommitBatch,
         dropped_ms: Option<u64>,
     ) -> Result<()> {
         let Upkeep { member, archive, state, .. } = &self.upkeep;
@@ -674,7 +674,7 @@ impl Archiver {
     }
 
     /// Adds to the end of a batch what a later leader needs to go on from there.
-    fn finish_batch(&self, batch: &mut Batch, resume_index: u64) {
+    fn finish_batch(&self, batch: &mut CommitBatch, resume_index: u64) {
         let state = &self.upkeep.state;
         state.send_modify(|state| state.replay += batch.pages);
         batch.end.index = resume_index;
@@ -702,7 +702,7 @@ impl Archiver {
     }
 
     /// Moves the run to the `end` of a segment that was read back, and releases the log before it.
-    fn advance_to(&self, open: &mut OpenRun, end: Position, page_use: Option<PageUse>) {
+    fn advance_to(&self, open: &mut OpenRun, end: ArchivePosition, page_use: Option<PageUse>) {
         open.position = end;
         open.page_use = page_use;
         self.upkeep.state.send_modify(|state| state.needs = state.needs.max(end.index));

@@ -13,12 +13,12 @@ use tokio::time::timeout;
 
 use super::requests::{REPLAY_MAX, ReplayTurn, timelines_of};
 pub(crate) use super::rows::ChangeKind;
-use super::rows::{self, Room, TableChange};
+use super::rows::{self, RowBudget, TableChange};
 use super::status;
 use super::waiting::{flush_all, listed};
 use crate::member::archives::Archive;
 use crate::member::{Failure, Member};
-use quire_backup::history::{Step, Timeline, Walk, is_outdated, version_near};
+use quire_backup::history::{WalkStep, Timeline, Walk, is_outdated, version_near};
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseName;
 
@@ -33,7 +33,7 @@ const FLUSH_MAX: Duration = Duration::from_secs(3);
 const TOO_SLOW: &str = "the leader has no time for this replay";
 
 #[derive(Clone, Copy)]
-pub(crate) enum Wanted {
+pub(crate) enum CommitQuery {
     /// The newest commits up to this version.
     Until(u64),
     /// The commits near a time, in milliseconds since 1970.
@@ -44,14 +44,14 @@ pub(crate) enum Wanted {
 
 /// Chooses the commits that have changed one table.
 #[derive(Clone)]
-pub(crate) struct Filter {
+pub(crate) struct CommitFilter {
     pub table: String,
     /// Only rows with this change count. `None` stands for any.
     pub change: Option<ChangeKind>,
     pub rows_min: u64,
 }
 
-impl Filter {
+impl CommitFilter {
     /// A table whose rows were not compared may have any number of changed ones.
     fn admits(&self, change: &TableChange) -> bool {
         change.name.eq_ignore_ascii_case(&self.table)
@@ -60,13 +60,13 @@ impl Filter {
 }
 
 #[derive(Default, Serialize)]
-pub(crate) struct Listing {
+pub(crate) struct CommitListing {
     /// `None` if the database has no archive.
     archive: Option<ArchiveHealth>,
     /// The version of the live database.
     version: u64,
     /// The newest first.
-    commits: Vec<Commit>,
+    commits: Vec<ListedCommit>,
     /// The version with which the next older page begins.
     next: Option<u64>,
     /// Why the commits are missing.
@@ -81,7 +81,7 @@ struct ArchiveHealth {
 }
 
 #[derive(Serialize)]
-struct Commit {
+struct ListedCommit {
     version: u64,
     time_ms: u64,
     pages: usize,
@@ -93,14 +93,14 @@ struct Commit {
 pub(crate) async fn list(
     member: &Arc<Member>,
     name: &DatabaseName,
-    wanted: Wanted,
-    filter: Option<&Filter>,
-) -> Result<Listing, Failure> {
+    wanted: CommitQuery,
+    filter: Option<&CommitFilter>,
+) -> Result<CommitListing, Failure> {
     let store = member.existing(name).await?;
     let version = store.applied().version;
     let all = listed(member).await?;
     let Some(archive) = all.iter().find(|it| it.id == store.id()) else {
-        return Ok(Listing { version, ..Listing::default() });
+        return Ok(CommitListing { version, ..CommitListing::default() });
     };
 
     // The commit that the user looks for may be a moment old. A failure shows in the health.
@@ -113,8 +113,8 @@ pub(crate) async fn list(
         // The archiver has merged some of the listed files.
         found = read(member, archive, wanted, filter).await;
     }
-    let with_note = |error| Listing { note: Some(format!("{error:#}")), ..Listing::default() };
-    Ok(Listing {
+    let with_note = |error| CommitListing { note: Some(format!("{error:#}")), ..CommitListing::default() };
+    Ok(CommitListing {
         archive: Some(health(member, archive)),
         version,
         ..found.unwrap_or_else(with_note)
@@ -125,16 +125,16 @@ fn health(member: &Member, archive: &Archive) -> ArchiveHealth {
     let status = status::all(member).into_iter().find(|it| it.id == archive.id);
     ArchiveHealth {
         version: status.as_ref().and_then(|it| it.version),
-        trouble: status.and_then(|it| it.error.or(it.concern)),
+        trouble: status.and_then(|it| it.error.or(it.alarm)),
     }
 }
 
 async fn read(
     member: &Member,
     archive: &Archive,
-    wanted: Wanted,
-    filter: Option<&Filter>,
-) -> Result<Listing> {
+    wanted: CommitQuery,
+    filter: Option<&CommitFilter>,
+) -> Result<CommitListing> {
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     let timelines = timelines_of(archive, &cluster).await?;
 
@@ -149,40 +149,40 @@ async fn read(
 
 async fn replay(
     timelines: &[Timeline],
-    wanted: Wanted,
-    filter: Option<&Filter>,
+    wanted: CommitQuery,
+    filter: Option<&CommitFilter>,
     data_dir: &Path,
-) -> Result<Listing> {
+) -> Result<CommitListing> {
     let last = match wanted {
-        Wanted::Until(version) => Walk::newest(timelines, version),
-        Wanted::Around { ms } => {
+        CommitQuery::Until(version) => Walk::newest(timelines, version),
+        CommitQuery::Around { ms } => {
             Walk::newest(timelines, version_near(timelines, ms).unwrap_or(u64::MAX))
         }
-        Wanted::RowsOf(version) => Some(version),
+        CommitQuery::RowsOf(version) => Some(version),
     };
-    let Some(last) = last else { return Ok(Listing::default()) };
+    let Some(last) = last else { return Ok(CommitListing::default()) };
     if let Some(filter) = filter {
         return search(timelines, last, filter, data_dir).await;
     }
-    let wants_rows = matches!(wanted, Wanted::RowsOf(_));
+    let wants_rows = matches!(wanted, CommitQuery::RowsOf(_));
     let walk = Walk::plan(timelines, last, if wants_rows { 1 } else { COMMITS_MAX }).await?;
 
     let began = Instant::now();
     let mut commits = Vec::new();
-    let mut visit = |Step { version, time_ms, pages, connection, sql, tables }| {
+    let mut visit = |WalkStep { version, time_ms, pages, connection, sql, tables }| {
         // A timeout cannot interrupt the commits of one segment.
         ensure!(began.elapsed() < REPLAY_MAX, TOO_SLOW);
         let has_time = version == last || began.elapsed() < REPLAY_MAX / 3;
-        let room = if wants_rows { Room::FOR_ONE_COMMIT } else { Room::NONE };
+        let room = if wants_rows { RowBudget::FOR_ONE_COMMIT } else { RowBudget::NONE };
         let tables = has_time.then(|| rows::compare(&connection, tables, room));
-        commits.push(Commit { version, time_ms, pages, sql, tables });
+        commits.push(ListedCommit { version, time_ms, pages, sql, tables });
         Ok(())
     };
     walk.run(&quire_backup::scratch::directory(Some(data_dir)), &mut visit).await?;
 
     commits.reverse();
     let next = commits.last().and_then(|oldest| Walk::newest(timelines, oldest.version - 1));
-    Ok(Listing { commits, next, ..Listing::default() })
+    Ok(CommitListing { commits, next, ..CommitListing::default() })
 }
 
 /// Finds the newest commits of one table up to the version `last`.
@@ -193,12 +193,12 @@ async fn replay(
 async fn search(
     timelines: &[Timeline],
     last: u64,
-    filter: &Filter,
+    filter: &CommitFilter,
     data_dir: &Path,
-) -> Result<Listing> {
+) -> Result<CommitListing> {
     let began = Instant::now();
     let scratch = quire_backup::scratch::directory(Some(data_dir));
-    let mut listing = Listing { next: Some(last), ..Listing::default() };
+    let mut listing = CommitListing { next: Some(last), ..CommitListing::default() };
     let mut length = None;
 
     while let Some(end) = listing.next
@@ -206,11 +206,11 @@ async fn search(
         && began.elapsed() < REPLAY_MAX / 4
     {
         let mut found = Vec::new();
-        let mut visit = |Step { version, time_ms, pages, connection, sql, tables }| {
+        let mut visit = |WalkStep { version, time_ms, pages, connection, sql, tables }| {
             ensure!(length.is_none() || began.elapsed() < REPLAY_MAX / 2, TOO_SLOW);
-            let tables = rows::compare(&connection, tables, Room::NONE);
+            let tables = rows::compare(&connection, tables, RowBudget::NONE);
             if tables.iter().any(|change| filter.admits(change)) {
-                found.push(Commit { version, time_ms, pages, sql, tables: Some(tables) });
+                found.push(ListedCommit { version, time_ms, pages, sql, tables: Some(tables) });
             }
             Ok(())
         };

@@ -17,15 +17,15 @@ use bytes::Bytes;
 use super::entries::{first_index, read_entries, read_selected};
 use super::mentions::Mentions;
 use crate::member::{AppliedEnd, Member, STAMP_LEAD_MAX_MS};
-use crate::raft::command::{Decoded, STAMP, decode};
-use quire_backup::history::Batch;
+use crate::raft::command::{DecodedCommand, STAMP, decode};
+use quire_backup::history::CommitBatch;
 use quire_base::codec::Reader;
 use quire_base::{DatabaseId, DatabaseName, millis};
 use quire_store::log::{Entry, EntryKind};
-use quire_store::pages::{Change, DeltaHeader, Part, Snapshot};
+use quire_store::pages::{CatalogChange, DeltaHeader, DeltaPart, Snapshot};
 
 /// The database at the last applied entry.
-pub(super) struct Moment {
+pub(super) struct DatabaseMoment {
     /// Index after that entry.
     pub end: u64,
     pub term: u64,
@@ -36,9 +36,9 @@ pub(super) struct Moment {
     pub staged_from: Option<u64>,
 }
 
-impl Moment {
+impl DatabaseMoment {
     /// Takes a snapshot of the database `id`, together with its position in the log.
-    pub(super) async fn now(member: &Arc<Member>, id: DatabaseId) -> Result<Moment> {
+    pub(super) async fn now(member: &Arc<Member>, id: DatabaseId) -> Result<DatabaseMoment> {
         let executor = member.env().executor;
         let member = member.clone();
         let look = move || {
@@ -53,7 +53,7 @@ impl Moment {
                 None => None,
             };
 
-            Ok(Moment {
+            Ok(DatabaseMoment {
                 end,
                 term,
                 time_ms: millis(member.env().clock.unix()),
@@ -69,7 +69,7 @@ impl Moment {
 pub(super) async fn read_part(member: Arc<Member>, index: u64) -> Result<Bytes> {
     let entries = read_entries(&member, index..index + 1).await?;
     if let Some(entry) = entries.first()
-        && let Ok(Decoded::Part(part)) = decode(&entry.payload)
+        && let Ok(DecodedCommand::Part(part)) = decode(&entry.payload)
     {
         return Ok(entry.payload.slice_ref(part.bytes));
     }
@@ -88,10 +88,10 @@ pub(super) async fn name_before_next_change(
         range.start = last.id.index + 1;
 
         for entry in entries.iter().filter(|it| it.kind == EntryKind::Command) {
-            let Decoded::Change(change) = decode(&entry.payload)? else { continue };
+            let DecodedCommand::Change(change) = decode(&entry.payload)? else { continue };
             match change {
-                Change::Rename { id, from, .. } if id == database => return Ok(Some(from)),
-                Change::Drop { id, name } | Change::Rename { replaces: Some(id), name, .. }
+                CatalogChange::Rename { id, from, .. } if id == database => return Ok(Some(from)),
+                CatalogChange::Drop { id, name } | CatalogChange::Rename { replaces: Some(id), name, .. }
                     if id == database =>
                 {
                     return Ok(Some(name));
@@ -111,13 +111,13 @@ pub(super) struct LargeDelta {
 }
 
 /// A rename in the log. It may have been refused.
-pub(super) struct Rename {
+pub(super) struct LoggedRename {
     pub from: DatabaseName,
     pub to: DatabaseName,
     pub time_ms: u64,
 }
 
-/// What [`Cursor::read`] must know of the archive and its database.
+/// What [`CommitCursor::read`] must know of the archive and its database.
 #[derive(Clone, Copy)]
 pub(super) struct Scan {
     /// Index before which the reading ends.
@@ -128,8 +128,8 @@ pub(super) struct Scan {
     pub is_dropped: bool,
 }
 
-/// Why [`Cursor::read`] has returned. A time is `None` if the entry had no stamp.
-pub(super) enum Pause {
+/// Why [`CommitCursor::read`] has returned. A time is `None` if the entry had no stamp.
+pub(super) enum CursorStop {
     /// The cursor has reached [`Scan::end`].
     End,
     /// The batch is large enough for a segment.
@@ -137,14 +137,14 @@ pub(super) enum Pause {
     /// A large delta follows the batch.
     Large { delta: LargeDelta, time_ms: Option<u64> },
     /// A rename follows the batch.
-    Renamed(Rename),
+    Renamed(LoggedRename),
     /// The database was dropped or replaced after the batch.
     Dropped { time_ms: Option<u64> },
 }
 
 /// The time of the entries after `index` in one term.
 #[derive(Clone, Copy)]
-struct Stamp {
+struct ClockStamp {
     term: u64,
     index: u64,
     ms: u64,
@@ -152,16 +152,16 @@ struct Stamp {
 
 /// Reads the log forwards for one database.
 #[derive(Default)]
-pub(super) struct Cursor {
+pub(super) struct CommitCursor {
     database: DatabaseId,
     /// Index of the next entry to look at.
     next: u64,
     /// Entries from `next` on that are in memory already. Those of other databases may be left out.
     unread: VecDeque<Entry>,
-    stamp: Option<Stamp>,
+    stamp: Option<ClockStamp>,
     /// A large delta that lacks its last part.
     staged: Option<LargeDelta>,
-    /// The name that the last rename asked for. After a [`Pause::Renamed`], the archiver corrects
+    /// The name that the last rename asked for. After a [`CursorStop::Renamed`], the archiver corrects
     /// it if that rename was refused. A drop under another name counts as refused.
     pub last_name: Option<DatabaseName>,
     /// True after it has skipped entries that no member has supplied.
@@ -170,25 +170,25 @@ pub(super) struct Cursor {
     may_lack_commits: bool,
 }
 
-impl Cursor {
+impl CommitCursor {
     /// Returns a cursor at the index `next`. It knows no time until it meets a stamp.
-    pub(super) fn new(database: DatabaseId, next: u64) -> Cursor {
-        Cursor { database, next, ..Cursor::default() }
+    pub(super) fn new(database: DatabaseId, next: u64) -> CommitCursor {
+        CommitCursor { database, next, ..CommitCursor::default() }
     }
 
     /// Returns a cursor for the commits after `moment`. If a large delta is on its way, the cursor
     /// begins at its first part.
-    pub(super) fn at(database: DatabaseId, moment: &Moment) -> Cursor {
+    pub(super) fn at(database: DatabaseId, moment: &DatabaseMoment) -> CommitCursor {
         let index = moment.staged_from.unwrap_or(moment.end);
-        Cursor::after(database, AppliedEnd { index, term: moment.term, time_ms: moment.time_ms })
+        CommitCursor::after(database, AppliedEnd { index, term: moment.term, time_ms: moment.time_ms })
     }
 
-    /// Like [`Cursor::at`], for a database without a large delta on its way.
-    pub(super) fn after(database: DatabaseId, end: AppliedEnd) -> Cursor {
+    /// Like [`CommitCursor::at`], for a database without a large delta on its way.
+    pub(super) fn after(database: DatabaseId, end: AppliedEnd) -> CommitCursor {
         // The stamp of the next deltas may stand before `end`, where the cursor does not see it.
         // So assume the latest time that such a stamp can have.
-        let stamp = Stamp { term: end.term, index: end.index, ms: end.time_ms + STAMP_LEAD_MAX_MS };
-        Cursor { stamp: Some(stamp), ..Cursor::new(database, end.index) }
+        let stamp = ClockStamp { term: end.term, index: end.index, ms: end.time_ms + STAMP_LEAD_MAX_MS };
+        CommitCursor { stamp: Some(stamp), ..CommitCursor::new(database, end.index) }
     }
 
     /// Records that the archive has all commits so far, whatever was skipped.
@@ -220,12 +220,12 @@ impl Cursor {
         &mut self,
         member: &Member,
         mentions: &Mentions,
-        batch: &mut Batch,
+        batch: &mut CommitBatch,
         scan: Scan,
-    ) -> Result<Pause> {
+    ) -> Result<CursorStop> {
         while self.next < scan.end {
             if batch.is_full() {
-                return Ok(Pause::Full);
+                return Ok(CursorStop::Full);
             }
 
             let Some(entry) = self.unread.pop_front() else {
@@ -245,7 +245,7 @@ impl Cursor {
                 return Ok(pause);
             }
         }
-        Ok(Pause::End)
+        Ok(CursorStop::End)
     }
 
     /// Moves past entries that no member has supplied. This member's log begins at `first_index`.
@@ -257,16 +257,16 @@ impl Cursor {
         let next =
             if self.next < archive_needs { archive_needs.min(first_index) } else { first_index };
         let may_lack_commits = self.may_lack_commits || next > archive_needs;
-        *self = Cursor { has_skipped: true, may_lack_commits, ..Cursor::new(self.database, next) };
+        *self = CommitCursor { has_skipped: true, may_lack_commits, ..CommitCursor::new(self.database, next) };
     }
 
     /// Adds the commits of one entry to `batch`. Returns a pause if the caller must act.
     fn take_entry(
         &mut self,
         entry: &Entry,
-        batch: &mut Batch,
+        batch: &mut CommitBatch,
         scan: Scan,
-    ) -> Result<Option<Pause>> {
+    ) -> Result<Option<CursorStop>> {
         let term = entry.id.term;
         let index = entry.id.index;
 
@@ -283,38 +283,38 @@ impl Cursor {
 
         let time_ms = self.stamp.map(|stamp| stamp.ms);
         match decode(&entry.payload)? {
-            Decoded::Deltas(deltas) => {
+            DecodedCommand::Deltas(deltas) => {
                 for delta in deltas {
                     self.take_delta(delta, batch, time_ms)?;
                 }
             }
-            Decoded::Part(part) if part.database == self.database => {
+            DecodedCommand::Part(part) if part.database == self.database => {
                 self.take_part(&part, index, batch)?;
                 if part.last
                     && let Some(delta) = self.staged.take()
                 {
-                    return Ok(Some(Pause::Large { delta, time_ms }));
+                    return Ok(Some(CursorStop::Large { delta, time_ms }));
                 }
             }
             // A stamp has the form of a discard, with the time in place of the sequence.
-            Decoded::Discard { database: STAMP, id } => {
-                self.stamp = Some(Stamp { term, index, ms: id.sequence });
+            DecodedCommand::Discard { database: STAMP, id } => {
+                self.stamp = Some(ClockStamp { term, index, ms: id.sequence });
             }
             // The leader has given up a large delta.
-            Decoded::Discard { database, id } if database == self.database => {
+            DecodedCommand::Discard { database, id } if database == self.database => {
                 let is_staged = self.staged.as_ref().is_some_and(|delta| delta.header.id == id);
                 if is_staged {
                     self.staged = None;
                 }
             }
-            Decoded::Change(change) => return Ok(self.take_change(change, time_ms, scan)),
+            DecodedCommand::Change(change) => return Ok(self.take_change(change, time_ms, scan)),
             _ => {}
         }
         Ok(None)
     }
 
     /// Adds a small delta to `batch`, if it is the next commit of our database.
-    fn take_delta(&mut self, delta: &[u8], batch: &mut Batch, time_ms: Option<u64>) -> Result<()> {
+    fn take_delta(&mut self, delta: &[u8], batch: &mut CommitBatch, time_ms: Option<u64>) -> Result<()> {
         let header = DeltaHeader::decode(&mut Reader::new(delta))?;
         if header.database != self.database {
             return Ok(());
@@ -330,7 +330,7 @@ impl Cursor {
     }
 
     /// Records a part of a large delta. Forgets the delta if it cannot become the next commit.
-    fn take_part(&mut self, part: &Part<'_>, index: u64, batch: &Batch) -> Result<()> {
+    fn take_part(&mut self, part: &DeltaPart<'_>, index: u64, batch: &CommitBatch) -> Result<()> {
         if part.number == 0 {
             let header = DeltaHeader::decode(&mut Reader::new(part.bytes))?;
             self.staged = Some(LargeDelta { header, parts: Vec::new() });
@@ -347,23 +347,23 @@ impl Cursor {
     }
 
     /// Returns a pause if a change of the catalog renames or removes our database.
-    fn take_change(&mut self, change: Change, time_ms: Option<u64>, scan: Scan) -> Option<Pause> {
+    fn take_change(&mut self, change: CatalogChange, time_ms: Option<u64>, scan: Scan) -> Option<CursorStop> {
         match change {
-            Change::Rename { id, from, name, .. } if id == self.database => {
+            CatalogChange::Rename { id, from, name, .. } if id == self.database => {
                 self.last_name = Some(name.clone());
                 // Do not report a rename if commits before it may be missing. The archiver would
                 // record its time, and so claim that the archive is complete until then.
                 if self.may_lack_commits {
                     return None;
                 }
-                time_ms.map(|time_ms| Pause::Renamed(Rename { from, to: name, time_ms }))
+                time_ms.map(|time_ms| CursorStop::Renamed(LoggedRename { from, to: name, time_ms }))
             }
-            Change::Drop { id, name } | Change::Rename { replaces: Some(id), name, .. }
+            CatalogChange::Drop { id, name } | CatalogChange::Rename { replaces: Some(id), name, .. }
                 if id == self.database =>
             {
                 // The log also has the drops that were refused, and commits may follow those.
                 let has_right_name = self.last_name.as_ref().is_none_or(|last| *last == name);
-                (scan.is_dropped && has_right_name).then_some(Pause::Dropped { time_ms })
+                (scan.is_dropped && has_right_name).then_some(CursorStop::Dropped { time_ms })
             }
             _ => None,
         }

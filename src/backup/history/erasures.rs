@@ -10,10 +10,10 @@ use super::requests::ReplayTurn;
 use super::waiting::POLL_EVERY;
 use crate::member::Member;
 use crate::member::archives::Archive;
-use quire_backup::Place;
+use quire_backup::StoragePath;
 use quire_backup::encryption::Identities;
 use quire_backup::erasures::SavedState;
-use quire_backup::history::{Directory, Survey, Timeline, directory_of};
+use quire_backup::history::{ArchiveListing, ArchiveSurvey, Timeline, directory_of};
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseId;
 
@@ -30,9 +30,9 @@ pub(crate) async fn read(
 ) -> Result<(Vec<String>, bool)> {
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     if let Some(last) = archives.last().filter(|it| member.catalog().by_id(it.id).is_none()) {
-        let directory = directory_of(&Place::parse(&last.destination).await?, &cluster, last.id);
+        let directory = directory_of(&StoragePath::parse(&last.destination).await?, &cluster, last.id);
         let ended = async {
-            while !Directory::list(directory.clone())
+            while !ArchiveListing::list(directory.clone())
                 .await?
                 .timelines()
                 .iter()
@@ -54,7 +54,7 @@ pub(crate) async fn read(
         let mut subjects = Vec::new();
         let mut is_complete = false;
         for destination in destinations {
-            let survey = Survey::read(&Place::parse(&destination).await?, None).await?;
+            let survey = ArchiveSurvey::read(&StoragePath::parse(&destination).await?, None).await?;
             is_complete |=
                 state.read_archived(&survey, (&cluster, &read), scratch, &mut subjects).await?;
         }

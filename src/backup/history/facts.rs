@@ -18,11 +18,11 @@ use tokio::sync::{OnceCell, watch};
 use tokio::time::Instant;
 
 use super::origin::Provenance;
-use super::tenure::{Tenure, read_entry};
+use super::tenure::{LeaderTenure, read_entry};
 use crate::member::archives::{self, Archive, EVERY_MIN};
-use crate::member::gate_commits::Proof;
+use crate::member::gate_commits::GateProof;
 use crate::member::{ArchiveState, Failure, Member, naming, origins};
-use quire_backup::Place;
+use quire_backup::StoragePath;
 use quire_backup::history::{Ancestor, Manifest, Predecessor, check_mark};
 use quire_backup::owner::{UNNAMED, cluster_name};
 use quire_base::{DatabaseId, DatabaseName, millis};
@@ -47,7 +47,7 @@ const WRITING_POLL: Duration = Duration::from_millis(50);
 
 /// What the task of one destination must write.
 #[derive(Clone, PartialEq)]
-struct Wanted {
+struct ManifestUpdate {
     manifest: Manifest,
     /// The shortest time that is kept there. `None` after the last archive was turned off.
     keep_ms: Option<u64>,
@@ -63,24 +63,24 @@ struct Wanted {
 
 /// What the last write of a destination has found.
 #[derive(Default)]
-struct Outcome {
+struct PublishResult {
     error: Option<String>,
     /// The last time at which another copy of the cluster wrote there, or 0.
     other_copy_ms: u64,
 }
 
 struct Publisher {
-    wanted: watch::Sender<Wanted>,
+    wanted: watch::Sender<ManifestUpdate>,
     /// When the task last got work, and the versions that it got.
     sent_at: Instant,
     sent_versions: BTreeMap<DatabaseId, u64>,
-    outcome: Arc<Mutex<Outcome>>,
+    outcome: Arc<Mutex<PublishResult>>,
     _task: RemoteHandle<()>,
 }
 
 /// What one leader has seen in its term.
-struct Term {
-    tenure: Tenure,
+struct TermState {
+    tenure: LeaderTenure,
     manifest: Manifest,
     /// The state of the catalog and of the node's own database that `manifest` has.
     catalog: Option<(Option<LogId>, usize)>,
@@ -90,9 +90,9 @@ struct Term {
 }
 
 #[derive(Default)]
-pub(super) struct Keeper(Option<Term>);
+pub(super) struct ManifestKeeper(Option<TermState>);
 
-impl Keeper {
+impl ManifestKeeper {
     /// Records the changes since the last call. It does not wait for any destination. `term` is
     /// that in which this member leads.
     pub(super) async fn follow(
@@ -111,9 +111,9 @@ impl Keeper {
 
         let tenure = match self.tenure() {
             Some(tenure) => tenure,
-            None => Tenure::begin(member, &cluster, number).await,
+            None => LeaderTenure::begin(member, &cluster, number).await,
         };
-        let term = self.0.get_or_insert_with(|| Term {
+        let term = self.0.get_or_insert_with(|| TermState {
             tenure,
             manifest: Manifest::new(&cluster),
             catalog: None,
@@ -128,7 +128,7 @@ impl Keeper {
     }
 
     /// Returns `None` unless this member leads, and has had an archive since it began to.
-    pub(super) fn tenure(&self) -> Option<Tenure> {
+    pub(super) fn tenure(&self) -> Option<LeaderTenure> {
         self.0.as_ref().map(|it| it.tenure)
     }
 
@@ -151,7 +151,7 @@ impl Keeper {
     }
 }
 
-impl Term {
+impl TermState {
     async fn look_at_catalog(&mut self, member: &Arc<Member>) -> Result<(), Failure> {
         let now_ms = millis(member.env().clock.unix());
         let catalog = Some((member.catalog().last_change(), member.catalog().count()));
@@ -169,7 +169,7 @@ impl Term {
         for known in self.manifest.databases.iter_mut().filter(|it| it.is_unwritten) {
             if let Some(store) = member.catalog().by_id(known.id) {
                 let version = store.applied().version;
-                known.is_unwritten = Proof::read(member).await?.covers(known.id, version);
+                known.is_unwritten = GateProof::read(member).await?.covers(known.id, version);
             }
         }
         Ok(())
@@ -213,7 +213,7 @@ impl Term {
 
         let mut clusters = naming::clusters(member).await?;
         if clusters.iter().all(|(cluster, _)| *cluster != self.manifest.cluster) {
-            naming::note_cluster(member, &self.manifest.cluster, self.manifest.written_ms).await?;
+            naming::record_cluster(member, &self.manifest.cluster, self.manifest.written_ms).await?;
             clusters = naming::clusters(member).await?;
         }
         let ancestor =
@@ -221,7 +221,7 @@ impl Term {
         let earlier = clusters.windows(2).map(ancestor);
         self.manifest.recovered_from =
             earlier.take_while(|it| it.cluster != self.manifest.cluster).collect();
-        self.manifest.leaders = self.tenure.note(member, &self.manifest.cluster).await?;
+        self.manifest.leaders = self.tenure.record(member, &self.manifest.cluster).await?;
         self.manifest.name = naming::name(member).await?;
         self.manifest.restored_from = naming::predecessors(member).await?;
         self.system_version = version;
@@ -242,8 +242,8 @@ impl Term {
             }
         }
 
-        let mut destinations: BTreeMap<String, Wanted> = BTreeMap::new();
-        let left = || Wanted::without_archives(self.manifest.clone());
+        let mut destinations: BTreeMap<String, ManifestUpdate> = BTreeMap::new();
+        let left = || ManifestUpdate::without_archives(self.manifest.clone());
         for archive in all {
             let wanted = destinations.entry(archive.destination.clone()).or_insert_with(left);
             wanted.add(archive);
@@ -271,9 +271,9 @@ impl Term {
     }
 }
 
-impl Wanted {
-    fn without_archives(manifest: Manifest) -> Wanted {
-        Wanted { manifest, keep_ms: None, since: 0, gap_ms: None, has_stuck: false, every: None }
+impl ManifestUpdate {
+    fn without_archives(manifest: Manifest) -> ManifestUpdate {
+        ManifestUpdate { manifest, keep_ms: None, since: 0, gap_ms: None, has_stuck: false, every: None }
     }
 
     fn add(&mut self, archive: &Archive) {
@@ -318,10 +318,10 @@ impl Wanted {
 }
 
 impl Publisher {
-    fn start(destination: String, wanted: Wanted) -> Publisher {
+    fn start(destination: String, wanted: ManifestUpdate) -> Publisher {
         let sent_versions = wanted.manifest.archived.clone();
         let (wanted, changes) = watch::channel(wanted);
-        let outcome = Arc::new(Mutex::new(Outcome::default()));
+        let outcome = Arc::new(Mutex::new(PublishResult::default()));
         let (work, _task) = keep_written(destination, changes, outcome.clone()).remote_handle();
         tokio::spawn(work);
         Publisher { wanted, sent_at: Instant::now(), sent_versions, outcome, _task }
@@ -329,7 +329,7 @@ impl Publisher {
 
     /// Stores `new` for the next write, and starts that write if it is due. `system` is the id of
     /// the node's own database.
-    fn update(&mut self, new: Wanted, system: Option<DatabaseId>) {
+    fn update(&mut self, new: ManifestUpdate, system: Option<DatabaseId>) {
         let versions = &new.manifest.archived;
         let has_new_settings =
             system.is_some_and(|id| versions.get(&id) != self.sent_versions.get(&id));
@@ -357,12 +357,12 @@ impl Publisher {
 
 async fn keep_written(
     destination: String,
-    mut changes: watch::Receiver<Wanted>,
-    outcome: Arc<Mutex<Outcome>>,
+    mut changes: watch::Receiver<ManifestUpdate>,
+    outcome: Arc<Mutex<PublishResult>>,
 ) {
     let path = OnceCell::new();
     loop {
-        let Wanted { manifest, keep_ms, .. } = changes.borrow_and_update().clone();
+        let ManifestUpdate { manifest, keep_ms, .. } = changes.borrow_and_update().clone();
         let written = write(&destination, &path, manifest).await;
         let error = written.as_ref().err().map(|error| format!("{error:#}"));
         if error.is_some() && outcome.lock().error != error {
@@ -388,10 +388,10 @@ async fn keep_written(
 /// Returns the manifests of the other copies of the cluster.
 async fn write(
     destination: &str,
-    path: &OnceCell<Place>,
+    path: &OnceCell<StoragePath>,
     manifest: Manifest,
 ) -> Result<Vec<Manifest>> {
-    let path = path.get_or_try_init(|| Place::parse(destination)).await?;
+    let path = path.get_or_try_init(|| StoragePath::parse(destination)).await?;
     // Nothing may go into a mount point without its storage.
     check_mark(path).await?;
     manifest.publish(path).await
@@ -409,7 +409,7 @@ pub(super) async fn wait_until_written(
     let mut late = Vec::new();
     for destination in destinations {
         let written = async {
-            let path = Place::parse(destination).await?;
+            let path = StoragePath::parse(destination).await?;
             loop {
                 let token = naming::leaders(member, &cluster).await?.pop().map(|(_, it)| it.token);
                 let stored = Manifest::read_all(&path, &cluster).await?;
@@ -444,7 +444,7 @@ pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Fai
 }
 
 /// On the leader: records the clusters that this one was restored from.
-pub(crate) async fn note_predecessors(
+pub(crate) async fn record_predecessors(
     member: &Arc<Member>,
     all: &[Predecessor],
 ) -> Result<(), Failure> {
@@ -455,7 +455,7 @@ pub(crate) async fn note_predecessors(
         )));
     }
     for predecessor in all {
-        naming::note_predecessor(member, predecessor).await?;
+        naming::record_predecessor(member, predecessor).await?;
     }
     Ok(())
 }

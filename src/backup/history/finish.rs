@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::waiting::{POLL_EVERY, State, ask, state_of};
+use super::waiting::{POLL_EVERY, SharedArchiveState, ask, state_of};
 use crate::member::{ArchiveState, Failure, Member, archives};
 use quire_base::DatabaseId;
 
@@ -22,13 +22,13 @@ pub(crate) async fn finish(member: &Arc<Member>) {
 
     let mut behind = Vec::new();
     for ((id, _), state) in states {
-        behind.extend(Behind::wake(member, id, state));
+        behind.extend(LaggingArchive::wake(member, id, state));
     }
 
     let written = async {
         // This needs a quorum. Without one, the archivers that run can still finish.
         let _ = wake_new_archives(member, &mut behind).await;
-        while !behind.iter().all(Behind::has_caught_up) {
+        while !behind.iter().all(LaggingArchive::has_caught_up) {
             tokio::time::sleep(POLL_EVERY).await;
         }
     };
@@ -45,28 +45,28 @@ pub(crate) async fn finish(member: &Arc<Member>) {
 }
 
 /// Adds the archives of databases that are too new to have an archiver.
-async fn wake_new_archives(member: &Arc<Member>, behind: &mut Vec<Behind>) -> Result<(), Failure> {
+async fn wake_new_archives(member: &Arc<Member>, behind: &mut Vec<LaggingArchive>) -> Result<(), Failure> {
     for archive in archives::follow_catalog(member).await? {
         let state = state_of(member, &archive).await?;
         if !behind.iter().any(|it| Arc::ptr_eq(&it.state, &state)) {
-            behind.extend(Behind::wake(member, archive.id, state));
+            behind.extend(LaggingArchive::wake(member, archive.id, state));
         }
     }
     Ok(())
 }
 
 /// An archive that has not reached `version`.
-struct Behind {
-    state: State,
+struct LaggingArchive {
+    state: SharedArchiveState,
     /// `None` for a dropped database, whose archive must record the drop.
     version: Option<u64>,
 }
 
-impl Behind {
+impl LaggingArchive {
     /// Has the archiver write at once. Returns `None` if its archive is complete.
-    fn wake(member: &Member, id: DatabaseId, state: State) -> Option<Behind> {
+    fn wake(member: &Member, id: DatabaseId, state: SharedArchiveState) -> Option<LaggingArchive> {
         let version = member.catalog().by_id(id).map(|store| store.applied().version);
-        let behind = Behind { state, version };
+        let behind = LaggingArchive { state, version };
         if behind.has_caught_up() {
             return None;
         }

@@ -12,11 +12,11 @@ use tokio::sync::Mutex;
 
 use super::entries::{first_index, read_entries};
 use crate::member::Member;
-use crate::raft::command::{Decoded, STAMP, decode};
+use crate::raft::command::{DecodedCommand, STAMP, decode};
 use quire_base::DatabaseId;
 use quire_base::codec::Reader;
 use quire_store::log::{Entry, EntryKind};
-use quire_store::pages::{Change, DeltaHeader};
+use quire_store::pages::{CatalogChange, DeltaHeader};
 
 /// With no more archives than this, it is cheaper that each reads the whole log.
 const FEW_ARCHIVES: usize = 4;
@@ -152,17 +152,17 @@ fn mentioned_in(entry: &Entry) -> Result<Vec<DatabaseId>> {
         return Ok(Vec::new());
     }
     Ok(match decode(&entry.payload)? {
-        Decoded::Deltas(deltas) => {
+        DecodedCommand::Deltas(deltas) => {
             let headers = deltas.into_iter().map(|it| DeltaHeader::decode(&mut Reader::new(it)));
             headers.map(|header| Ok(header?.database)).collect::<Result<_>>()?
         }
-        Decoded::Part(part) => vec![part.database],
-        Decoded::Discard { database, .. } => vec![database],
-        Decoded::Change(Change::Drop { id, .. }) => vec![id],
-        Decoded::Change(Change::Rename { id, replaces, .. }) => {
+        DecodedCommand::Part(part) => vec![part.database],
+        DecodedCommand::Discard { database, .. } => vec![database],
+        DecodedCommand::Change(CatalogChange::Drop { id, .. }) => vec![id],
+        DecodedCommand::Change(CatalogChange::Rename { id, replaces, .. }) => {
             [id].into_iter().chain(replaces).collect()
         }
-        Decoded::Create { .. } | Decoded::Change(Change::Create { .. }) => Vec::new(),
+        DecodedCommand::Create { .. } | DecodedCommand::Change(CatalogChange::Create { .. }) => Vec::new(),
     })
 }
 

@@ -3,14 +3,14 @@
 use super::tenure::read_entry;
 use crate::member::origins;
 use crate::member::{Failure, Member};
-use crate::raft::command::{Decoded, decode};
-use quire_backup::history::Origin;
+use crate::raft::command::{DecodedCommand, decode};
+use quire_backup::history::DatabaseOrigin;
 use quire_base::DatabaseId;
-use quire_cli::api::answers::Import;
-use quire_store::pages::Change;
+use quire_cli::api::answers::ImportOrigin;
+use quire_store::pages::CatalogChange;
 
 pub(crate) struct Provenance {
-    pub origin: Option<Origin>,
+    pub origin: Option<DatabaseOrigin>,
     /// For a restored database: the first one that it continues.
     pub lineage: Option<String>,
 }
@@ -25,11 +25,11 @@ impl Provenance {
     pub(super) async fn from_record(
         member: &Member,
         id: DatabaseId,
-        record: Option<Import>,
+        record: Option<ImportOrigin>,
     ) -> Provenance {
         match record {
-            Some(Import { is_copy, lineage, .. }) => {
-                let origin = if is_copy { Origin::Copied } else { Origin::Imported };
+            Some(ImportOrigin { is_copy, lineage, .. }) => {
+                let origin = if is_copy { DatabaseOrigin::Copied } else { DatabaseOrigin::Imported };
                 Provenance { origin: Some(origin), lineage }
             }
             None => Provenance { origin: origin_in_log(member, id).await, lineage: None },
@@ -38,18 +38,18 @@ impl Provenance {
 
     /// True if an import, a copy or a restore is known to have made the database.
     pub(crate) fn is_imported(&self) -> bool {
-        self.origin.is_some_and(Origin::is_deliberate)
+        self.origin.is_some_and(DatabaseOrigin::is_deliberate)
     }
 }
 
 /// A database's id is the index of the entry that made it.
-async fn origin_in_log(member: &Member, id: DatabaseId) -> Option<Origin> {
+async fn origin_in_log(member: &Member, id: DatabaseId) -> Option<DatabaseOrigin> {
     let entry = read_entry(member, id).await?;
     match decode(&entry.payload).ok()? {
-        Decoded::Change(Change::Create { name: None, .. }) => {
-            origins::of_unnoted_import(member, id).await
+        DecodedCommand::Change(CatalogChange::Create { name: None, .. }) => {
+            origins::of_unrecorded_import(member, id).await
         }
-        Decoded::Change(Change::Create { .. }) | Decoded::Create { .. } => Some(Origin::Created),
+        DecodedCommand::Change(CatalogChange::Create { .. }) | DecodedCommand::Create { .. } => Some(DatabaseOrigin::Created),
         _ => None,
     }
 }

@@ -14,13 +14,13 @@ use super::waiting::{
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals};
 use crate::member::{ArchiveState, Failure, Member};
-use quire_backup::Place;
+use quire_backup::StoragePath;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{Directory, Manifest, REPLAYED_BYTES_MAX, Report, Timeline};
+use quire_backup::history::{ArchiveListing, Manifest, REPLAYED_BYTES_MAX, HistoryReport, Timeline};
 use quire_backup::history::{add_details, check_mark, directory_of, report};
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, DatabaseSet};
-use quire_cli::api::answers::{ArchiveStatus, Flushed};
+use quire_cli::api::answers::{ArchiveStatus, FlushedArchives};
 
 /// Longest time for which a drop waits for a check of the archive's files.
 const CHECK_MAX: Duration = Duration::from_secs(2);
@@ -28,16 +28,16 @@ const CHECK_MAX: Duration = Duration::from_secs(2);
 /// Longest time for which the leader replays an archive for one request.
 pub(super) const REPLAY_MAX: Duration = Duration::from_secs(10);
 
-fn flushed(member: &Member, all: Vec<Archive>) -> Flushed {
+fn flushed(member: &Member, all: Vec<Archive>) -> FlushedArchives {
     let databases = all.iter().map(|it| it.id).collect();
     let mut destinations: Vec<String> = all.into_iter().map(|it| it.destination).collect();
     destinations.dedup();
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
-    Flushed { destinations, cluster, databases }
+    FlushedArchives { destinations, cluster, databases }
 }
 
 /// Waits until the archive has all acknowledged commits, and knows that there are no others.
-pub(crate) async fn flush(member: &Arc<Member>, name: &DatabaseName) -> Result<Flushed, Failure> {
+pub(crate) async fn flush(member: &Arc<Member>, name: &DatabaseName) -> Result<FlushedArchives, Failure> {
     let all = named(member, name).await?;
     flush_all(member, &all).await?;
     Ok(flushed(member, all))
@@ -78,7 +78,7 @@ pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(
 }
 
 /// Like [`flush`], for the archives of a database set, and those of the users and settings.
-pub(crate) async fn flush_set(member: &Arc<Member>, set: &DatabaseSet) -> Result<Flushed, Failure> {
+pub(crate) async fn flush_set(member: &Arc<Member>, set: &DatabaseSet) -> Result<FlushedArchives, Failure> {
     let mut all = listed(member).await?;
     all.retain(|it| it.is_system() || set.contains(&it.database));
     flush_all(member, &all).await?;
@@ -151,7 +151,7 @@ pub(crate) async fn statuses(
     let fork = member.archiving().fork.lock().clone();
     for status in &mut found {
         if fork.is_some() && status.database.starts_with('_') {
-            status.concern.clone_from(&fork);
+            status.alarm.clone_from(&fork);
         }
         status.every_seconds = intervals.of(&status.database).as_secs();
         status.has_current_keys = status.keys.as_deref() == Some(keys.fingerprint());
@@ -173,14 +173,14 @@ pub(crate) async fn describe(
     member: &Arc<Member>,
     name: &DatabaseName,
     details: Details,
-) -> Result<Report, Failure> {
+) -> Result<HistoryReport, Failure> {
     let all = named(member, name).await?;
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     let read = async {
         let mut timelines = Vec::new();
         let mut readable = Vec::new();
         for directory in forgotten_directories(member, &cluster, &all).await {
-            timelines.extend(Directory::list(directory).await?.timelines());
+            timelines.extend(ArchiveListing::list(directory).await?.timelines());
         }
         if details == Details::All {
             readable.clone_from(&timelines);
@@ -200,7 +200,7 @@ pub(crate) async fn describe(
         }
         if readable.len() < timelines.len() {
             let why = "SQL and tables of dropped databases need the role admin on all databases";
-            report.note(why.to_owned());
+            report.add_note(why.to_owned());
         }
         replay(member, report, readable).await
     };
@@ -212,9 +212,9 @@ pub(super) async fn timelines_of(
     archive: &Archive,
     cluster: &str,
 ) -> anyhow::Result<Vec<Timeline>> {
-    let destination = Place::parse(&archive.destination).await?;
+    let destination = StoragePath::parse(&archive.destination).await?;
     let timelines =
-        Directory::list(directory_of(&destination, cluster, archive.id)).await?.timelines();
+        ArchiveListing::list(directory_of(&destination, cluster, archive.id)).await?.timelines();
     if timelines.is_empty() {
         check_mark(&destination).await?;
     }
@@ -223,10 +223,10 @@ pub(super) async fn timelines_of(
 
 /// `archive off` forgets the dropped databases of a name, although their files stay. Returns the
 /// directories of the newest ones, as the destination's manifest lists them.
-async fn forgotten_directories(member: &Member, cluster: &str, named: &[Archive]) -> Vec<Place> {
+async fn forgotten_directories(member: &Member, cluster: &str, named: &[Archive]) -> Vec<StoragePath> {
     const FORGOTTEN_MAX: usize = 100;
     let Some(Archive { destination, database, .. }) = named.last() else { return Vec::new() };
-    let Ok(destination) = Place::parse(destination).await else { return Vec::new() };
+    let Ok(destination) = StoragePath::parse(destination).await else { return Vec::new() };
     let manifest = Manifest::read_all(&destination, cluster).await.unwrap_or_default();
 
     let known = manifest.iter().flat_map(|it| &it.databases).filter(|it| it.name == *database);
@@ -239,13 +239,13 @@ async fn forgotten_directories(member: &Member, cluster: &str, named: &[Archive]
 /// Adds the details.
 async fn replay(
     member: &Member,
-    mut report: Report,
+    mut report: HistoryReport,
     timelines: Vec<Timeline>,
-) -> anyhow::Result<Report> {
+) -> anyhow::Result<HistoryReport> {
     const TOO_SLOW: &str = "SQL and tables of some commits are not shown: the leader has no time \
         for that replay, which `quire history --full` makes";
     let Some(turn) = ReplayTurn::wait(member).await else {
-        report.note(TOO_SLOW.to_owned());
+        report.add_note(TOO_SLOW.to_owned());
         return Ok(report);
     };
 
@@ -255,7 +255,7 @@ async fn replay(
         let directory = quire_backup::scratch::directory(Some(&data_dir));
         let added = add_details(&mut report, &timelines, &keys, &directory, REPLAYED_BYTES_MAX);
         if tokio::time::timeout(REPLAY_MAX, added).await.is_err() {
-            report.note(TOO_SLOW.to_owned());
+            report.add_note(TOO_SLOW.to_owned());
         }
         report
     };

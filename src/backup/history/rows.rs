@@ -19,14 +19,14 @@ const ERASABLE_KEYS: &str = "ev_key";
 
 /// How many more rows an answer may list.
 #[derive(Clone, Copy)]
-pub(super) struct Room {
+pub(super) struct RowBudget {
     rows: usize,
     bytes: usize,
 }
 
-impl Room {
-    pub(super) const NONE: Room = Room { rows: 0, bytes: 0 };
-    pub(super) const FOR_ONE_COMMIT: Room = Room { rows: 10_000, bytes: 8 << 20 };
+impl RowBudget {
+    pub(super) const NONE: RowBudget = RowBudget { rows: 0, bytes: 0 };
+    pub(super) const FOR_ONE_COMMIT: RowBudget = RowBudget { rows: 10_000, bytes: 8 << 20 };
 
     /// Takes the room for a row. Returns false if the row does not fit.
     fn take(&mut self, row: &Row<'_>) -> bool {
@@ -36,7 +36,7 @@ impl Room {
         let values = (0..).map_while(|at: usize| row.get_ref(at).ok());
         let bytes = values.map(|value| 8 + value.as_bytes().map_or(0, <[u8]>::len)).sum();
         let Some(bytes_left) = self.bytes.checked_sub(bytes) else { return false };
-        *self = Room { rows: self.rows - 1, bytes: bytes_left };
+        *self = RowBudget { rows: self.rows - 1, bytes: bytes_left };
         true
     }
 }
@@ -55,7 +55,7 @@ pub(super) struct TableChange {
     definition: String,
     /// Without generated columns.
     columns: Vec<String>,
-    rows: Vec<RowChange>,
+    rows: Vec<RowVersions>,
 }
 
 #[derive(Clone, Copy)]
@@ -78,7 +78,7 @@ impl TableChange {
 }
 
 #[derive(Serialize)]
-struct RowChange {
+struct RowVersions {
     rowid: Option<i64>,
     before: Option<Box<RawValue>>,
     after: Option<Box<RawValue>>,
@@ -88,7 +88,7 @@ struct RowChange {
 pub(super) fn compare(
     connection: &Connection,
     tables: Vec<String>,
-    mut room: Room,
+    mut room: RowBudget,
 ) -> Vec<TableChange> {
     let mut changes = Vec::new();
     for name in tables {
@@ -104,10 +104,10 @@ pub(super) fn compare(
     changes
 }
 
-fn compare_table(connection: &Connection, name: &str, room: &mut Room) -> Result<TableChange> {
+fn compare_table(connection: &Connection, name: &str, room: &mut RowBudget) -> Result<TableChange> {
     let columns = columns_of(connection, name, "main")?;
     ensure!(columns == columns_of(connection, name, "earlier")?, "its columns have changed");
-    let Key { rowid, is_same_row } = Key::of(connection, name)?;
+    let RowIdentity { rowid, is_same_row } = RowIdentity::of(connection, name)?;
 
     // `old` and `new` are the two versions of a row. 1 and 1.0 differ, and so do 'a' and 'A'.
     let list = |side: &str, term: fn(String) -> String| {
@@ -147,7 +147,7 @@ fn compare_table(connection: &Connection, name: &str, room: &mut Room) -> Result
         while let Some(row) = found.next()? {
             count += 1;
             if may_list && room.take(row) {
-                rows.push(RowChange {
+                rows.push(RowVersions {
                     rowid: row.get(0)?,
                     before: before.map(|positions| to_json(row, positions)).transpose()?,
                     after: after.map(|positions| to_json(row, positions)).transpose()?,
@@ -184,15 +184,15 @@ fn columns_of(connection: &Connection, table: &str, schema: &str) -> Result<Vec<
 }
 
 /// What makes the rows of two versions the same row.
-struct Key {
+struct RowIdentity {
     /// A name of the rowid that no column hides. `None` for a table without rowids.
     rowid: Option<&'static str>,
     /// A condition on `old` and `new`.
     is_same_row: String,
 }
 
-impl Key {
-    fn of(connection: &Connection, table: &str) -> Result<Key> {
+impl RowIdentity {
+    fn of(connection: &Connection, table: &str) -> Result<RowIdentity> {
         // For the name of a table, this PRAGMA has rows only if the table has no rowids.
         let mut parts =
             connection.prepare("SELECT name, coll FROM pragma_index_xinfo(?, 'main') WHERE key")?;
@@ -203,7 +203,7 @@ impl Key {
         })?;
         let terms: Vec<String> = terms.collect::<Result<_, _>>()?;
         if !terms.is_empty() {
-            return Ok(Key { rowid: None, is_same_row: terms.join(" AND ") });
+            return Ok(RowIdentity { rowid: None, is_same_row: terms.join(" AND ") });
         }
 
         let mut hiding = connection
@@ -211,7 +211,7 @@ impl Key {
         let is_free = |name: &&str| matches!(hiding.exists([table, *name]), Ok(false));
         let rowid = ["rowid", "_rowid_", "oid"].into_iter().find(is_free);
         let rowid = rowid.context("its columns hide the rowid")?;
-        Ok(Key { rowid: Some(rowid), is_same_row: format!("old.{rowid} = new.{rowid}") })
+        Ok(RowIdentity { rowid: Some(rowid), is_same_row: format!("old.{rowid} = new.{rowid}") })
     }
 }
 

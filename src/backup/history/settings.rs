@@ -13,12 +13,12 @@ use super::waiting::{
     POLL_EVERY, check_all, flush_all, listed, named, refuse, running, while_leading,
 };
 use crate::backup::schedule::{check_destination, test_destination, test_sharing};
-use crate::member::archives::{self, Archive, Edit, Settings, Target};
+use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveSettings, ArchiveTarget};
 use crate::member::{Failure, Member};
 use quire_backup::encryption::Recipients;
-use quire_backup::history::{Directory, Manifest, directory_of, mark, spans};
+use quire_backup::history::{ArchiveListing, Manifest, directory_of, mark, spans};
 use quire_backup::owner::cluster_name;
-use quire_backup::{Place, destination};
+use quire_backup::{StoragePath, destination};
 use quire_base::{DatabaseId, DatabaseName, limits, millis};
 use quire_cli::api::answers::ArchiveChange;
 
@@ -30,7 +30,7 @@ const KEEP_DEFAULT_MS: u64 = 30 * 86_400_000;
 const EVERY: std::ops::RangeInclusive<u64> = 1..=3600;
 
 /// What an operator asks of `quire archive on`.
-pub(crate) struct Wish {
+pub(crate) struct ArchiveRequest {
     pub destination: String,
     /// Without it, an archive that is on keeps its time.
     pub keep_seconds: Option<u64>,
@@ -40,10 +40,10 @@ pub(crate) struct Wish {
     pub keeps_history: bool,
 }
 
-impl Wish {
+impl ArchiveRequest {
     /// Returns the edit that gives the interval to a name or a set.
-    fn interval_for(&self, pattern: String) -> Option<Edit> {
-        Some(Edit::PutInterval { pattern, every_ms: self.every_seconds? * 1000 })
+    fn interval_for(&self, pattern: String) -> Option<ArchiveEdit> {
+        Some(ArchiveEdit::PutInterval { pattern, every_ms: self.every_seconds? * 1000 })
     }
 }
 
@@ -51,16 +51,16 @@ fn unchanged(kept_ms: u64) -> ArchiveChange {
     ArchiveChange { warning: None, kept_seconds: Some(kept_ms.div_ceil(1000)) }
 }
 
-/// A [`Wish`] that is valid.
-struct Setting {
+/// A [`ArchiveRequest`] that is valid.
+struct CheckedRequest {
     /// In the spelling that the cluster knows already, if it does.
     destination: String,
     keep_ms: Option<u64>,
 }
 
-impl Setting {
-    async fn check(wish: &Wish, all: &[Archive]) -> Result<Setting, Failure> {
-        let Wish { destination: to, keep_seconds, .. } = wish;
+impl CheckedRequest {
+    async fn check(wish: &ArchiveRequest, all: &[Archive]) -> Result<CheckedRequest, Failure> {
+        let ArchiveRequest { destination: to, keep_seconds, .. } = wish;
         check_destination(to)?;
         if keep_seconds.is_some_and(|seconds| !KEEP.contains(&seconds)) {
             return refuse("an archive keeps from one second to 100 years");
@@ -73,13 +73,13 @@ impl Setting {
         let same = destination::find_same(to, texts).await;
         let found = known.into_iter().zip(same).find(|(_, is_same)| *is_same);
         let destination = found.map_or_else(|| destination::plain(to), |(known, _)| known.clone());
-        Ok(Setting { destination, keep_ms: keep_seconds.map(|seconds| seconds * 1000) })
+        Ok(CheckedRequest { destination, keep_ms: keep_seconds.map(|seconds| seconds * 1000) })
     }
 
     /// `kept_ms` is the time that is kept now.
-    fn target(&self, kept_ms: Option<u64>) -> Target {
+    fn target(&self, kept_ms: Option<u64>) -> ArchiveTarget {
         let keep_ms = self.keep_ms.or(kept_ms).unwrap_or(KEEP_DEFAULT_MS);
-        Target { destination: self.destination.clone(), keep_ms }
+        ArchiveTarget { destination: self.destination.clone(), keep_ms }
     }
 
     /// Returns the times that the archives at the destination kept last, by database. Without
@@ -95,7 +95,7 @@ impl Setting {
         let mut times = BTreeMap::new();
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
         let read =
-            async { Manifest::read_all(&Place::parse(&self.destination).await?, &cluster).await };
+            async { Manifest::read_all(&StoragePath::parse(&self.destination).await?, &cluster).await };
         let stored = read.await.or_else(|error| refuse(format!("{error:#}")))?;
         for known in stored.iter().flat_map(|it| &it.databases) {
             let longest_ms = times.entry(known.id).or_insert(0);
@@ -123,7 +123,7 @@ impl Setting {
         &self,
         member: &Member,
         is_new: impl Fn(&DatabaseName) -> bool,
-    ) -> Option<Edit> {
+    ) -> Option<ArchiveEdit> {
         let times = self.stored_times(member).await.ok()?;
         let catalog = member.catalog();
         let system = catalog.by_name(&DatabaseName::system())?;
@@ -131,8 +131,8 @@ impl Setting {
             |id| id != system.id() && catalog.by_id(id).is_some_and(|it| !is_new(&it.name()));
 
         let keep_ms = times.into_iter().filter(|(it, _)| is_other(*it)).map(|(_, ms)| ms).max()?;
-        let target = Target { destination: self.destination.clone(), keep_ms };
-        Some(Edit::Put { id: system.id(), database: system.name().to_string(), target })
+        let target = ArchiveTarget { destination: self.destination.clone(), keep_ms };
+        Some(ArchiveEdit::Put { id: system.id(), database: system.name().to_string(), target })
     }
 
     /// Returns the longest time that one of `archives` keeps, if this setting shortens it.
@@ -152,8 +152,8 @@ impl Setting {
     ) -> Result<Option<u64>, Failure> {
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
         let list = async {
-            let destination = Place::parse(&self.destination).await?;
-            Directory::list(directory_of(&destination, &cluster, id)).await
+            let destination = StoragePath::parse(&self.destination).await?;
+            ArchiveListing::list(directory_of(&destination, &cluster, id)).await
         };
         let timelines = list.await.or_else(|error| refuse(format!("{error:#}")))?.timelines();
         let oldest_ms = timelines.iter().flat_map(spans).map(|span| span.first_ms).min();
@@ -162,7 +162,7 @@ impl Setting {
     }
 
     /// Returns the edits that give the retention period to those of `archives` at this destination.
-    fn change_times<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Vec<Edit> {
+    fn change_times<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Vec<ArchiveEdit> {
         let Some(keep_ms) = self.keep_ms else { return Vec::new() };
         let mut edits = Vec::new();
         let mut is_shorter = false;
@@ -170,11 +170,11 @@ impl Setting {
             is_shorter |= keep_ms < archive.keep_ms;
             if archive.keep_ms != keep_ms && !archive.is_system() {
                 let database = archive.database.clone();
-                edits.push(Edit::Put { id: archive.id, database, target: self.target(None) });
+                edits.push(ArchiveEdit::Put { id: archive.id, database, target: self.target(None) });
             }
         }
         if is_shorter {
-            edits.push(Edit::ShortenSystem { destination: self.destination.clone() });
+            edits.push(ArchiveEdit::ShortenSystem { destination: self.destination.clone() });
         }
         edits
     }
@@ -186,13 +186,13 @@ impl Setting {
         &self,
         member: &Arc<Member>,
         mut archives: Vec<&Archive>,
-    ) -> Result<Option<Edit>, Failure> {
+    ) -> Result<Option<ArchiveEdit>, Failure> {
         test_destination(member, &self.destination).await?;
         test_sharing(member, &self.destination).await?;
-        let marked = async { mark(&Place::parse(&self.destination).await?).await };
+        let marked = async { mark(&StoragePath::parse(&self.destination).await?).await };
         let is_new = marked.await.or_else(|error| refuse(format!("{error:#}")))?;
         if is_new {
-            return Ok(Some(Edit::BeginAgain { destination: self.destination.clone() }));
+            return Ok(Some(ArchiveEdit::BeginAgain { destination: self.destination.clone() }));
         }
 
         // The operator is told next that these have a backup, and an inspection may be an hour old.
@@ -219,10 +219,10 @@ fn exists(member: &Member, archive: &Archive) -> bool {
 pub(crate) async fn turn_on(
     member: &Arc<Member>,
     name: &DatabaseName,
-    wish: &Wish,
+    wish: &ArchiveRequest,
 ) -> Result<ArchiveChange, Failure> {
     let all = listed(member).await?;
-    let setting = Setting::check(wish, &all).await?;
+    let setting = CheckedRequest::check(wish, &all).await?;
     let id = member.existing(name).await?.id();
     // The databases that this one has replaced are part of its history.
     let has_name = |it: &&Archive| it.database == name.as_str();
@@ -260,12 +260,12 @@ pub(crate) async fn turn_on(
         edits.extend(setting.keep_system_for_others(member, |it| it == name).await);
     }
 
-    let mut settings = Settings::lock(member).await?;
+    let mut settings = ArchiveSettings::lock(member).await?;
     // Another request may have come first.
     if !is_on_at(&settings.archives, id, &setting.destination)? {
         check_room(member, &settings, name)?;
-        edits.push(Edit::Put { id, database: name.to_string(), target });
-        edits.push(Edit::RemoveRule { pattern: name.to_string() });
+        edits.push(ArchiveEdit::Put { id, database: name.to_string(), target });
+        edits.push(ArchiveEdit::RemoveRule { pattern: name.to_string() });
     }
     edits.extend(setting.change_times(settings.archives.iter().filter(has_name)));
     edits.extend(wish.interval_for(name.to_string()));
@@ -288,7 +288,7 @@ fn is_on_at(all: &[Archive], id: DatabaseId, destination: &str) -> Result<bool, 
 /// themselves, and `limits.databases` limits those of a rule.
 fn check_room(
     member: &Member,
-    settings: &Settings<'_>,
+    settings: &ArchiveSettings<'_>,
     name: &DatabaseName,
 ) -> Result<(), Failure> {
     if settings.rules.targets().next().is_some() {
@@ -316,17 +316,17 @@ pub(crate) async fn turn_off(
     };
     let flushed = flush_all(member, &on).await;
 
-    let mut settings = Settings::lock(member).await?;
+    let mut settings = ArchiveSettings::lock(member).await?;
     if is_waiting {
-        settings.edit(vec![Edit::RemoveRule { pattern: name.to_string() }]).await?;
+        settings.edit(vec![ArchiveEdit::RemoveRule { pattern: name.to_string() }]).await?;
     }
     let mut ended = settings.archives.clone();
     ended.retain(|it| it.database == name.as_str());
     let mut edits = Vec::new();
     if settings.rules.target_of(name.as_str()).is_some() {
-        edits.push(Edit::PutRule { pattern: name.to_string(), target: None });
+        edits.push(ArchiveEdit::PutRule { pattern: name.to_string(), target: None });
     }
-    edits.extend(ended.iter().map(Edit::turn_off));
+    edits.extend(ended.iter().map(ArchiveEdit::turn_off));
     settings.edit(edits).await?;
     drop(settings);
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::facts::Keeper;
+use super::facts::ManifestKeeper;
 use crate::member::archives::EVERY_MIN;
 use crate::member::{ArchiveKey, ArchiveState, Member};
 use quire_backup::history::show_time;
@@ -76,7 +76,7 @@ fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) 
         is_dropped: state.is_dropped,
         gaps: state.gaps.iter().copied().filter(|ms| *ms > millis(since)).collect(),
         error: state.error.clone().or_else(|| state.upkeep_error.clone()),
-        concern: trouble(member, id, state).map(|it| it.describe(&state.database)),
+        alarm: trouble(member, id, state).map(|it| it.describe(&state.database)),
         has_current_keys: state.keys.as_ref() == Some(&state.wanted_keys),
         keys: state.keys.clone(),
     }
@@ -96,7 +96,7 @@ pub(crate) fn unexpected_lag_seconds(status: &ArchiveStatus) -> f64 {
 
 /// Says so if two copies of the cluster have written to an archive within the retention period.
 /// That is found at the next write of the manifest, or at the next inspection of an archive.
-pub(super) fn fork(member: &Member, manifest: &Keeper) -> Option<String> {
+pub(super) fn fork(member: &Member, manifest: &ManifestKeeper) -> Option<String> {
     let now = member.env().clock.unix();
     let mut names = Vec::new();
     for state in member.archiving().states.lock().values() {
@@ -121,7 +121,7 @@ pub(super) fn fork(member: &Member, manifest: &Keeper) -> Option<String> {
 }
 
 /// Any user may read an alarm, so it has neither the destination nor the error.
-pub(super) fn alarm(member: &Member, manifest: &Keeper) -> Option<String> {
+pub(super) fn alarm(member: &Member, manifest: &ManifestKeeper) -> Option<String> {
     let failure = "the list of databases cannot be archived: see the leader's log";
     let trouble =
         worst_trouble(member).or_else(|| manifest.is_failing().then(|| failure.to_owned()));

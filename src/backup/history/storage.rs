@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use quire_backup::Place;
-use quire_backup::history::Directory;
+use quire_backup::StoragePath;
+use quire_backup::history::ArchiveListing;
 use quire_base::Memory;
 
 use super::pace::Pace;
@@ -25,9 +25,9 @@ const RETRY_EVERY: Duration = Duration::from_secs(1);
 /// After one archiver finds its last file in a bucket, the others skip that check for this time.
 const VOUCHED_FOR: Duration = Duration::from_secs(2);
 
-pub(super) struct Storage {
+pub(super) struct SharedDestination {
     destination: String,
-    path: OnceCell<Place>,
+    path: OnceCell<StoragePath>,
     listings: Semaphore,
     rounds: Semaphore,
     backups: Semaphore,
@@ -39,9 +39,9 @@ pub(super) struct Storage {
     pub pace: Pace,
 }
 
-impl Storage {
-    pub(super) fn new(destination: String, memory: &Memory) -> Storage {
-        Storage {
+impl SharedDestination {
+    pub(super) fn new(destination: String, memory: &Memory) -> SharedDestination {
+        SharedDestination {
             destination,
             path: OnceCell::new(),
             listings: Semaphore::new(LISTINGS_MAX),
@@ -54,13 +54,13 @@ impl Storage {
         }
     }
 
-    pub(super) async fn path(&self) -> Result<&Place> {
-        self.path.get_or_try_init(|| Place::parse(&self.destination)).await
+    pub(super) async fn path(&self) -> Result<&StoragePath> {
+        self.path.get_or_try_init(|| StoragePath::parse(&self.destination)).await
     }
 
-    pub(super) async fn list(&self, directory: &Place) -> Result<Directory> {
+    pub(super) async fn list(&self, directory: &StoragePath) -> Result<ArchiveListing> {
         let _permit = self.listings.acquire().await?;
-        Directory::list(directory.clone()).await
+        ArchiveListing::list(directory.clone()).await
     }
 
     /// After an error: waits for this archive's turn to try again, or until another one succeeds.
@@ -84,7 +84,7 @@ impl Storage {
     /// True if an archiver need not look for its last file before it adds the next. In a bucket that
     /// costs a request, and no mount can fail. The upkeep finds a single lost file later.
     pub(super) fn is_vouched_for(&self) -> bool {
-        let is_bucket = matches!(self.path.get(), Some(Place::Bucket { .. }));
+        let is_bucket = matches!(self.path.get(), Some(StoragePath::Bucket { .. }));
         is_bucket && self.found_at.lock().is_some_and(|at| at.elapsed() < VOUCHED_FOR)
     }
 

@@ -7,23 +7,23 @@
 use std::sync::Arc;
 
 use crate::member::{Failure, Member, naming};
-use quire_backup::history::Leader;
+use quire_backup::history::LeaderRecord;
 use quire_base::millis;
 use quire_store::log::Entry;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Tenure {
+pub(super) struct LeaderTenure {
     pub term: u64,
     /// The source of the token, and of the id of each run.
     pub random: u64,
 }
 
-impl Tenure {
-    pub(super) async fn begin(member: &Member, cluster: &str, term: u64) -> Tenure {
+impl LeaderTenure {
+    pub(super) async fn begin(member: &Member, cluster: &str, term: u64) -> LeaderTenure {
         // Without the list, a token is still very unlikely to repeat.
         let earlier = naming::leaders(member, cluster).await.unwrap_or_default();
         loop {
-            let tenure = Tenure { term, random: member.env().random.next_u64() };
+            let tenure = LeaderTenure { term, random: member.env().random.next_u64() };
             if earlier.iter().all(|(_, it)| it.token != tenure.token()) {
                 return tenure;
             }
@@ -31,15 +31,15 @@ impl Tenure {
     }
 
     pub(super) fn token(self) -> u64 {
-        Leader::token_for(self.random)
+        LeaderRecord::token_for(self.random)
     }
 
     /// Adds this leader to the cluster's list, if it is not there yet. Returns the list.
-    pub(super) async fn note(
+    pub(super) async fn record(
         self,
         member: &Arc<Member>,
         cluster: &str,
-    ) -> Result<Vec<Leader>, Failure> {
+    ) -> Result<Vec<LeaderRecord>, Failure> {
         let mut all = naming::leaders(member, cluster).await?;
         if all.last().is_none_or(|(_, last)| last.token != self.token()) {
             let next_index = member.core().applied_index().unwrap_or(0) + 1;
@@ -50,8 +50,8 @@ impl Tenure {
                 self.first_index(member, next_index).await
             };
             let since_ms = millis(member.env().clock.unix());
-            let leader = Leader { token: self.token(), first_index, since_ms };
-            naming::note_leader(member, cluster, self.term, leader).await?;
+            let leader = LeaderRecord { token: self.token(), first_index, since_ms };
+            naming::record_leader(member, cluster, self.term, leader).await?;
             all = naming::leaders(member, cluster).await?;
         }
         Ok(all.into_iter().map(|(_, leader)| leader).collect())

@@ -14,16 +14,16 @@ use anyhow::{Context as _, Result, ensure};
 use futures::StreamExt as _;
 use tokio::time::{Instant, timeout_at};
 
-use super::cursor::Moment;
+use super::cursor::DatabaseMoment;
 use super::mentions::Mentions;
-use super::storage::Storage;
-use super::tenure::Tenure;
-use super::waiting::{State, ask};
+use super::storage::SharedDestination;
+use super::tenure::LeaderTenure;
+use super::waiting::{SharedArchiveState, ask};
 use crate::backup::job::{header_of, pieces, recipients};
-use crate::member::archives::{self, Archive, Edit, Settings};
+use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveSettings};
 use crate::member::{ArchiveState, Member, copies};
-use quire_backup::Place;
-use quire_backup::history::{Condition, Directory, Manifest, Run};
+use quire_backup::StoragePath;
+use quire_backup::history::{RunCondition, ArchiveListing, Manifest, ArchiveRun};
 use quire_backup::history::{
     began_ms, check_storage, directory_of, remove_empty_directories, renew_mark,
 };
@@ -60,10 +60,10 @@ fn idle_pause(keep: Duration, files: usize) -> Duration {
 pub(super) struct Upkeep {
     pub member: Arc<Member>,
     pub archive: Archive,
-    pub state: State,
-    pub storage: Arc<Storage>,
+    pub state: SharedArchiveState,
+    pub storage: Arc<SharedDestination>,
     pub mentions: Arc<Mentions>,
-    pub tenure: Tenure,
+    pub tenure: LeaderTenure,
 }
 
 impl Upkeep {
@@ -88,15 +88,15 @@ impl Upkeep {
     }
 
     /// Returns the database as it is now. Fails once a later leader's entries are applied.
-    pub(super) async fn moment(&self) -> Result<Moment> {
-        let moment = Moment::now(&self.member, self.archive.id).await?;
+    pub(super) async fn moment(&self) -> Result<DatabaseMoment> {
+        let moment = DatabaseMoment::now(&self.member, self.archive.id).await?;
         ensure!(moment.term <= self.tenure.term, "this node no longer leads");
         Ok(moment)
     }
 
     /// Returns the archive's directory. Fails for a destination without its mark, which may be a
     /// mount point without its storage. Commits that went there would be hidden by the next mount.
-    pub(super) async fn checked_directory(&self) -> Result<Place> {
+    pub(super) async fn checked_directory(&self) -> Result<StoragePath> {
         let destination = self.storage.path().await?;
         let directory = directory_of(destination, &self.cluster()?, self.archive.id);
         check_storage(destination, &directory).await?;
@@ -107,7 +107,7 @@ impl Upkeep {
     /// the file.
     pub(super) async fn back_up(
         &self,
-        run: &Run,
+        run: &ArchiveRun,
         snapshot: Snapshot,
         name: &DatabaseName,
         time_ms: u64,
@@ -127,7 +127,7 @@ impl Upkeep {
     }
 
     /// Inspects the archive at the start of `run`, and then from time to time. Never returns.
-    pub(super) async fn keep_up(&self, run: &Run) {
+    pub(super) async fn keep_up(&self, run: &ArchiveRun) {
         let keep = Duration::from_millis(self.archive.keep_ms);
         let mut mark_renewed_at = None;
 
@@ -179,7 +179,7 @@ impl Upkeep {
 
     /// Checks the archive, renews its files, and removes the expired ones. Returns the number of
     /// files that it found.
-    async fn inspect(&self, run: &Run, mark_renewed_at: &mut Option<Instant>) -> Result<usize> {
+    async fn inspect(&self, run: &ArchiveRun, mark_renewed_at: &mut Option<Instant>) -> Result<usize> {
         // Each destination has one archive of the node's own database, which looks after the mark.
         if self.archive.is_system() {
             self.keep_mark(mark_renewed_at).await?;
@@ -192,12 +192,12 @@ impl Upkeep {
         let forked_until_ms = listed.forked_until_ms();
         self.state.send_modify(|state| state.forked_until_ms = forked_until_ms);
 
-        let mut condition = Condition::of(run, &listed);
+        let mut condition = RunCondition::of(run, &listed);
         if condition.has_lost_history(version, self.start_ms()) {
             // A merge during the listing looks the same, so the task that merges must decide. If
             // files are lost, it ends this run.
             self.wait_for_check().await;
-            condition = Condition::of(run, &self.storage.list(&run.directory).await?);
+            condition = RunCondition::of(run, &self.storage.list(&run.directory).await?);
         }
 
         // On a full disk no backup succeeds until old files have gone. So the error waits.
@@ -228,7 +228,7 @@ impl Upkeep {
     }
 
     /// Writes the backup and the segment that are due. The archive has the commits up to `version`.
-    async fn renew(&self, run: &Run, condition: &Condition, version: u64) -> Result<()> {
+    async fn renew(&self, run: &ArchiveRun, condition: &RunCondition, version: u64) -> Result<()> {
         // The files are read for their encryption keys only once after each change of the keys.
         let keys = recipients(&self.member).await?;
         let is_checked = self.state.borrow().keys.as_deref() == Some(keys.fingerprint());
@@ -288,12 +288,12 @@ impl Upkeep {
     }
 
     /// Removes the expired files, unless this cluster may be a copy. Returns those that are left.
-    pub(super) async fn expire(&self) -> Result<Directory> {
+    pub(super) async fn expire(&self) -> Result<ArchiveListing> {
         let directory = self.checked_directory().await?;
         let left = if copies::may_delete(&self.member).await {
-            Directory::expire(directory, self.now_ms(), self.longest_keep_ms().await?).await?
+            ArchiveListing::expire(directory, self.now_ms(), self.longest_keep_ms().await?).await?
         } else {
-            Directory::list(directory).await?
+            ArchiveListing::list(directory).await?
         };
         self.record_gaps(left.gaps());
         Ok(left)
@@ -342,16 +342,16 @@ impl Upkeep {
         }
 
         // Taking the lock lets the next database with this name inherit the setting first.
-        let mut settings = Settings::lock(&self.member).await?;
-        Ok(settings.edit(vec![Edit::remove(&self.archive)]).await?)
+        let mut settings = ArchiveSettings::lock(&self.member).await?;
+        Ok(settings.edit(vec![ArchiveEdit::remove(&self.archive)]).await?)
     }
 
     /// Records in the cluster that the archive should have files, so that a later leader misses
     /// them.
-    pub(super) async fn note_start(&self) -> Result<()> {
+    pub(super) async fn record_start(&self) -> Result<()> {
         let cluster = self.cluster()?;
         if !archives::has_started(&self.member, &self.archive, &cluster).await?
-            && let Err(error) = archives::note_start(&self.member, &self.archive, &cluster).await
+            && let Err(error) = archives::record_start(&self.member, &self.archive, &cluster).await
         {
             // A cluster that takes no writes needs its archive all the more.
             tracing::warn!(database = self.archive.database, %error, "cannot note an archive's start");

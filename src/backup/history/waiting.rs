@@ -17,14 +17,14 @@ const WAIT_MAX: Duration = Duration::from_secs(15);
 /// Pause between two polls of the archivers.
 pub(super) const POLL_EVERY: Duration = Duration::from_millis(20);
 
-pub(super) type State = Arc<watch::Sender<ArchiveState>>;
+pub(super) type SharedArchiveState = Arc<watch::Sender<ArchiveState>>;
 
 pub(super) fn refuse<T>(why: impl Into<String>) -> Result<T, Failure> {
     Err(Failure::Refused(why.into()))
 }
 
 /// Wakes the archiver with a request, such as [`ArchiveState::ask_for_check`]. Returns its number.
-pub(super) fn ask(state: &State, request: fn(&mut ArchiveState) -> u64) -> u64 {
+pub(super) fn ask(state: &SharedArchiveState, request: fn(&mut ArchiveState) -> u64) -> u64 {
     let mut number = 0;
     state.send_modify(|state| number = request(state));
     number
@@ -54,12 +54,12 @@ pub(super) async fn named(
 }
 
 /// Returns the state of the archiver of `archive`, if one runs here.
-pub(super) fn running(member: &Member, archive: &Archive) -> Option<State> {
+pub(super) fn running(member: &Member, archive: &Archive) -> Option<SharedArchiveState> {
     member.archiving().states.lock().get(&(archive.id, archive.destination.clone())).cloned()
 }
 
 /// Waits until this leader runs the archiver of `archive`. Returns its state.
-pub(super) async fn state_of(member: &Member, archive: &Archive) -> Result<State, Failure> {
+pub(super) async fn state_of(member: &Member, archive: &Archive) -> Result<SharedArchiveState, Failure> {
     loop {
         member.leading_term()?;
         let state = running(member, archive);

@@ -14,15 +14,15 @@ use tokio::sync::watch;
 
 use super::archiver::Archiver;
 use super::mentions::Mentions;
-use super::storage::Storage;
-use super::tenure::Tenure;
+use super::storage::SharedDestination;
+use super::tenure::LeaderTenure;
 use super::upkeep::Upkeep;
-use super::waiting::State;
+use super::waiting::SharedArchiveState;
 use super::{facts, status};
 use crate::backup::job::recipients;
-use crate::member::archives::{self, Archive, Intervals, Rules};
-use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Concern, Member, Parked};
-use crate::raft::messages::Question;
+use crate::member::archives::{self, Archive, Intervals, ArchiveRules};
+use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Alarm, Member, ParkedArchiver};
+use crate::raft::messages::PeerQuestion;
 use quire_base::{DatabaseId, DatabaseName, millis};
 
 /// Time between two rounds of the task. It grows with their work.
@@ -39,17 +39,17 @@ const WATCHED_AT_ONCE: usize = 256;
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// An archiver, with the settings that it was started with. It ends when this is dropped.
-struct Running {
-    tenure: Tenure,
+struct ArchiverTask {
+    tenure: LeaderTenure,
     keep_ms: u64,
     since: u64,
-    storage: Arc<Storage>,
+    storage: Arc<SharedDestination>,
     mentions: Arc<Mentions>,
     _task: RemoteHandle<()>,
 }
 
-impl Running {
-    fn start(upkeep: Upkeep) -> Running {
+impl ArchiverTask {
+    fn start(upkeep: Upkeep) -> ArchiverTask {
         let tenure = upkeep.tenure;
         let Archive { keep_ms, since, .. } = upkeep.archive;
         let storage = upkeep.storage.clone();
@@ -57,7 +57,7 @@ impl Running {
 
         let (task, handle) = Archiver { upkeep }.run().remote_handle();
         tokio::spawn(task);
-        Running { tenure, keep_ms, since, storage, mentions, _task: handle }
+        ArchiverTask { tenure, keep_ms, since, storage, mentions, _task: handle }
     }
 
     fn has_settings_of(&self, archive: &Archive) -> bool {
@@ -67,15 +67,15 @@ impl Running {
 
 /// What holds for each archive, beyond its own row.
 #[derive(Default)]
-struct Common {
-    rules: Rules,
+struct CommonSettings {
+    rules: ArchiveRules,
     intervals: Intervals,
     key_fingerprint: String,
 }
 
-impl Common {
-    async fn read(member: &Member) -> anyhow::Result<Common> {
-        Ok(Common {
+impl CommonSettings {
+    async fn read(member: &Member) -> anyhow::Result<CommonSettings> {
+        Ok(CommonSettings {
             rules: archives::rules(member).await?,
             intervals: Intervals::read(member).await?,
             key_fingerprint: recipients(member).await?.fingerprint().to_owned(),
@@ -86,9 +86,9 @@ impl Common {
 /// Follows the settings of the archives and the leadership, until the node stops.
 pub(crate) async fn keep(member: Arc<Member>) {
     let mut all = Vec::new();
-    let mut common = Common::default();
+    let mut common = CommonSettings::default();
     let mut running = BTreeMap::new();
-    let mut manifest = facts::Keeper::default();
+    let mut manifest = facts::ManifestKeeper::default();
     // What the settings were last read for. While this differs, each round reads them again.
     let mut seen = None;
     loop {
@@ -109,7 +109,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
                     seen = current;
                 }
             }
-            match Common::read(&member).await {
+            match CommonSettings::read(&member).await {
                 Ok(read) => common = read,
                 Err(_) => seen = None,
             }
@@ -123,14 +123,14 @@ pub(crate) async fn keep(member: Arc<Member>) {
 
         // Find out how much of the log the archives need, and whether one of them fails.
         if all.is_empty() {
-            member.concerns().report(Concern::Archive, None);
+            member.alarms().report(Alarm::Archive, None);
         } else if term.is_some() {
             // This waits for the lock of the state machine, so it needs a thread that may block.
             let leader = member.clone();
             member.env().executor.blocking(move || release_log(&leader)).await;
             let fork = status::fork(&member, &manifest);
             *member.archiving().fork.lock() = fork;
-            member.concerns().report(Concern::Archive, status::alarm(&member, &manifest));
+            member.alarms().report(Alarm::Archive, status::alarm(&member, &manifest));
         } else {
             ask_leader(&member).await;
         }
@@ -143,12 +143,12 @@ pub(crate) async fn keep(member: Arc<Member>) {
 /// Stops and starts archivers, so that one runs for each of `all`. Without a tenure, none runs.
 fn run_archivers(
     member: &Arc<Member>,
-    running: &mut BTreeMap<ArchiveKey, Running>,
+    running: &mut BTreeMap<ArchiveKey, ArchiverTask>,
     all: &[Archive],
-    common: &Common,
-    tenure: Option<Tenure>,
+    common: &CommonSettings,
+    tenure: Option<LeaderTenure>,
 ) {
-    let Common { rules, intervals, key_fingerprint } = common;
+    let CommonSettings { rules, intervals, key_fingerprint } = common;
     let wanted: BTreeMap<ArchiveKey, &Archive> =
         all.iter().map(|archive| ((archive.id, archive.destination.clone()), archive)).collect();
 
@@ -187,9 +187,9 @@ fn run_archivers(
         if let Entry::Vacant(vacant) = running.entry(key) {
             let storage =
                 storages.entry(archive.destination.clone()).or_insert_with_key(|destination| {
-                    Arc::new(Storage::new(destination.clone(), member.memory()))
+                    Arc::new(SharedDestination::new(destination.clone(), member.memory()))
                 });
-            vacant.insert(Running::start(Upkeep {
+            vacant.insert(ArchiverTask::start(Upkeep {
                 member: member.clone(),
                 archive: archive.clone(),
                 state: state.clone(),
@@ -236,7 +236,7 @@ fn release_log(member: &Member) {
 
 /// Ends the archivers' waits for their intervals and turns: that of a dropped database, and all
 /// before a purge could remove their commits from the log.
-fn end_waits(member: &Member, archives: &[(DatabaseId, State)]) {
+fn end_waits(member: &Member, archives: &[(DatabaseId, SharedArchiveState)]) {
     let now = member.env().clock.monotonic();
     let waiting: Vec<_> = archives.iter().filter(|(_, it)| it.borrow().turn_at > now).collect();
     let Some(needs) = waiting.iter().map(|(_, state)| state.borrow().needs).min() else { return };
@@ -253,7 +253,7 @@ fn end_waits(member: &Member, archives: &[(DatabaseId, State)]) {
 
 /// Wakes the parked archivers of databases that have changed. For the other parked ones, it records
 /// that the log has nothing for them.
-fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, State)]) {
+fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, SharedArchiveState)]) {
     // This guard stops the state machine. Otherwise a commit could come before `end` unnoticed.
     let applied = member.catalog().applied();
     let (index, term) = applied.last.map_or((0, 0), |last| (last.index + 1, last.term));
@@ -273,7 +273,7 @@ fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, State)]) {
                 return true;
             }
 
-            parked.quiet_until = Some(end);
+            parked.unchanged_until = Some(end);
             state.needs = state.needs.max(end.index);
             state.complete_at = now;
             false
@@ -283,16 +283,16 @@ fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, State)]) {
 
 /// True when the log has something for a parked archiver: a drop, a part of a large delta, a
 /// commit or a rename.
-fn has_changed(member: &Member, id: DatabaseId, parked: &Parked) -> bool {
+fn has_changed(member: &Member, id: DatabaseId, parked: &ParkedArchiver) -> bool {
     let Some(store) = member.catalog().by_id(id) else { return true };
     store.stage().is_some()
         || store.applied().version != parked.version
         || store.name().as_str() != parked.database
 }
 
-/// Answers [`Question::Archive`] with the first index that the archives need, and their alarm.
+/// Answers [`PeerQuestion::Archive`] with the first index that the archives need, and their alarm.
 pub(crate) fn answer(member: &Member) -> Bytes {
-    let alarm = member.concerns().text(Concern::Archive).unwrap_or_default();
+    let alarm = member.alarms().text(Alarm::Archive).unwrap_or_default();
     [&member.archiving().needs().to_le_bytes(), alarm.as_bytes()].concat().into()
 }
 
@@ -301,7 +301,7 @@ pub(crate) fn answer(member: &Member) -> Bytes {
 async fn ask_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };
     let answer =
-        member.network().call(leader, &address, Question::Archive, Bytes::new(), ANSWER_MAX).await;
+        member.network().call(leader, &address, PeerQuestion::Archive, Bytes::new(), ANSWER_MAX).await;
     let Some((needs, alarm)) = answer.as_deref().ok().and_then(<[u8]>::split_first_chunk) else {
         return;
     };
@@ -312,5 +312,5 @@ async fn ask_leader(member: &Member) {
     member.archiving().set_needs(u64::from_le_bytes(*needs).min(next_index));
 
     let alarm = (!alarm.is_empty()).then(|| String::from_utf8_lossy(alarm).into_owned());
-    member.concerns().report(Concern::Archive, alarm);
+    member.alarms().report(Alarm::Archive, alarm);
 }

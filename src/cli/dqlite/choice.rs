@@ -9,7 +9,7 @@ use quire_cli::process::{CommandError, say};
 
 /// The value of `--rename OLD=NEW`.
 #[derive(Clone, Debug)]
-pub(super) struct Rename {
+pub(super) struct RenameOption {
     old: String,
     new: DatabaseName,
 }
@@ -17,12 +17,12 @@ pub(super) struct Rename {
 const NAME_RULE: &str = "a name has up to 128 letters, digits, _ . and -, and begins with a letter \
                          or a digit";
 
-impl Rename {
-    pub(super) fn parse(text: &str) -> Result<Rename, String> {
+impl RenameOption {
+    pub(super) fn parse(text: &str) -> Result<RenameOption, String> {
         // Only the old name can have a `=` in it.
         let (old, new) = text.rsplit_once('=').ok_or("write OLD=NEW")?;
         let new = DatabaseName::new(new).map_err(|_| NAME_RULE)?;
-        Ok(Rename { old: old.to_owned(), new })
+        Ok(RenameOption { old: old.to_owned(), new })
     }
 }
 
@@ -39,12 +39,12 @@ pub(super) fn leave_out(name: &str) -> String {
     option("--leave-out", name)
 }
 
-pub(super) struct Choice<'a> {
-    pub renames: &'a [Rename],
+pub(super) struct DatabaseChoice<'a> {
+    pub renames: &'a [RenameOption],
     pub left_out: &'a [String],
 }
 
-impl Choice<'_> {
+impl DatabaseChoice<'_> {
     /// Fails if an option names a database that is not among `names`, or names one twice.
     pub(super) fn check(&self, names: &[&str]) -> Result<(), CommandError> {
         let mut seen = BTreeSet::new();

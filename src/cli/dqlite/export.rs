@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, anyhow, bail};
 use clap::Args;
 
-use super::choice::{Choice, leave_out};
-use super::newest::{self, Log};
-use super::pages::Extracted;
-use super::schema::{Schema, reindex};
+use super::choice::{DatabaseChoice, leave_out};
+use super::newest::{self, MemberDirectory};
+use super::pages::ExtractedFile;
+use super::schema::{SchemaInspector, reindex};
 use super::snapshot::{self, PAGE_BYTES};
-use super::target::Target;
+use super::target::OutputDirectory;
 use crate::node::hosted::HostDir;
-use crate::node::salvage::{self, Salvaged};
+use crate::node::salvage::{self, SalvagedDatabase};
 use quire_cli::process::{CommandError, note, say};
 
 #[derive(Clone, Debug, Args)]
@@ -34,14 +34,14 @@ pub(crate) struct ExportArgs {
 }
 
 pub(crate) fn export(args: &ExportArgs) -> Result<(), CommandError> {
-    let target = Target::new(&args.to, &args.dirs)?;
-    let logs = args.dirs.iter().map(|dir| Log::of_quire(dir)).collect::<Result<Vec<_>, _>>()?;
-    let Log { dir, members, .. } = &logs[newest::choose(&logs)?];
+    let target = OutputDirectory::new(&args.to, &args.dirs)?;
+    let logs = args.dirs.iter().map(|dir| MemberDirectory::of_quire(dir)).collect::<Result<Vec<_>, _>>()?;
+    let MemberDirectory { dir, members, .. } = &logs[newest::choose(&logs)?];
     let data = HostDir::new(dir).data();
     let opened = salvage::open(&data);
     let databases =
         opened.map_err(|error| anyhow!("{}: {error}. {}", dir.display(), newest::OTHER_MEMBERS))?;
-    let choice = Choice { renames: &[], left_out: &args.leave_out };
+    let choice = DatabaseChoice { renames: &[], left_out: &args.leave_out };
     choice.check(&databases.iter().map(|it| it.name.as_str()).collect::<Vec<_>>())?;
 
     let scratch = tempfile::tempdir_in(target.path()).context("--to")?;
@@ -64,7 +64,7 @@ pub(crate) fn export(args: &ExportArgs) -> Result<(), CommandError> {
 }
 
 /// Writes a database of the member's directory `dir` as an SQLite file.
-fn copy(database: &Salvaged, path: &Path, dir: &Path) -> Result<()> {
+fn copy(database: &SalvagedDatabase, path: &Path, dir: &Path) -> Result<()> {
     let name = &database.name;
     let damaged = |why: &str| {
         format!(
@@ -92,9 +92,9 @@ fn copy(database: &Salvaged, path: &Path, dir: &Path) -> Result<()> {
 }
 
 /// Gives the file dqlite's page size, and warns of what dqlite's SQLite may see differently.
-fn adapt(database: &Salvaged, mut path: PathBuf) -> Result<Extracted> {
+fn adapt(database: &SalvagedDatabase, mut path: PathBuf) -> Result<ExtractedFile> {
     let name = &database.name;
-    let schema = Schema::open(&path)?;
+    let schema = SchemaInspector::open(&path)?;
     let statements: Vec<String> = schema.computed_indexes()?.iter().map(|it| reindex(it)).collect();
     if !statements.is_empty() {
         note(format_args!(
@@ -118,5 +118,5 @@ fn adapt(database: &Salvaged, mut path: PathBuf) -> Result<Extracted> {
         schema.copy_to(&path, PAGE_BYTES)?;
         say(format_args!("{name}: rewritten with dqlite's page size of {PAGE_BYTES} bytes"));
     }
-    Extracted::measure(name.clone(), path, u32::try_from(PAGE_BYTES)?)
+    ExtractedFile::measure(name.clone(), path, u32::try_from(PAGE_BYTES)?)
 }

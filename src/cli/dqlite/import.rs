@@ -12,12 +12,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail};
 use clap::Args;
 
-use super::choice::{Choice, Rename, leave_out};
-use super::newest::{self, Log, OTHER_MEMBERS};
-use super::pages::{Extracted, Pages};
-use super::schema::Schema;
-use super::source::Source;
-use super::target::Target;
+use super::choice::{DatabaseChoice, RenameOption, leave_out};
+use super::newest::{self, MemberDirectory, OTHER_MEMBERS};
+use super::pages::{ExtractedFile, PageFiles};
+use super::schema::SchemaInspector;
+use super::source::DqliteDirectory;
+use super::target::OutputDirectory;
 use crate::node::hosted::HostDir;
 use crate::raft::connection::NodeDial;
 use crate::server::Listener;
@@ -42,26 +42,26 @@ pub(crate) struct ImportArgs {
     #[arg(long)]
     no_check: bool,
     /// Give a database another name. May be repeated
-    #[arg(long, value_name = "OLD=NEW", value_parser = Rename::parse)]
-    rename: Vec<Rename>,
+    #[arg(long, value_name = "OLD=NEW", value_parser = RenameOption::parse)]
+    rename: Vec<RenameOption>,
     /// Do not convert this database. May be repeated
     #[arg(long, value_name = "DATABASE")]
     leave_out: Vec<String>,
 }
 
 /// An extracted database, and the name that it gets in Quire.
-struct Arriving {
-    file: Extracted,
+struct NamedDatabase {
+    file: ExtractedFile,
     name: DatabaseName,
 }
 
 const WRONG_MEMBERS: &str = "correct the members with the program's own recovery, on dqlite";
 
 pub(crate) fn import(args: &ImportArgs) -> Result<(), CommandError> {
-    let target = Target::new(&args.to, &args.dirs)?;
+    let target = OutputDirectory::new(&args.to, &args.dirs)?;
     let sources = args.dirs.iter().map(|dir| open(dir, args.drop_torn_end));
     let sources = sources.collect::<Result<Vec<_>, _>>()?;
-    let logs: Vec<Log> = sources.iter().map(Log::of_dqlite).collect();
+    let logs: Vec<MemberDirectory> = sources.iter().map(MemberDirectory::of_dqlite).collect();
     let source = &sources[newest::choose(&logs)?];
     for member in &source.members {
         let checked = address::check_opaque(&member.address);
@@ -88,23 +88,23 @@ pub(crate) fn import(args: &ImportArgs) -> Result<(), CommandError> {
     target.finish(&source.members)
 }
 
-pub(super) fn open(dir: &Path, may_be_torn: bool) -> Result<Source, CommandError> {
+pub(super) fn open(dir: &Path, may_be_torn: bool) -> Result<DqliteDirectory, CommandError> {
     if HostDir::new(dir).has_guard() {
         return Err(CommandError::Usage(format!(
             "{} has Quire's data already: name the directories that dqlite has used",
             dir.display()
         )));
     }
-    Source::check_at_rest(dir)?;
-    Ok(Source::open(dir, may_be_torn).map_err(|error| anyhow!("{error:#}. {OTHER_MEMBERS}"))?)
+    DqliteDirectory::check_at_rest(dir)?;
+    Ok(DqliteDirectory::open(dir, may_be_torn).map_err(|error| anyhow!("{error:#}. {OTHER_MEMBERS}"))?)
 }
 
 /// Writes the chosen databases into `dir`, as SQLite files that this SQLite can use.
-fn extract(args: &ImportArgs, source: &Source, dir: &Path) -> Result<Vec<Arriving>, CommandError> {
-    let mut pages = Pages::new(dir);
+fn extract(args: &ImportArgs, source: &DqliteDirectory, dir: &Path) -> Result<Vec<NamedDatabase>, CommandError> {
+    let mut pages = PageFiles::new(dir);
     let extracted = source.extract(&mut pages);
     extracted.map_err(|error| anyhow!("{}: {error:#}. {OTHER_MEMBERS}", source.describe()))?;
-    let choice = Choice { renames: &args.rename, left_out: &args.leave_out };
+    let choice = DatabaseChoice { renames: &args.rename, left_out: &args.leave_out };
     choice.check(&pages.names())?;
 
     let mut files = Vec::new();
@@ -130,22 +130,22 @@ fn extract(args: &ImportArgs, source: &Source, dir: &Path) -> Result<Vec<Arrivin
     let mut databases = Vec::new();
     for (file, name) in files.into_iter().zip(names) {
         let file = rebuild_indexes(file, !args.no_check)?;
-        databases.push(Arriving { file, name });
+        databases.push(NamedDatabase { file, name });
     }
     Ok(databases)
 }
 
 /// Gives the indexes on expressions the values that this SQLite computes.
-fn rebuild_indexes(file: Extracted, check: bool) -> Result<Extracted> {
+fn rebuild_indexes(file: ExtractedFile, check: bool) -> Result<ExtractedFile> {
     // The node refuses a schema that cannot be read, and says more about it.
-    let Ok(schema) = Schema::open(&file.path) else { return Ok(file) };
+    let Ok(schema) = SchemaInspector::open(&file.path) else { return Ok(file) };
     for index in schema.computed_indexes().unwrap_or_default() {
         let name = &file.name;
         match schema.rebuild(&index) {
             Ok(()) => say(format_args!("{name}: the index {} was rebuilt", index.escape_debug())),
             Err(error) if check => {
                 let why = format!("the index {index} cannot be rebuilt: {error}");
-                bail!("the database {name}: {why}. {}", ways_on(name, true));
+                bail!("the database {name}: {why}. {}", remedies(name, true));
             }
             Err(error) => note(format_args!(
                 "warning: {name}: the index {index} cannot be rebuilt ({error}), so writes to its \
@@ -154,14 +154,14 @@ fn rebuild_indexes(file: Extracted, check: bool) -> Result<Extracted> {
         }
     }
     drop(schema);
-    Extracted::measure(file.name, file.path, file.page_size)
+    ExtractedFile::measure(file.name, file.path, file.page_size)
 }
 
 /// Runs a single node without a socket, and gives it the databases.
 async fn fill(
     dir: &HostDir,
     member: &MemberInfo,
-    databases: Vec<Arriving>,
+    databases: Vec<NamedDatabase>,
     check: bool,
 ) -> Result<()> {
     let mut config = dir.config(member.id, &member.address);
@@ -176,7 +176,7 @@ async fn fill(
 
     let sent = async {
         for database in databases {
-            let Arriving { file, name } = &database;
+            let NamedDatabase { file, name } = &database;
             let sent = send(&client, &database, check).await;
             sent.map_err(|error| explain(&file.name, &error, check))?;
             let checked = if check { "checked" } else { "not checked" };
@@ -189,8 +189,8 @@ async fn fill(
     sent
 }
 
-async fn send(client: &Client, database: &Arriving, check: bool) -> Result<()> {
-    let Extracted { path, page_size, pages, .. } = &database.file;
+async fn send(client: &Client, database: &NamedDatabase, check: bool) -> Result<()> {
+    let ExtractedFile { path, page_size, pages, .. } = &database.file;
     let name = database.name.as_str().into();
     let target = ImportTarget { name, page_size: *page_size, pages: *pages, replace: false, check };
     let mut import = client.import(target).await?;
@@ -211,10 +211,10 @@ fn explain(name: &str, error: &anyhow::Error, check: bool) -> anyhow::Error {
     let why = said.replace(phrases::ADVICE_RECOVER, "");
     // The node refuses its reserved names even without the checks.
     let may_skip_check = check && !why.contains(phrases::NAMES_RESERVED);
-    anyhow!("the database {name}: {why}. {}", ways_on(name, may_skip_check))
+    anyhow!("the database {name}: {why}. {}", remedies(name, may_skip_check))
 }
 
-fn ways_on(name: &str, may_skip_check: bool) -> String {
+fn remedies(name: &str, may_skip_check: bool) -> String {
     let as_it_is = if may_skip_check { " --no-check to take it as it is, or" } else { "" };
     format!(
         "Correct that on dqlite and import again, or add{as_it_is} {} to go on without it",

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
-use super::source::Source;
+use super::source::DqliteDirectory;
 use crate::node::hosted::{FOUNDERS, HostDir};
 use quire_base::MemberInfo;
 use quire_cli::process::{CommandError, note, say};
@@ -18,7 +18,7 @@ pub(super) const OTHER_MEMBERS: &str = "If this directory is damaged, leave it o
                                         those of the other members";
 
 /// The state of a member's directory.
-pub(super) struct Log {
+pub(super) struct MemberDirectory {
     pub dir: PathBuf,
     last: LogId,
     /// The last entry after a pending recovery. Other members may have carried out theirs already.
@@ -28,14 +28,14 @@ pub(super) struct Log {
     cluster: Option<u64>,
 }
 
-impl Log {
-    pub(super) fn of_dqlite(source: &Source) -> Log {
-        let Source { dir, last: (term, index), members, .. } = source.clone();
+impl MemberDirectory {
+    pub(super) fn of_dqlite(source: &DqliteDirectory) -> MemberDirectory {
+        let DqliteDirectory { dir, last: (term, index), members, .. } = source.clone();
         let last = LogId { term, index };
-        Log { dir, last, rank: last, members, cluster: None }
+        MemberDirectory { dir, last, rank: last, members, cluster: None }
     }
 
-    pub(super) fn of_quire(path: &Path) -> Result<Log, CommandError> {
+    pub(super) fn of_quire(path: &Path) -> Result<MemberDirectory, CommandError> {
         let dir = HostDir::new(path);
         if let Some(name) = dir.file_of_dqlite()? {
             return Err(CommandError::Usage(format!(
@@ -54,14 +54,14 @@ impl Log {
         let Some(last) = last else {
             let last = LogId { term: 0, index: 0 };
             let members = Vec::new();
-            return Ok(Log { dir: path.into(), last, rank: last, members, cluster: None });
+            return Ok(MemberDirectory { dir: path.into(), last, rank: last, members, cluster: None });
         };
         let (cluster, members) = dir.cluster()?;
         let rank = dir.last_entry_after_start(last)?;
-        Ok(Log { dir: path.into(), last, rank, members, cluster: Some(cluster) })
+        Ok(MemberDirectory { dir: path.into(), last, rank, members, cluster: Some(cluster) })
     }
 
-    fn is_of_other_cluster(&self, newest: &Log) -> bool {
+    fn is_of_other_cluster(&self, newest: &MemberDirectory) -> bool {
         if let Some((own, other)) = self.cluster.zip(newest.cluster) {
             return own != other;
         }
@@ -88,7 +88,7 @@ impl Log {
 }
 
 /// Prints how far each directory is, and returns the position of the newest.
-pub(super) fn choose(logs: &[Log]) -> Result<usize, CommandError> {
+pub(super) fn choose(logs: &[MemberDirectory]) -> Result<usize, CommandError> {
     let with_data = (0..logs.len()).filter(|at| !logs[*at].members.is_empty());
     let Some(at) = with_data.rev().max_by_key(|at| logs[*at].rank) else {
         let dirs: Vec<String> = logs.iter().map(|it| it.dir.display().to_string()).collect();
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
     use quire_base::Role;
 
-    fn log(members: &[(u64, &str)]) -> Log {
+    fn log(members: &[(u64, &str)]) -> MemberDirectory {
         let member = |&(id, address): &(u64, &str)| MemberInfo {
             id,
             address: address.into(),
@@ -146,7 +146,7 @@ mod tests {
         };
         let last = LogId { term: 1, index: 1 };
         let members = members.iter().map(member).collect();
-        Log { dir: PathBuf::new(), last, rank: last, members, cluster: None }
+        MemberDirectory { dir: PathBuf::new(), last, rank: last, members, cluster: None }
     }
 
     #[test]

@@ -19,7 +19,7 @@ const SCHEMA_CELLS_AT: u64 = 103;
 /// Two bytes: each is 1 with a rollback journal, and 2 with a write-ahead log.
 pub(super) const JOURNAL_AT: usize = 18;
 
-pub(super) struct Pages {
+pub(super) struct PageFiles {
     dir: PathBuf,
     /// dqlite's names may be no names of files, so the files have numbers.
     paths: BTreeMap<String, PathBuf>,
@@ -27,7 +27,7 @@ pub(super) struct Pages {
     last: Option<(String, File)>,
 }
 
-pub(super) struct Extracted {
+pub(super) struct ExtractedFile {
     pub name: String,
     pub path: PathBuf,
     pub page_size: u32,
@@ -41,11 +41,11 @@ pub(super) fn page_size(field: u16) -> Result<usize> {
     Ok(size)
 }
 
-impl Extracted {
+impl ExtractedFile {
     /// Describes the whole file at `path`.
-    pub(super) fn measure(name: String, path: PathBuf, page_size: u32) -> Result<Extracted> {
+    pub(super) fn measure(name: String, path: PathBuf, page_size: u32) -> Result<ExtractedFile> {
         let pages = u32::try_from(path.metadata()?.len() / u64::from(page_size))?;
-        Ok(Extracted { name, path, page_size, pages })
+        Ok(ExtractedFile { name, path, page_size, pages })
     }
 
     /// True if nothing was ever stored in the database.
@@ -61,9 +61,9 @@ impl Extracted {
     }
 }
 
-impl Pages {
-    pub(super) fn new(dir: &Path) -> Pages {
-        Pages { dir: dir.to_owned(), paths: BTreeMap::new(), last: None }
+impl PageFiles {
+    pub(super) fn new(dir: &Path) -> PageFiles {
+        PageFiles { dir: dir.to_owned(), paths: BTreeMap::new(), last: None }
     }
 
     pub(super) fn names(&self) -> Vec<&str> {
@@ -92,7 +92,7 @@ impl Pages {
     }
 
     /// Cuts a file to the size in its header. A database without pages was deleted.
-    pub(super) fn finish(&self, name: &str) -> Result<Option<Extracted>> {
+    pub(super) fn finish(&self, name: &str) -> Result<Option<ExtractedFile>> {
         let Some(path) = self.paths.get(name) else { return Ok(None) };
         let file = File::options().read(true).write(true).open(path)?;
         let bytes = file.metadata()?.len();
@@ -111,6 +111,6 @@ impl Pages {
         ensure!(wanted <= bytes, "it lacks some of its {pages} pages");
         file.set_len(wanted)?;
         file.write_all_at(&[1, 1], JOURNAL_AT as u64)?;
-        Ok(Some(Extracted { name: name.to_owned(), path: path.clone(), page_size, pages }))
+        Ok(Some(ExtractedFile { name: name.to_owned(), path: path.clone(), page_size, pages }))
     }
 }

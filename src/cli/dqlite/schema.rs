@@ -28,16 +28,16 @@ const COMPUTED_INDEXES: &str = "\
 const MATHEMATICS: &str = "acos acosh asin asinh atan atan2 atanh ceil ceiling cos cosh degrees \
     exp floor ln log log10 log2 mod pi pow power radians sin sinh sqrt tan tanh trunc";
 
-pub(super) struct Schema(Connection);
+pub(super) struct SchemaInspector(Connection);
 
-impl Schema {
-    pub(super) fn open(path: &Path) -> Result<Schema> {
+impl SchemaInspector {
+    pub(super) fn open(path: &Path) -> Result<SchemaInspector> {
         // An import starts a node afterwards, which warns if SQLite was used without its allocator.
         install_allocator();
         let connection = Connection::open(path)?;
         functions::register(&connection)?;
         connection.execute_batch("PRAGMA synchronous = OFF")?;
-        Ok(Schema(connection))
+        Ok(SchemaInspector(connection))
     }
 
     pub(super) fn computed_indexes(&self) -> Result<Vec<String>> {
@@ -51,7 +51,7 @@ impl Schema {
     /// Returns the functions in the schema that only Quire has.
     pub(super) fn functions_of_quire(&self) -> Result<BTreeSet<String>> {
         let list = "SELECT DISTINCT name FROM pragma_function_list";
-        let of_sqlite = Schema(Connection::open_in_memory()?).texts(list)?;
+        let of_sqlite = SchemaInspector(Connection::open_in_memory()?).texts(list)?;
         let mut own = self.texts(list)?;
         own.retain(|name| {
             !of_sqlite.contains(name) && !MATHEMATICS.split(' ').any(|it| it == name)

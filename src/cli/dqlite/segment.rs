@@ -6,7 +6,7 @@
 use anyhow::{Result, bail, ensure};
 
 use super::encoding::{FORMAT, Fields as _, checksum};
-use super::pages::Pages;
+use super::pages::PageFiles;
 
 /// dqlite allocates this much for an open segment before it writes there.
 pub(super) const OPEN_BYTES: usize = 8 << 20;
@@ -70,7 +70,7 @@ fn batch<'a>(bytes: &mut &'a [u8]) -> Option<Vec<Entry<'a>>> {
 }
 
 /// Writes the pages of a command.
-pub(super) fn apply(mut command: &[u8], pages: &mut Pages) -> Result<()> {
+pub(super) fn apply(mut command: &[u8], pages: &mut PageFiles) -> Result<()> {
     match command.array::<8>()? {
         [FORMAT, FRAMES, ..] => {}
         [FORMAT, 1..=4, ..] => return Ok(()),

@@ -12,7 +12,7 @@ use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use quire_base::MemberInfo;
 
 use super::encoding::{FORMAT, Fields as _, checksum, encode_members, numbers, padded};
-use super::pages::{Extracted, JOURNAL_AT, Pages, page_size};
+use super::pages::{ExtractedFile, JOURNAL_AT, PageFiles, page_size};
 
 const LZ4: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 
@@ -31,7 +31,7 @@ pub(super) fn members(meta: &Path) -> Result<Vec<MemberInfo>> {
     bytes.members()
 }
 
-pub(super) fn read(path: &Path, pages: &mut Pages) -> Result<()> {
+pub(super) fn read(path: &Path, pages: &mut PageFiles) -> Result<()> {
     let mut file = BufReader::new(File::open(path)?);
     let mut content: Box<dyn Read> = match file.fill_buf()?.starts_with(&LZ4) {
         true => Box::new(FrameDecoder::new(file)),
@@ -52,7 +52,7 @@ pub(super) fn read(path: &Path, pages: &mut Pages) -> Result<()> {
 }
 
 /// dqlite keeps only whole transactions there. SQLite's numbers are big-endian.
-fn apply_wal(wal: &mut dyn Read, bytes: u64, name: &str, pages: &mut Pages) -> Result<()> {
+fn apply_wal(wal: &mut dyn Read, bytes: u64, name: &str, pages: &mut PageFiles) -> Result<()> {
     let header: [u8; WAL_HEADER_BYTES as usize] = wal.array()?;
     let mut page = vec![0; page_size(u16::from_be_bytes([header[10], header[11]]))?];
     let frame_bytes = FRAME_HEADER_BYTES + page.len() as u64;
@@ -66,11 +66,11 @@ fn apply_wal(wal: &mut dyn Read, bytes: u64, name: &str, pages: &mut Pages) -> R
 }
 
 /// Writes the directory of a dqlite that has only a snapshot.
-pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Extracted]) -> Result<()> {
+pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[ExtractedFile]) -> Result<()> {
     let (format, term, index) = (u64::from(FORMAT), 1, 1);
     let name = format!("snapshot-{term}-{index}-1");
     let head = numbers(&[format, databases.len() as u64]);
-    let size = |it: &Extracted| head_of(it).len() as u64 + bytes_of(it);
+    let size = |it: &ExtractedFile| head_of(it).len() as u64 + bytes_of(it);
     let bytes = head.len() as u64 + databases.iter().map(size).sum::<u64>();
     // By default, dqlite 1.18 reads only a compressed snapshot, and only one that tells its size.
     let frame = FrameInfo::new().content_size(Some(bytes)).content_checksum(true);
@@ -95,16 +95,16 @@ pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Extracted])
     Ok(())
 }
 
-fn bytes_of(database: &Extracted) -> u64 {
+fn bytes_of(database: &ExtractedFile) -> u64 {
     u64::from(database.pages) * PAGE_BYTES as u64
 }
 
 /// Returns the name, the size, and the size of an empty write-ahead log.
-fn head_of(database: &Extracted) -> Vec<u8> {
+fn head_of(database: &ExtractedFile) -> Vec<u8> {
     [padded([database.name.as_bytes(), &[0]].concat()), numbers(&[bytes_of(database), 0])].concat()
 }
 
-fn write_database(out: &mut impl Write, database: &Extracted) -> Result<()> {
+fn write_database(out: &mut impl Write, database: &ExtractedFile) -> Result<()> {
     out.write_all(&head_of(database))?;
     let mut file = File::open(&database.path)?;
     let mut first = [0; PAGE_BYTES];

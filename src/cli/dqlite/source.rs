@@ -10,12 +10,12 @@ use anyhow::{Context as _, Result, bail, ensure};
 use quire_base::MemberInfo;
 
 use super::encoding::Fields as _;
-use super::pages::Pages;
+use super::pages::PageFiles;
 use super::segment::{self, COMMAND, Entry, MEMBERS, OPEN_BYTES, TORN};
 use super::snapshot;
 
 #[derive(Clone)]
-pub(super) struct Source {
+pub(super) struct DqliteDirectory {
     pub dir: PathBuf,
     /// Term and index of the last entry.
     pub last: (u64, u64),
@@ -56,7 +56,7 @@ fn user_of(dir: &Path) -> Option<String> {
     fs::read_dir("/proc").ok()?.flatten().find(uses)?.file_name().into_string().ok()
 }
 
-impl Source {
+impl DqliteDirectory {
     /// Fails if `dir` cannot be read, or if dqlite runs there.
     pub(super) fn check_at_rest(dir: &Path) -> Result<()> {
         fs::read_dir(dir).with_context(|| dir.display().to_string())?;
@@ -67,7 +67,7 @@ impl Source {
     }
 
     /// Reads and checks everything except the snapshot's databases.
-    pub(super) fn open(dir: &Path, may_be_torn: bool) -> Result<Source> {
+    pub(super) fn open(dir: &Path, may_be_torn: bool) -> Result<DqliteDirectory> {
         let shown = |name: &str| dir.join(name).display().to_string();
         let names = fs::read_dir(dir).and_then(|all| {
             all.map(|it| Ok(it?.file_name().to_string_lossy().into_owned())).collect()
@@ -97,7 +97,7 @@ impl Source {
             let (_, name) = halves.iter().filter(|([_, index, _], _)| *index > after).max()?;
             Some(format!("{} is missing", shown(name)))
         };
-        let source = Source { dir: dir.to_owned(), last, members, names, snapshot, may_be_torn };
+        let source = DqliteDirectory { dir: dir.to_owned(), last, members, names, snapshot, may_be_torn };
         let (mut last, mut members) = (source.last, source.members.clone());
         let read = source.each_entry(|index, Entry { term, kind, mut data }| {
             // dqlite's own recovery writes an entry of term 1.
@@ -113,7 +113,7 @@ impl Source {
             (Err(error), Some(missing)) => return Err(error.context(missing)),
             (Err(error), None) => return Err(error),
         }
-        Ok(Source { last, members, ..source })
+        Ok(DqliteDirectory { last, members, ..source })
     }
 
     /// Names the files that the databases come from.
@@ -122,7 +122,7 @@ impl Source {
         format!("{}{}", self.dir.display(), base.unwrap_or_default())
     }
 
-    pub(super) fn extract(&self, pages: &mut Pages) -> Result<()> {
+    pub(super) fn extract(&self, pages: &mut PageFiles) -> Result<()> {
         if let Some((name, _)) = &self.snapshot {
             snapshot::read(&self.dir.join(name), pages).context("the snapshot cannot be read")?;
         }

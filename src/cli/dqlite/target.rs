@@ -13,13 +13,13 @@ use quire_base::MemberInfo;
 use quire_cli::process::{CommandError, say};
 
 /// A new directory. It gets its name when it is complete.
-pub(super) struct Target<'a> {
+pub(super) struct OutputDirectory<'a> {
     path: &'a Path,
     building: TempDir,
 }
 
-impl Target<'_> {
-    pub(super) fn new<'a>(path: &'a Path, sources: &[PathBuf]) -> Result<Target<'a>, CommandError> {
+impl OutputDirectory<'_> {
+    pub(super) fn new<'a>(path: &'a Path, sources: &[PathBuf]) -> Result<OutputDirectory<'a>, CommandError> {
         let wrong = |why: &dyn std::fmt::Display| {
             CommandError::Usage(format!("--to {}: {why}", path.display()))
         };
@@ -37,7 +37,7 @@ impl Target<'_> {
             .permissions(Permissions::from_mode(0o700))
             .tempdir_in(parent)
             .map_err(unusable)?;
-        Ok(Target { path, building })
+        Ok(OutputDirectory { path, building })
     }
 
     /// Returns the path of the directory while it is incomplete.

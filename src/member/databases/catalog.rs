@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::Databases;
 use super::database::Database;
 use crate::member::Failure;
-use crate::raft::{Outcome, command};
+use crate::raft::{CommandOutcome, command};
 use quire_base::DatabaseName;
-use quire_store::pages::{Change, PAGE_SIZE, Store};
+use quire_store::pages::{CatalogChange, PAGE_SIZE, Store};
 
 fn exists(name: &DatabaseName) -> Failure {
     Failure::Refused(format!("the database {name} exists already"))
@@ -22,7 +22,7 @@ impl Databases {
         }
         self.check_database_count()?;
         match self.leader.propose(command::create(name, PAGE_SIZE), term).await? {
-            Outcome::Exists(_) => return Err(exists(name)),
+            CommandOutcome::Exists(_) => return Err(exists(name)),
             // Lets sessions write that had an earlier database with this name open.
             _ => drop(self.open_existing(name).await),
         }
@@ -35,10 +35,10 @@ impl Databases {
         to: &DatabaseName,
     ) -> Result<(), Failure> {
         let id = self.existing(name).await?.id();
-        let rename = Change::Rename { id, from: name.clone(), name: to.clone(), replaces: None };
+        let rename = CatalogChange::Rename { id, from: name.clone(), name: to.clone(), replaces: None };
         match self.change_catalog(&rename).await? {
-            Outcome::Exists(_) => Err(exists(to)),
-            Outcome::Missing => Err(Failure::NoDatabase(name.clone())),
+            CommandOutcome::Exists(_) => Err(exists(to)),
+            CommandOutcome::Missing => Err(Failure::NoDatabase(name.clone())),
             _ => {
                 tracing::info!(database = %name, %to, "a database was renamed");
                 Ok(())
@@ -48,7 +48,7 @@ impl Databases {
 
     pub(crate) async fn drop_database(&self, name: &DatabaseName) -> Result<(), Failure> {
         let id = self.existing(name).await?.id();
-        if self.change_catalog(&Change::Drop { id, name: name.clone() }).await? == Outcome::Missing
+        if self.change_catalog(&CatalogChange::Drop { id, name: name.clone() }).await? == CommandOutcome::Missing
         {
             return Err(Failure::NoDatabase(name.clone()));
         }
@@ -60,7 +60,7 @@ impl Databases {
     pub(crate) async fn open_system_database(&self) -> Result<Arc<Database>, Failure> {
         let name = DatabaseName::system();
         if self.shared.catalog.by_name(&name).is_none() {
-            let create = Change::Create { name: Some(name.clone()), page_size: PAGE_SIZE };
+            let create = CatalogChange::Create { name: Some(name.clone()), page_size: PAGE_SIZE };
             self.change_catalog(&create).await?;
         }
         self.open_existing(&name).await
@@ -91,7 +91,7 @@ impl Databases {
         Ok(())
     }
 
-    pub(super) async fn change_catalog(&self, change: &Change) -> Result<Outcome, Failure> {
+    pub(super) async fn change_catalog(&self, change: &CatalogChange) -> Result<CommandOutcome, Failure> {
         self.change_catalog_in(self.leader.leading_term()?, change).await
     }
 
@@ -99,16 +99,16 @@ impl Databases {
     pub(super) async fn change_catalog_in(
         &self,
         term: u64,
-        change: &Change,
-    ) -> Result<Outcome, Failure> {
+        change: &CatalogChange,
+    ) -> Result<CommandOutcome, Failure> {
         let _turn = self.catalog_change.lock().await;
 
         // The state machine would refuse a change that has lost a race with another one. But an
         // archive reads only the log, and could take that entry for the end of its database.
-        if let Change::Rename { id, from: name, .. } | Change::Drop { id, name } = change
+        if let CatalogChange::Rename { id, from: name, .. } | CatalogChange::Drop { id, name } = change
             && self.shared.catalog.by_name(name).is_none_or(|store| store.id() != *id)
         {
-            return Ok(Outcome::Missing);
+            return Ok(CommandOutcome::Missing);
         }
 
         self.leader.propose(command::change(change), term).await

@@ -79,7 +79,7 @@ impl Concurrency {
         }
     }
 
-    pub(crate) fn note_replay(&self, has_conflict: bool) {
+    pub(crate) fn count_replay(&self, has_conflict: bool) {
         let changed = |score: u32| match has_conflict {
             true => Some(SCORE_MAX.min(score + WEIGHT)),
             false => (score > 0).then(|| score.saturating_sub(WEIGHT)),

@@ -13,11 +13,11 @@ use futures::future::{BoxFuture, FutureExt as _, Shared};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::sqlite::connection::statistics::Analyzed;
+use crate::sqlite::connection::statistics::StatisticsVersion;
 use crate::sqlite::link::schema_cookie;
 use crate::sqlite::{
-    AllRows, Budget, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, Invocation,
-    RequestClock, SqlError, Surplus, TempSpace, TimeLimit, Value, View,
+    AllRows, StepBudget, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, Invocation,
+    RequestClock, SqlError, ExtraParams, TempSpace, TimeLimit, Value, DatabaseView,
 };
 use quire_base::memory::Account;
 use quire_base::{DatabaseId, DatabaseName, Env, Permission, ReadLevel, limits};
@@ -26,7 +26,7 @@ use quire_config::Config;
 use quire_store::pages::{Removal, Store};
 
 use super::concurrency::Concurrency;
-use super::queue::Writer;
+use super::queue::WriterKind;
 use super::write::{SlotGuard, WriteSlot};
 use crate::member::Failure;
 
@@ -58,10 +58,10 @@ impl Shapes {
         self.bucket(shape).is_some_and(|known| known.load(Ordering::Relaxed) == shape)
     }
 
-    fn set(&self, shape: u64, is_one: bool) {
+    fn set(&self, shape: u64, is_member: bool) {
         use Ordering::Relaxed;
         let Some(known) = self.bucket(shape).filter(|_| shape != 0) else { return };
-        if is_one {
+        if is_member {
             if known.swap(shape, Relaxed) == 0 {
                 self.used.fetch_add(1, Relaxed);
             }
@@ -79,7 +79,7 @@ pub struct Database {
     names_lost: u64,
     slot: WriteSlot,
     pub(crate) concurrency: Concurrency,
-    analyzed: Analyzed,
+    analyzed: StatisticsVersion,
     options: ConnectionOptions,
     readers: Pool,
     own: Pool,
@@ -93,7 +93,7 @@ pub struct Database {
     /// The version that watchers wait for, its epoch, and the one wait that they share.
     watched: Mutex<Option<((u64, u64), NextVersion)>>,
     /// In the node's own database: the rows of `foreign_keys_off`, and their version.
-    pub(crate) keys_off: Mutex<Option<(u64, CachedRows)>>,
+    pub(crate) foreign_keys_off: Mutex<Option<(u64, CachedRows)>>,
     /// The read level for clients that name none, and the version of `_quire` that it was read
     /// from.
     pub(crate) read_level: Mutex<Option<(u64, ReadLevel)>>,
@@ -112,7 +112,7 @@ type NextVersion = Shared<BoxFuture<'static, ()>>;
 #[derive(Default)]
 struct Pool {
     /// Connections in the order of their return, each with the thread that returned it.
-    idle: Mutex<Vec<(ThreadId, Borrowed)>>,
+    idle: Mutex<Vec<(ThreadId, BorrowedConnection)>>,
 }
 
 thread_local! {
@@ -130,7 +130,7 @@ impl Pool {
         Some(idle.remove(at).1.connection)
     }
 
-    fn put(&self, borrowed: Borrowed, idle_max: usize) {
+    fn put(&self, borrowed: BorrowedConnection, idle_max: usize) {
         let mut idle = self.idle.lock();
         if idle.len() < idle_max {
             idle.push((THIS_THREAD.with(|id| *id), borrowed));
@@ -138,7 +138,7 @@ impl Pool {
     }
 }
 
-pub struct Borrowed {
+pub struct BorrowedConnection {
     /// Boxed so that moves are cheap: the futures of a request move the connection many times.
     pub connection: Box<Connection>,
     /// Epoch in which the connection was opened. A connection on the head version is valid only in
@@ -157,7 +157,7 @@ impl Database {
         requests: &Arc<RequestClock>,
     ) -> Arc<Database> {
         let base = ConnectionOptions {
-            view: View::Head,
+            view: DatabaseView::Head,
             shared: true,
             transaction_bytes_max: config.limits.transaction_bytes,
             cache_kib: limits::WRITER_CACHE_KIB.min(idle.cache_kib_max()),
@@ -169,15 +169,15 @@ impl Database {
             requests: requests.clone(),
         };
 
-        let (of, writer, pays) = (store.clone(), base.clone(), idle.clone());
+        let (of, writer, idle_account) = (store.clone(), base.clone(), idle.clone());
         let concurrency = Concurrency::default();
         let rowids = concurrency.rowids.clone();
-        let analyzed = Analyzed::default();
+        let analyzed = StatisticsVersion::default();
         let for_writer = analyzed.clone();
         let connect = Box::new(move || {
             let opened =
-                Connection::open(of.clone(), &writer).map(|it| it.planning_with(&for_writer));
-            match opened.and_then(|it| it.shared_by(&pays).counting_in(&rowids)) {
+                Connection::open(of.clone(), &writer).map(|it| it.with_statistics(&for_writer));
+            match opened.and_then(|it| it.with_idle_account(&idle_account).with_rowids(&rowids)) {
                 Ok(connection) => Some(Box::new(connection)),
                 Err(error) => {
                     tracing::error!(database = %of.name(), %error, "cannot open a connection");
@@ -203,7 +203,7 @@ impl Database {
             quick: Shapes::new(),
             slow: Shapes::new(),
             watched: Mutex::default(),
-            keys_off: Mutex::default(),
+            foreign_keys_off: Mutex::default(),
             read_level: Mutex::default(),
             requests_end: Mutex::default(),
         })
@@ -232,7 +232,7 @@ impl Database {
     /// Waits for the write slot. Fails if the database has lost its name meanwhile.
     pub(crate) async fn take_slot(
         &self,
-        writer: Writer,
+        writer: WriterKind,
         session: u64,
         timeout: Duration,
         cancel: &Cancel,
@@ -292,11 +292,11 @@ impl Database {
     }
 
     /// Marks a statement of this shape as slow, or as slow no longer.
-    pub(crate) fn note_slow(&self, shape: u64, slow: bool) {
+    pub(crate) fn set_slow(&self, shape: u64, slow: bool) {
         self.slow.set(shape, slow);
     }
 
-    pub(crate) fn note_quick(&self, shape: u64, quick: bool) {
+    pub(crate) fn set_quick(&self, shape: u64, quick: bool) {
         self.quick.set(shape, quick);
     }
 
@@ -321,9 +321,9 @@ impl Database {
         &self,
         account: &Arc<Account>,
         permission: Permission,
-    ) -> Result<Borrowed, SqlError> {
+    ) -> Result<BorrowedConnection, SqlError> {
         // A reader of an earlier epoch is valid, but may have missed another leader's ANALYZE.
-        let options = || ConnectionOptions { view: View::Applied, ..self.options.clone() };
+        let options = || ConnectionOptions { view: DatabaseView::Applied, ..self.options.clone() };
         self.borrow(&self.readers, options).inspect(|it| it.connection.lend(account, permission))
     }
 
@@ -333,7 +333,7 @@ impl Database {
         &self,
         account: &Arc<Account>,
         permission: Permission,
-    ) -> Result<Borrowed, SqlError> {
+    ) -> Result<BorrowedConnection, SqlError> {
         let options = || ConnectionOptions { shared: false, ..self.options.clone() };
         self.borrow(&self.own, options).inspect(|it| it.connection.lend(account, permission))
     }
@@ -342,22 +342,22 @@ impl Database {
         &self,
         pool: &Pool,
         options: impl FnOnce() -> ConnectionOptions,
-    ) -> Result<Borrowed, SqlError> {
+    ) -> Result<BorrowedConnection, SqlError> {
         let epoch = self.store.epoch();
         let connection = match pool.take(epoch) {
             Some(connection) => connection,
             None => {
                 let opened =
-                    Connection::open(self.store.clone(), &options())?.planning_with(&self.analyzed);
-                opened.shared_by(&self.idle).counting_in(&self.concurrency.rowids)?.into()
+                    Connection::open(self.store.clone(), &options())?.with_statistics(&self.analyzed);
+                opened.with_idle_account(&self.idle).with_rowids(&self.concurrency.rowids)?.into()
             }
         };
-        Ok(Borrowed { connection, epoch })
+        Ok(BorrowedConnection { connection, epoch })
     }
 
-    pub(crate) fn return_reader(&self, borrowed: Borrowed) {
+    pub(crate) fn return_reader(&self, borrowed: BorrowedConnection) {
         borrowed.connection.take_seen();
-        borrowed.connection.put_aside();
+        borrowed.connection.mark_idle();
         // Reads from the disk keep many threads busy, and a new connection must load the schema.
         let idle_max = match self.idle.is_beyond_idle() {
             true => limits::IDLE_CONNECTIONS_MAX,
@@ -382,8 +382,8 @@ impl Database {
     ) -> Result<Vec<Vec<Value>>, SqlError> {
         let (reader, mut rows) = (self.reader(account, Permission::Admin)?, AllRows::default());
         let ran = reader.connection.execute(
-            Invocation::new(sql, params, Surplus::Refused),
-            Budget::Unlimited,
+            Invocation::new(sql, params, ExtraParams::Refused),
+            StepBudget::Unlimited,
             &Cancel::default(),
             &mut rows,
         );
@@ -402,17 +402,17 @@ impl Database {
 
     /// Takes back a connection that [`Database::own`] lent, and rolls back any open transaction.
     /// The connection must have no other state of its session, such as temporary tables.
-    pub(crate) fn return_own(&self, borrowed: Borrowed) {
-        let Borrowed { connection, epoch } = borrowed;
+    pub(crate) fn return_own(&self, borrowed: BorrowedConnection) {
+        let BorrowedConnection { connection, epoch } = borrowed;
         connection.roll_back();
         connection.link().allow_write(false);
-        connection.put_aside();
+        connection.mark_idle();
         // If the rollback failed, the transaction is still open. The connection then does not go
         // into the pool: it is dropped, which ends the transaction. Nor may another client get the
         // settings of this one.
         let is_clean = connection.is_autocommit() && !connection.has_client_state();
         if epoch == self.store.epoch() && is_clean {
-            self.own.put(Borrowed { connection, epoch }, limits::IDLE_OWN_CONNECTIONS_MAX);
+            self.own.put(BorrowedConnection { connection, epoch }, limits::IDLE_OWN_CONNECTIONS_MAX);
         }
     }
 }
@@ -424,13 +424,13 @@ mod tests {
     /// A busy machine makes a statement slow once. Later statements must not keep paying for that.
     #[test]
     fn a_set_is_empty_again_without_its_last_shape() {
-        let (shapes, rival) = (Shapes::new(), 7 + Shapes::COUNT as u64);
-        for (shape, is_one) in [(7, true), (7, true), (rival, true), (7, false), (8, false)] {
-            shapes.set(shape, is_one);
+        let (shapes, colliding) = (Shapes::new(), 7 + Shapes::COUNT as u64);
+        for (shape, is_member) in [(7, true), (7, true), (colliding, true), (7, false), (8, false)] {
+            shapes.set(shape, is_member);
             assert!(!shapes.is_empty());
         }
-        assert!(shapes.has(rival) && !shapes.has(7));
-        shapes.set(rival, false);
+        assert!(shapes.has(colliding) && !shapes.has(7));
+        shapes.set(colliding, false);
         assert!(shapes.is_empty());
     }
 }

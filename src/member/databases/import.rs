@@ -17,12 +17,12 @@ use super::Databases;
 use super::database::Database;
 use super::write::SlotGuard;
 use crate::member::Failure;
-use crate::raft::Outcome;
+use crate::raft::CommandOutcome;
 use crate::sqlite::Cancel;
 use quire_base::memory::Account;
 use quire_base::phrases::NAME_TAKEN;
 use quire_base::{DatabaseId, DatabaseName, Permission, limits};
-use quire_store::pages::{Change, Freeze, PageNo, PagesError, Store, is_page_size};
+use quire_store::pages::{CatalogChange, DirtyPages, PageNo, PagesError, Store, is_page_size};
 
 /// Interval between two checks for abandoned imports.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ pub struct ImportTarget {
     pub name: DatabaseName,
     pub page_size: usize,
     pub pages: PageNo,
-    pub replace: Replace,
+    pub replace: ReplacePolicy,
     /// False skips the checks of the content, except for the node's reserved tables.
     pub check: bool,
 }
@@ -55,7 +55,7 @@ impl ImportTarget {
 
 /// Whether an import may replace a database that has its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Replace {
+pub enum ReplacePolicy {
     None,
     /// One that began empty, and has no commit of a client.
     Unwritten,
@@ -63,7 +63,7 @@ pub enum Replace {
 }
 
 /// A database's recording of its changes.
-pub(crate) struct Recording {
+pub(crate) struct ChangeRecording {
     pub number: i64,
     /// Limits of the kept changes.
     pub seconds: i64,
@@ -87,9 +87,9 @@ impl Databases {
             )));
         }
         self.disk_space.check_import_fits(u64::from(target.pages) * target.page_size as u64)?;
-        let create = Change::Create { name: None, page_size: target.page_size };
+        let create = CatalogChange::Create { name: None, page_size: target.page_size };
         match self.change_catalog(&create).await? {
-            Outcome::Created(id) => {
+            CommandOutcome::Created(id) => {
                 tracing::info!(database = %target.name, id, target.pages, "an import begins");
                 Ok(id)
             }
@@ -164,7 +164,7 @@ impl Databases {
         let point = database.store().applied();
         if point.page_count != target.pages || digest.is_some_and(|it| it != point.digest) {
             // An earlier attempt may have checked the pages, and then added the recording.
-            if target.replace == Replace::Any
+            if target.replace == ReplacePolicy::Any
                 && point.page_count >= target.pages
                 && let Some(recording) = self.read_recording(&database, account).await?
                 && recording.number == self.recording_number(id)
@@ -203,20 +203,20 @@ impl Databases {
         term: u64,
     ) -> Result<(), Failure> {
         // The file may have stored results of request ids, written at any time until now.
-        self.requests.note_written(id, self.shared.now());
+        self.requests.mark_written(id, self.shared.now());
         if replaces == Some(id) {
             // The entry of an earlier attempt was applied meanwhile.
             return Ok(());
         }
         let (from, name) = (DatabaseName::hidden(id), target.name.clone());
-        match self.change_catalog_in(term, &Change::Rename { id, from, name, replaces }).await? {
+        match self.change_catalog_in(term, &CatalogChange::Rename { id, from, name, replaces }).await? {
             // The client repeats the call, which then judges the new database.
-            Outcome::Exists(_) if target.replace == Replace::Unwritten => Err(Failure::NotLeader),
-            Outcome::Exists(_) => Err(Failure::Refused(format!(
+            CommandOutcome::Exists(_) if target.replace == ReplacePolicy::Unwritten => Err(Failure::NotLeader),
+            CommandOutcome::Exists(_) => Err(Failure::Refused(format!(
                 "another client has created the database {} meanwhile: import again",
                 target.name
             ))),
-            Outcome::Missing => Err(self.no_import()),
+            CommandOutcome::Missing => Err(self.no_import()),
             _ => {
                 tracing::info!(database = %target.name, id, replaces, "an import is finished");
                 Ok(())
@@ -229,7 +229,7 @@ impl Databases {
         if self.find_confirmed(&DatabaseName::hidden(id)).await?.is_none() {
             return Ok(());
         }
-        self.change_catalog(&Change::Drop { id, name: DatabaseName::hidden(id) }).await.map(drop)
+        self.change_catalog(&CatalogChange::Drop { id, name: DatabaseName::hidden(id) }).await.map(drop)
     }
 
     /// Returns the database that the import would replace. Fails if it must not replace one.
@@ -239,7 +239,7 @@ impl Databases {
     ) -> Result<Option<DatabaseId>, Failure> {
         match self.find_confirmed(&target.name).await? {
             None => self.check_database_count().map(|()| None),
-            Some(_) if target.replace == Replace::None => Err(target.name_is_taken()),
+            Some(_) if target.replace == ReplacePolicy::None => Err(target.name_is_taken()),
             Some(store) => Ok(Some(store.id())),
         }
     }
@@ -290,7 +290,7 @@ impl Databases {
         &self,
         database: &Database,
         account: &Arc<Account>,
-    ) -> Result<Option<Recording>, Failure> {
+    ) -> Result<Option<ChangeRecording>, Failure> {
         let reader = database.reader(account, Permission::Admin);
         let read = move || reader?.connection.read_recording();
         let read = self.shared.env.executor.blocking(read).await.ok_or(Failure::NotLeader)?;
@@ -301,7 +301,7 @@ impl Databases {
             );
             None
         });
-        Ok(row.map(|[number, seconds, bytes]| Recording { number, seconds, bytes }))
+        Ok(row.map(|[number, seconds, bytes]| ChangeRecording { number, seconds, bytes }))
     }
 
     /// Drops abandoned imports, and forgets the connections of dropped and renamed databases.
@@ -345,7 +345,7 @@ fn append(store: &Arc<Store>, count: PageNo, pages: &[u8]) -> Result<PageNo, Pag
     if snapshot.point().page_count != count {
         return Err(PagesError::Rewound);
     }
-    let mut written = Freeze::new(store, count);
+    let mut written = DirtyPages::new(store, count);
     for page in pages.chunks(store.page_size()) {
         let number = written.page_count().checked_add(1).filter(|number| *number < PageNo::MAX);
         written.write(number.ok_or(PagesError::Refused("too many pages"))?, page)?;

@@ -24,7 +24,7 @@ use crate::raft::command;
 use crate::sqlite::{Cancel, RequestClock, TempSpace, Value};
 use database::Database;
 use open::OpenDatabases;
-use queue::Writer;
+use queue::WriterKind;
 use quire_base::memory::Account;
 use quire_base::{DatabaseName, Freshness, limits};
 use quire_store::pages::{PAGE_SIZE, Resolution, Store};
@@ -80,7 +80,7 @@ impl Databases {
             && Arc::ptr_eq(known.store(), &store)
             && known.departure().is_none()
         {
-            databases.note_use(store.id());
+            databases.mark_used(store.id());
             return Some(known).filter(|known| known.name() == name);
         }
         let env = &self.shared.env;
@@ -148,7 +148,7 @@ impl Databases {
         }
         let database = self.find_database(name).ok_or(Failure::NotLeader)?;
         database.store().open_new(term);
-        match self.leader.closed_again(vec![database.store().clone()]).await {
+        match self.leader.close_if_paused(vec![database.store().clone()]).await {
             true => Err(Failure::NotLeader),
             false => Ok(database),
         }
@@ -172,7 +172,7 @@ impl Databases {
         database: &Database,
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
-        let slot = database.take_slot(Writer::Client, 0, self.shared.config.timeouts.busy, cancel);
+        let slot = database.take_slot(WriterKind::Client, 0, self.shared.config.timeouts.busy, cancel);
         let slot = slot.await?;
         self.wait_for_head(database.store()).await?;
         Ok(slot)

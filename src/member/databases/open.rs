@@ -11,7 +11,7 @@ use quire_base::DatabaseId;
 
 /// Most databases that are checked for eviction when one more is opened. Many may be in use, and
 /// the search holds the lock that each request takes.
-const LOOKS_MAX: usize = 16;
+const EVICTION_CHECKS_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct OpenDatabases {
@@ -36,7 +36,7 @@ impl OpenDatabases {
     }
 
     /// Makes a database the last one to be closed.
-    pub(super) fn note_use(&mut self, id: DatabaseId) {
+    pub(super) fn mark_used(&mut self, id: DatabaseId) {
         let Some(entry) = self.by_id.get_mut(&id) else { return };
         if entry.last_use != self.uses {
             self.uses += 1;
@@ -52,11 +52,11 @@ impl OpenDatabases {
         let id = database.store().id();
         let mut closed = Vec::from_iter(self.remove(id));
 
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..EVICTION_CHECKS_MAX {
             let oldest = self.by_use.values().next().filter(|_| self.by_id.len() >= count_max);
             let Some(&oldest) = oldest else { break };
             if self.get(oldest).is_some_and(Database::is_used) {
-                self.note_use(oldest);
+                self.mark_used(oldest);
             } else {
                 closed.extend(self.remove(oldest));
             }

@@ -19,7 +19,7 @@ use futures::channel::oneshot;
 
 use quire_base::limits;
 
-use super::write::{SlotGuard, SlotUse, Turn};
+use super::write::{SlotGuard, SlotUse, SlotTurn};
 
 /// A holder is ended this long before a waiter would give up.
 const MARGIN: Duration = Duration::from_millis(100);
@@ -28,7 +28,7 @@ const MARGIN: Duration = Duration::from_millis(100);
 const EXTENDED_MAX: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Writer {
+pub(crate) enum WriterKind {
     Client,
     /// A write of Quire's own that can be left out, such as a heartbeat.
     Background,
@@ -36,31 +36,31 @@ pub(crate) enum Writer {
 
 /// Time that others may wait for a holder.
 #[derive(Clone, Copy)]
-pub(crate) struct Limit {
+pub(crate) struct HoldLimit {
     pub waited_max: Duration,
     pub is_extensible: bool,
 }
 
 /// The limit for which a holder must give way.
 #[derive(Clone, Copy)]
-pub(crate) enum Exceeded {
+pub(crate) enum ExceededLimit {
     IdleWriter,
     Transaction,
 }
 
-pub(super) struct Ticket {
+pub(super) struct SlotTicket {
     number: u64,
-    turn: Turn,
-    writer: Writer,
+    turn: SlotTurn,
+    writer: WriterKind,
     timeout: Duration,
     /// Waiting time that does not count, because an extension has caused it.
     credit: Duration,
     pub sender: oneshot::Sender<SlotGuard>,
 }
 
-impl Ticket {
+impl SlotTicket {
     fn is_client(&self) -> bool {
-        self.writer == Writer::Client
+        self.writer == WriterKind::Client
     }
 
     fn is_patient(&self) -> bool {
@@ -112,7 +112,7 @@ struct Grace {
 
 /// How long the present holder has kept others waiting, and the extensions that it has got.
 #[derive(Default)]
-struct Tenure {
+struct SlotTenure {
     clients_waited: Stopwatch,
     anyone_waited: Stopwatch,
     grace: Option<Grace>,
@@ -125,18 +125,18 @@ struct Tenure {
 
 /// All points in time are on the monotonic clock.
 #[derive(Default)]
-pub(super) struct Queue {
-    pub holder: Option<Turn>,
+pub(super) struct SlotQueue {
+    pub holder: Option<SlotTurn>,
     /// Number of holders that have given the slot back.
     pub turns: u64,
-    waiting: VecDeque<Ticket>,
+    waiting: VecDeque<SlotTicket>,
     tickets: u64,
-    tenure: Tenure,
+    tenure: SlotTenure,
     /// Time by which the writes that a grace has held up should be done.
     caught_up_at: Duration,
 }
 
-impl Queue {
+impl SlotQueue {
     pub(super) fn usage(&self, now: Duration) -> SlotUse {
         SlotUse {
             holder: self.holder,
@@ -150,15 +150,15 @@ impl Queue {
     /// Adds a waiter, and returns the number of its ticket.
     pub(super) fn join(
         &mut self,
-        turn: Turn,
-        writer: Writer,
+        turn: SlotTurn,
+        writer: WriterKind,
         timeout: Duration,
         sender: oneshot::Sender<SlotGuard>,
     ) -> u64 {
         self.tickets += 1;
         let number = self.tickets;
         let credit = self.caught_up_at.saturating_sub(turn.since);
-        self.waiting.push_back(Ticket { number, turn, writer, timeout, credit, sender });
+        self.waiting.push_back(SlotTicket { number, turn, writer, timeout, credit, sender });
         self.follow_waiting(turn.since);
         number
     }
@@ -186,7 +186,7 @@ impl Queue {
             return Duration::ZERO;
         }
 
-        let Tenure { grace, overtime_since, migration_since, watched_until, .. } = &self.tenure;
+        let SlotTenure { grace, overtime_since, migration_since, watched_until, .. } = &self.tenure;
         let all_wait = grace.is_some() || migration_since.is_some();
         if all_wait || (overtime_since.is_some() && ticket.is_patient()) {
             return MARGIN;
@@ -200,7 +200,7 @@ impl Queue {
     }
 
     fn follow_waiting(&mut self, now: Duration) {
-        let has_client = self.waiting.iter().any(Ticket::is_client);
+        let has_client = self.waiting.iter().any(SlotTicket::is_client);
         self.tenure.clients_waited.set_running(has_client, now);
         self.tenure.anyone_waited.set_running(!self.waiting.is_empty(), now);
     }
@@ -208,15 +208,15 @@ impl Queue {
     // ---- the holder
 
     /// Makes the first waiter the holder, and returns its ticket.
-    pub(super) fn advance(&mut self, now: Duration) -> Option<Ticket> {
+    pub(super) fn advance(&mut self, now: Duration) -> Option<SlotTicket> {
         self.end_grace(now);
         self.end_overtime(now);
         self.end_migration(now);
-        self.tenure = Tenure::default();
+        self.tenure = SlotTenure::default();
         self.turns += 1;
 
         let next = self.waiting.pop_front();
-        self.holder = next.as_ref().map(|next| Turn { since: now, ..next.turn });
+        self.holder = next.as_ref().map(|next| SlotTurn { since: now, ..next.turn });
         if next.is_none() {
             self.caught_up_at = Duration::ZERO;
         }
@@ -225,25 +225,25 @@ impl Queue {
     }
 
     /// True when one more waiter can shorten the holder's time.
-    pub(super) fn heeds_newcomers(&self) -> bool {
-        let Tenure { clients_waited, grace, overtime_since, .. } = &self.tenure;
+    pub(super) fn new_waiter_matters(&self) -> bool {
+        let SlotTenure { clients_waited, grace, overtime_since, .. } = &self.tenure;
         clients_waited.running_since.is_none() || grace.is_some() || overtime_since.is_some()
     }
 
     /// Returns the waiting time that counts against the limit of an idle holder.
-    pub(super) fn waited(&self, idle: Limit, now: Duration) -> Duration {
+    pub(super) fn waited(&self, idle: HoldLimit, now: Duration) -> Duration {
         self.idle_watch(idle).read(now)
     }
 
     /// A background write may begin a grace, because that ends no holder. A client with a short
     /// timeout then gets past a holder that has long been frozen.
-    fn idle_watch(&self, idle: Limit) -> &Stopwatch {
+    fn idle_watch(&self, idle: HoldLimit) -> &Stopwatch {
         if idle.is_extensible { &self.tenure.anyone_waited } else { &self.tenure.clients_waited }
     }
 
     /// Returns the time that an idle holder has left, or `None` if no waiter limits it. Begins the
     /// grace when that is due.
-    pub(super) fn check_idle(&mut self, limit: Limit, now: Duration) -> Option<Duration> {
+    pub(super) fn check_idle(&mut self, limit: HoldLimit, now: Duration) -> Option<Duration> {
         let left = self.idle_watch(limit).until(limit.waited_max, now)?;
         if !left.is_zero() || !limit.is_extensible {
             return Some(left);
@@ -261,7 +261,7 @@ impl Queue {
 
     /// Returns the time that the holder has left in all, or `None` if no waiter limits it. Begins
     /// the overtime when that is due.
-    pub(super) fn check_total(&mut self, limit: Limit, now: Duration) -> Option<Duration> {
+    pub(super) fn check_total(&mut self, limit: HoldLimit, now: Duration) -> Option<Duration> {
         let left = self.tenure.clients_waited.until(limit.waited_max, now)?;
         if !left.is_zero() || !limit.is_extensible {
             return Some(left);
@@ -279,7 +279,7 @@ impl Queue {
 
     pub(super) fn end_grace(&mut self, now: Duration) {
         let Some(grace) = self.tenure.grace.take() else { return };
-        if !self.waiting.iter().any(Ticket::is_client) {
+        if !self.waiting.iter().any(SlotTicket::is_client) {
             return;
         }
 

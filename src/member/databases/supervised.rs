@@ -20,7 +20,7 @@ static SYSTEM: LazyLock<DatabaseName> = LazyLock::new(DatabaseName::system);
 
 /// The supervisor that has taken a database last, and has not released it.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Primary {
+pub(crate) struct PrimarySupervisor {
     pub supervisor: u64,
     pub machine: String,
     /// Unix time at which it took the database.
@@ -28,13 +28,13 @@ pub(crate) struct Primary {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Supervision {
-    pub primary: Option<Primary>,
+pub(crate) struct SupervisionRow {
+    pub primary: Option<PrimarySupervisor>,
     pub alert: Option<String>,
 }
 
 /// By the name of the database.
-pub(crate) type Supervisions = Arc<BTreeMap<String, Supervision>>;
+pub(crate) type Supervisions = Arc<BTreeMap<String, SupervisionRow>>;
 
 /// The rows that were read last, with the digest of the node's own database at that time.
 #[derive(Default)]
@@ -76,10 +76,10 @@ impl Databases {
 /// The columns of [`READ`].
 type Row = (String, Option<u64>, Option<String>, Option<u64>, Option<String>);
 
-fn parse((name, supervisor, machine, since_ms, alert): Row) -> (String, Supervision) {
+fn parse((name, supervisor, machine, since_ms, alert): Row) -> (String, SupervisionRow) {
     let primary =
-        || Some(Primary { supervisor: supervisor?, machine: machine?, since_ms: since_ms? });
-    (name, Supervision { primary: primary(), alert })
+        || Some(PrimarySupervisor { supervisor: supervisor?, machine: machine?, since_ms: since_ms? });
+    (name, SupervisionRow { primary: primary(), alert })
 }
 
 #[cfg(test)]
@@ -95,9 +95,9 @@ mod tests {
             query(&connection, READ, Vec::new()).into_iter().map(parse).collect();
 
         let machine = "web-1".to_owned();
-        let primary = Primary { supervisor: u64::MAX - 6, machine, since_ms: 1_799_530_200_000 };
-        assert_eq!(read["shop"], Supervision { primary: Some(primary), alert: None });
+        let primary = PrimarySupervisor { supervisor: u64::MAX - 6, machine, since_ms: 1_799_530_200_000 };
+        assert_eq!(read["shop"], SupervisionRow { primary: Some(primary), alert: None });
         let alert = Some("blog.db differs".to_owned());
-        assert_eq!(read["blog"], Supervision { primary: None, alert });
+        assert_eq!(read["blog"], SupervisionRow { primary: None, alert });
     }
 }

@@ -4,7 +4,7 @@
 //! A transaction returns the slot as soon as it has published its delta. The next transaction runs
 //! on top of that delta at once. Only the client's answer waits for the quorum.
 //!
-//! The slot's `Queue` decides how long a holder may keep others waiting.
+//! The slot's `SlotQueue` decides how long a holder may keep others waiting.
 //!
 //! *Invariant*: the slot has at most one holder. Each waiting session has its own timeout.
 
@@ -21,15 +21,15 @@ use quire_base::memory::Account;
 use quire_base::planted::{Bug, planted};
 use quire_store::pages::Store;
 
-use super::queue::{Exceeded, Limit, Queue, Writer};
+use super::queue::{ExceededLimit, HoldLimit, SlotQueue, WriterKind};
 use crate::member::Failure;
 
 /// Opens the connection for autocommit statements. Each epoch needs a new one.
-pub(crate) type Connect = Box<dyn Fn() -> Option<Box<Connection>> + Send + Sync>;
+pub(crate) type ConnectionFactory = Box<dyn Fn() -> Option<Box<Connection>> + Send + Sync>;
 
 /// Session that holds the slot or waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Turn {
+pub struct SlotTurn {
     /// Number of the session, or 0 if it has none.
     pub session: u64,
     /// Time when the session got the slot or began to wait, on the monotonic clock.
@@ -38,19 +38,19 @@ pub struct Turn {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SlotUse {
-    pub holder: Option<Turn>,
+    pub holder: Option<SlotTurn>,
     /// Time that other sessions have waited for the holder.
     pub waited: Duration,
     /// Queue of sessions, the next holder first.
-    pub waiting: Vec<Turn>,
+    pub waiting: Vec<SlotTurn>,
 }
 
 struct SlotState {
-    line: Mutex<Queue>,
+    queue: Mutex<SlotQueue>,
     /// Unused connection for autocommit statements, with its epoch.
     warm: Mutex<Option<(u64, Box<Connection>)>>,
     store: Arc<Store>,
-    connect: Connect,
+    connect: ConnectionFactory,
     clock: Arc<dyn Clock>,
     /// Notified when a change of the queue may shorten the holder's time.
     contended: Notify,
@@ -79,7 +79,7 @@ impl SlotState {
     /// Gives the slot to the next session in the queue, or leaves it free.
     fn pass_to_next(self: &Arc<SlotState>) {
         loop {
-            let next = self.line.lock().advance(self.clock.monotonic());
+            let next = self.queue.lock().advance(self.clock.monotonic());
             let Some(next) = next else { return };
             match next.sender.send(SlotGuard { shared: self.clone(), holds: true }) {
                 Ok(()) => return,
@@ -116,7 +116,7 @@ impl SlotGuard {
     pub(crate) fn keep_warm(&self, epoch: u64, connection: Box<Connection>) {
         connection.roll_back();
         connection.link().allow_write(false);
-        connection.put_aside();
+        connection.mark_idle();
         if connection.is_autocommit() {
             *self.shared.warm.lock() = Some((epoch, connection));
         }
@@ -124,38 +124,38 @@ impl SlotGuard {
 
     /// Lets clients wait beyond their timeouts, until this holder gives the slot back.
     pub(crate) fn begin_migration(&self) {
-        self.shared.line.lock().begin_migration(self.shared.clock.monotonic());
+        self.shared.queue.lock().begin_migration(self.shared.clock.monotonic());
     }
 
     /// Returns the waiting time of others that counts against the limit `idle`.
-    pub(crate) fn waited(&self, idle: Limit) -> Duration {
-        self.shared.line.lock().waited(idle, self.shared.clock.monotonic())
+    pub(crate) fn waited(&self, idle: HoldLimit) -> Duration {
+        self.shared.queue.lock().waited(idle, self.shared.clock.monotonic())
     }
 
     /// Returns true if the holder must give way, although it is not idle.
-    pub(crate) fn is_overdue(&self, total: Limit) -> bool {
-        let left = self.shared.line.lock().check_total(total, self.shared.clock.monotonic());
+    pub(crate) fn is_overdue(&self, total: HoldLimit) -> bool {
+        let left = self.shared.queue.lock().check_total(total, self.shared.clock.monotonic());
         left == Some(Duration::ZERO)
     }
 
     /// Returns when the holder must give way. It counts as idle until this future is dropped.
-    pub(crate) async fn idle_until_exceeded(&self, idle: Limit, total: Limit) -> Exceeded {
-        let mut pause = Pause { shared: &self.shared, ends_grace: false };
+    pub(crate) async fn idle_until_exceeded(&self, idle: HoldLimit, total: HoldLimit) -> ExceededLimit {
+        let mut pause = GraceGuard { shared: &self.shared, ends_grace: false };
         let exceeded = loop {
             let contended = self.shared.contended.notified();
             let (idle_left, total_left) = {
-                let mut line = self.shared.line.lock();
+                let mut queue = self.shared.queue.lock();
                 let now = self.shared.clock.monotonic();
-                let left = (line.check_idle(idle, now), line.check_total(total, now));
-                pause.ends_grace = line.has_grace();
+                let left = (queue.check_idle(idle, now), queue.check_total(total, now));
+                pause.ends_grace = queue.has_grace();
                 left
             };
 
             if idle_left == Some(Duration::ZERO) {
-                break Exceeded::IdleWriter;
+                break ExceededLimit::IdleWriter;
             }
             if total_left == Some(Duration::ZERO) {
-                break Exceeded::Transaction;
+                break ExceededLimit::Transaction;
             }
             match idle_left.into_iter().chain(total_left).min() {
                 Some(left) => _ = tokio::time::timeout(left, contended).await,
@@ -170,24 +170,24 @@ impl SlotGuard {
 }
 
 /// Ends the grace of an idle holder when its client goes on.
-struct Pause<'a> {
+struct GraceGuard<'a> {
     shared: &'a SlotState,
     ends_grace: bool,
 }
 
-impl Drop for Pause<'_> {
+impl Drop for GraceGuard<'_> {
     fn drop(&mut self) {
         if self.ends_grace {
-            self.shared.line.lock().end_grace(self.shared.clock.monotonic());
+            self.shared.queue.lock().end_grace(self.shared.clock.monotonic());
         }
     }
 }
 
 impl WriteSlot {
     /// Creates a free slot. `connect` opens a connection that is valid for one epoch of `store`.
-    pub fn new(clock: Arc<dyn Clock>, store: Arc<Store>, connect: Connect) -> WriteSlot {
-        let (line, warm, contended) = (Mutex::default(), Mutex::default(), Notify::new());
-        WriteSlot { shared: Arc::new(SlotState { line, warm, store, connect, clock, contended }) }
+    pub fn new(clock: Arc<dyn Clock>, store: Arc<Store>, connect: ConnectionFactory) -> WriteSlot {
+        let (queue, warm, contended) = (Mutex::default(), Mutex::default(), Notify::new());
+        WriteSlot { shared: Arc::new(SlotState { queue, warm, store, connect, clock, contended }) }
     }
 
     /// Closes the connection for autocommit statements, unless a holder uses it.
@@ -197,16 +197,16 @@ impl WriteSlot {
     }
 
     pub fn is_used(&self) -> bool {
-        self.shared.line.lock().holder.is_some()
+        self.shared.queue.lock().holder.is_some()
     }
 
     /// Returns the number of holders that have given the slot back.
     pub(crate) fn turns(&self) -> u64 {
-        self.shared.line.lock().turns
+        self.shared.queue.lock().turns
     }
 
     pub fn used_by(&self) -> SlotUse {
-        self.shared.line.lock().usage(self.shared.clock.monotonic())
+        self.shared.queue.lock().usage(self.shared.clock.monotonic())
     }
 
     /// Waits for the slot, for `timeout` and until `cancel`. The time by which the queue extends a
@@ -217,27 +217,27 @@ impl WriteSlot {
         timeout: Duration,
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
-        self.take_as(Writer::Client, session, timeout, cancel).await
+        self.take_as(WriterKind::Client, session, timeout, cancel).await
     }
 
     pub(super) async fn take_as(
         &self,
-        writer: Writer,
+        writer: WriterKind,
         session: u64,
         timeout: Duration,
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
         let (sender, mut receiver) = oneshot::channel();
-        let turn = Turn { session, since: self.shared.clock.monotonic() };
+        let turn = SlotTurn { session, since: self.shared.clock.monotonic() };
         let (queued, wakes_holder) = {
-            let mut line = self.shared.line.lock();
-            if line.holder.is_none() {
-                line.holder = Some(turn);
+            let mut queue = self.shared.queue.lock();
+            if queue.holder.is_none() {
+                queue.holder = Some(turn);
                 return Ok(SlotGuard { shared: self.shared.clone(), holds: true });
             }
-            let wakes_holder = line.heeds_newcomers();
-            let number = line.join(turn, writer, timeout, sender);
-            (Queued { shared: &self.shared, number }, wakes_holder)
+            let wakes_holder = queue.new_waiter_matters();
+            let number = queue.join(turn, writer, timeout, sender);
+            (QueueGuard { shared: &self.shared, number }, wakes_holder)
         };
         if wakes_holder {
             self.shared.contended.notify_waiters();
@@ -256,17 +256,17 @@ impl WriteSlot {
 }
 
 /// Entry in the queue. Dropping it removes the session from the queue.
-struct Queued<'a> {
+struct QueueGuard<'a> {
     shared: &'a Arc<SlotState>,
     number: u64,
 }
 
-impl Queued<'_> {
+impl QueueGuard<'_> {
     async fn time_out(&self, timeout: Duration) {
         let mut wait = timeout;
         loop {
             tokio::time::sleep(wait).await;
-            wait = self.shared.line.lock().further_wait(self.number, self.shared.clock.monotonic());
+            wait = self.shared.queue.lock().further_wait(self.number, self.shared.clock.monotonic());
             if wait.is_zero() {
                 return;
             }
@@ -274,9 +274,9 @@ impl Queued<'_> {
     }
 }
 
-impl Drop for Queued<'_> {
+impl Drop for QueueGuard<'_> {
     fn drop(&mut self) {
-        let has_left = self.shared.line.lock().leave(self.number, self.shared.clock.monotonic());
+        let has_left = self.shared.queue.lock().leave(self.number, self.shared.clock.monotonic());
         if has_left {
             self.shared.contended.notify_waiters();
         }

@@ -2,7 +2,7 @@
 //! database that records its changes.
 //!
 //! A member without the hook tells all others so, every few seconds. Other members send nothing,
-//! unless an operator turns a recording on. A member that refuses [`Question::Build`] is unknown.
+//! unless an operator turns a recording on. A member that refuses [`PeerQuestion::Build`] is unknown.
 //!
 //! *Invariant*: there is at most one report for each member, and each report expires.
 
@@ -14,8 +14,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::member::{Concern, Failure, Shared};
-use crate::raft::messages::Question;
+use crate::member::{Alarm, Failure, Shared};
+use crate::raft::messages::PeerQuestion;
 use crate::sqlite::preupdate;
 use quire_base::{DatabaseName, MemberInfo, NodeId};
 
@@ -41,7 +41,7 @@ fn encode(recorded: Option<&DatabaseName>) -> Bytes {
 struct Reports(BTreeMap<NodeId, (Option<DatabaseName>, Duration)>);
 
 impl Reports {
-    fn note(&mut self, id: NodeId, report: &[u8], now: Duration) {
+    fn record(&mut self, id: NodeId, report: &[u8], now: Duration) {
         match report.split_first() {
             Some((&LACKS_HOOK, name)) => {
                 let name = str::from_utf8(name).ok().and_then(|it| DatabaseName::new(it).ok());
@@ -55,7 +55,7 @@ impl Reports {
         self.0.retain(|_, (_, at)| now.saturating_sub(*at) < REPORT_VALID_FOR);
     }
 
-    fn concern(&self) -> Option<String> {
+    fn alarm(&self) -> Option<String> {
         let name = self.0.values().find_map(|(name, _)| name.as_ref())?;
         let ids: Vec<_> = self.0.keys().collect();
         Some(format!(
@@ -79,22 +79,22 @@ impl Builds {
 
     /// Tells all members that this one lacks the hook. `recorded` is a database that records.
     pub(crate) async fn report_missing_hook(&self, recorded: Option<&DatabaseName>) {
-        self.note_build(self.shared.id, &encode(recorded));
+        self.record_report(self.shared.id, &encode(recorded));
         self.exchange_builds().await;
     }
 
-    /// Updates [`Concern::Build`], and waits until the next update is due.
+    /// Updates [`Alarm::Build`], and waits until the next update is due.
     pub(crate) async fn review(&self) {
-        let (concern, has_reports) = {
+        let (alarm, has_reports) = {
             let mut reports = self.reports.lock();
             reports.expire(self.shared.now());
-            (reports.concern(), !reports.0.is_empty())
+            (reports.alarm(), !reports.0.is_empty())
         };
-        if concern != self.shared.concerns.text(Concern::Build) {
-            if let Some(text) = &concern {
+        if alarm != self.shared.alarms.text(Alarm::Build) {
+            if let Some(text) = &alarm {
                 tracing::warn!("{text}");
             }
-            self.shared.concerns.report(Concern::Build, concern);
+            self.shared.alarms.report(Alarm::Build, alarm);
         }
         if has_reports || !preupdate::IS_BUILT_IN {
             tokio::time::sleep(REPORT_EVERY).await;
@@ -103,15 +103,15 @@ impl Builds {
         }
     }
 
-    /// Answers [`Question::Build`] with this member's own report.
+    /// Answers [`PeerQuestion::Build`] with this member's own report.
     pub(crate) fn answer_build(&self, from: NodeId, report: &[u8]) -> Bytes {
-        self.note_build(from, report);
+        self.record_report(from, report);
         self.own_build()
     }
 
     /// Fails if a voter is known to lack the hook.
     pub(crate) async fn check_voters_record(&self) -> Result<(), Failure> {
-        self.note_build(self.shared.id, &self.own_build());
+        self.record_report(self.shared.id, &self.own_build());
         self.exchange_builds().await;
         let mut ids = self.shared.voters();
         ids.retain(|id| self.reports.lock().0.contains_key(id));
@@ -131,9 +131,9 @@ impl Builds {
         encode(self.reports.lock().0.get(&self.shared.id).and_then(|(name, _)| name.as_ref()))
     }
 
-    fn note_build(&self, id: NodeId, report: &[u8]) {
+    fn record_report(&self, id: NodeId, report: &[u8]) {
         if self.shared.listed(id).is_some() {
-            self.reports.lock().note(id, report, self.shared.now());
+            self.reports.lock().record(id, report, self.shared.now());
             self.reported.notify_one();
         }
     }
@@ -143,9 +143,9 @@ impl Builds {
         let exchange = |MemberInfo { id, address, .. }| async move {
             let own = self.own_build();
             let asked =
-                self.shared.network.call_address(id, &address, Question::Build, own, ANSWER_MAX);
+                self.shared.network.call_address(id, &address, PeerQuestion::Build, own, ANSWER_MAX);
             if let Ok(report) = asked.await {
-                self.note_build(id, &report);
+                self.record_report(id, &report);
             }
         };
         futures::future::join_all(self.shared.others().into_iter().map(exchange)).await;
@@ -161,14 +161,14 @@ mod tests {
     fn a_missing_hook_is_an_alarm_while_a_database_records() {
         let (mut reports, shop) = (Reports::default(), DatabaseName::new("shop").unwrap());
         assert_eq!((&encode(None)[..], &encode(Some(&shop))[..]), (&b"\x01"[..], &b"\x01shop"[..]));
-        reports.note(2, b"\x01", Duration::ZERO);
-        assert_eq!(reports.concern(), None);
-        reports.note(3, b"\x01shop", REPORT_EVERY);
-        let text = reports.concern().unwrap();
+        reports.record(2, b"\x01", Duration::ZERO);
+        assert_eq!(reports.alarm(), None);
+        reports.record(3, b"\x01shop", REPORT_EVERY);
+        let text = reports.alarm().unwrap();
         assert!(text.contains("nodes [2, 3] ") && text.contains(" shop "), "{text}");
         reports.expire(REPORT_VALID_FOR);
-        assert!(reports.concern().unwrap().contains("nodes [3] "));
-        reports.note(3, b"", REPORT_VALID_FOR);
+        assert!(reports.alarm().unwrap().contains("nodes [3] "));
+        reports.record(3, b"", REPORT_VALID_FOR);
         assert!(reports.0.is_empty());
     }
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::member::Shared;
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::{MemberInfo, quorum};
 
@@ -44,9 +44,9 @@ impl CommitWatch {
             *self.findings.lock() = Findings::default();
             return;
         };
-        self.note_uncommitted();
+        self.track_uncommitted();
 
-        if self.note_lapse(term) > LAPSE_MAX {
+        if self.track_lapse(term) > LAPSE_MAX {
             let is_too_distant = !self.has_near_quorum().await;
             let mut findings = self.findings.lock();
             findings.is_too_distant = is_too_distant;
@@ -82,7 +82,7 @@ impl CommitWatch {
         core.committed_index().max(core.applied_index()).map_or(0, |index| index + 1)
     }
 
-    fn note_uncommitted(&self) {
+    fn track_uncommitted(&self) {
         let first = self.first_uncommitted();
         let (last, _) = self.shared.core.progress();
         let mut findings = self.findings.lock();
@@ -94,7 +94,7 @@ impl CommitWatch {
     }
 
     /// Returns for how long no check has found a lease.
-    fn note_lapse(&self, term: u64) -> Duration {
+    fn track_lapse(&self, term: u64) -> Duration {
         let has_lapsed =
             self.shared.core.quorum_age(term).is_some_and(|age| age >= self.shared.core.lease());
         let mut findings = self.findings.lock();
@@ -122,7 +122,7 @@ impl CommitWatch {
         let lease = self.shared.core.lease();
         for _ in 0..PINGS {
             let began = Instant::now();
-            let ping = self.shared.network.call(*id, address, Question::Ping, Bytes::new(), lease);
+            let ping = self.shared.network.call(*id, address, PeerQuestion::Ping, Bytes::new(), lease);
             if ping.await.is_ok() && began.elapsed() < lease {
                 return true;
             }

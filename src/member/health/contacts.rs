@@ -14,7 +14,7 @@ use crate::member::Shared;
 use crate::raft::CoreView;
 use crate::raft::calls::CallError;
 use crate::raft::connection::ConnectError;
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use quire_base::quorum::{self, Reachability};
 use quire_base::{MemberInfo, NodeId};
 
@@ -48,24 +48,24 @@ impl Contacts {
     }
 
     pub(super) fn reaches_majority(&self, view: &CoreView) -> bool {
-        let voters = self.voices(view);
-        let answering = voters.iter().filter(|(_, voice)| *voice == Reachability::Answers);
+        let voters = self.voter_pings(view);
+        let answering = voters.iter().filter(|(_, ping)| *ping == Reachability::Answers);
         answering.count() >= quorum::votes_needed(voters.len())
     }
 
     /// Returns the address of each voter, with the result of its last ping.
-    pub(super) fn voices(&self, view: &CoreView) -> Vec<(String, Reachability)> {
+    pub(super) fn voter_pings(&self, view: &CoreView) -> Vec<(String, Reachability)> {
         let is_stalled = self.shared.disk_watch.is_stalled();
         let contacts = self.last.lock();
-        let voice = |id: &NodeId| match contacts.get(id) {
-            _ if *id == self.shared.id && is_stalled => Reachability::Silent(STALLED.to_owned()),
+        let ping = |id: &NodeId| match contacts.get(id) {
+            _ if *id == self.shared.id && is_stalled => Reachability::Unreachable(STALLED.to_owned()),
             _ if *id == self.shared.id => Reachability::Answers,
-            Some(Contact { trouble: Some(trouble), .. }) => Reachability::Silent(trouble.clone()),
+            Some(Contact { trouble: Some(trouble), .. }) => Reachability::Unreachable(trouble.clone()),
             Some(Contact { answered: Some(_), .. }) => Reachability::Answers,
-            _ => Reachability::Silent("was not asked yet".to_owned()),
+            _ => Reachability::Unreachable("was not asked yet".to_owned()),
         };
         let voters = view.members.iter().filter(|member| member.votes());
-        voters.map(|member| (member.address.clone(), voice(&member.id))).collect()
+        voters.map(|member| (member.address.clone(), ping(&member.id))).collect()
     }
 
     /// Adds to the description of a failed ping that the member's name does not resolve.
@@ -77,13 +77,13 @@ impl Contacts {
     }
 
     /// Pings all other members at once, and stores the results.
-    pub(super) async fn ask_around(&self, view: &CoreView) {
+    pub(super) async fn ping_all(&self, view: &CoreView) {
         let others = view.members.iter().filter(|member| member.id != self.shared.id);
         let ask = others.map(|MemberInfo { id, address, .. }| async move {
             match self
                 .shared
                 .network
-                .call(*id, address, Question::Abstention, Bytes::new(), ANSWER_MAX)
+                .call(*id, address, PeerQuestion::Abstention, Bytes::new(), ANSWER_MAX)
                 .await
             {
                 Ok(why) if !why.is_empty() => (*id, Some(why.escape_ascii().to_string())),

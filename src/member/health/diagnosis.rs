@@ -19,7 +19,7 @@ use super::commits::CommitWatch;
 use super::contacts::{Contact, Contacts, STALLED};
 use super::lag::Lag;
 use super::outage::Outage;
-use super::reach::Reach;
+use super::reach::DialCheck;
 use super::stalls::Stalls;
 use crate::member::membership::Membership;
 use crate::member::reads::Reads;
@@ -32,7 +32,7 @@ use quire_base::{Freshness, MemberInfo, NodeId, Role, limits, quorum};
 
 /// Shortest time without a leader or a quorum before the diagnosis starts. At about this time, the
 /// node also stops naming a leader.
-const SILENCE_MIN: Duration = limits::QUORUM_WAIT_MAX;
+const LEADERLESS_MIN: Duration = limits::QUORUM_WAIT_MAX;
 
 /// Interval between checks for a leader.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -48,14 +48,14 @@ pub(crate) struct Diagnosis {
     disk_space: Arc<DiskSpace>,
     membership: Arc<Membership>,
     stalls: Arc<Stalls>,
-    reach: Arc<Reach>,
+    reach: Arc<DialCheck>,
     /// Last leader that this node heard, and when.
     heard: Mutex<Option<(NodeId, Instant)>>,
     contacts: Contacts,
     lag: Lag,
     commits: CommitWatch,
     /// The leader that has shown by a ping that it hears no quorum, until it says that it has one.
-    doubted: Mutex<Option<NodeId>>,
+    quorumless_leader: Mutex<Option<NodeId>>,
     /// What the founders have last answered, while none of them has a cluster.
     founders: Mutex<Vec<(String, Reachability)>>,
     began: Instant,
@@ -102,7 +102,7 @@ impl Diagnosis {
         disk_space: Arc<DiskSpace>,
         membership: Arc<Membership>,
         stalls: Arc<Stalls>,
-        reach: Arc<Reach>,
+        reach: Arc<DialCheck>,
     ) -> Arc<Diagnosis> {
         Arc::new(Diagnosis {
             commits: CommitWatch::new(shared.clone()),
@@ -114,7 +114,7 @@ impl Diagnosis {
             stalls,
             reach,
             heard: Mutex::default(),
-            doubted: Mutex::default(),
+            quorumless_leader: Mutex::default(),
             founders: Mutex::default(),
             began: Instant::now(),
             was_leaderless: AtomicBool::new(false),
@@ -123,8 +123,8 @@ impl Diagnosis {
     }
 
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut look = tokio::time::interval(CHECK_EVERY);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = tokio::time::interval(CHECK_EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let node = self.shared.id;
         let mut logged: Option<String> = None;
         let mut last_led = Instant::now();
@@ -132,7 +132,7 @@ impl Diagnosis {
         let is_new = self.shared.network.identity().cluster() == 0;
         let mut is_founding = is_new && self.shared.config.bootstrap;
         loop {
-            look.tick().await;
+            ticks.tick().await;
             self.lag.check();
             self.commits.check().await;
             let view = self.shared.core.view();
@@ -143,17 +143,17 @@ impl Diagnosis {
 
             let is_leaderless = self.is_leaderless(&view);
             self.was_leaderless.store(is_leaderless, Ordering::Relaxed);
-            if !is_leaderless || !self.speaks() {
+            if !is_leaderless || !self.can_count_votes() {
                 if logged.take().is_some() {
                     let leader = self.status().leader;
                     tracing::info!(node, term = view.term, leader, "there is a leader");
                 }
-                self.check_doubt(&view).await;
+                self.check_leaders_quorum(&view).await;
                 last_led = Instant::now();
                 continue;
             }
 
-            self.contacts.ask_around(&view).await;
+            self.contacts.ping_all(&view).await;
             let why = self.why(&view);
             // An election or a join between distant members takes seconds.
             let may_succeed = self.contacts.reaches_majority(&view)
@@ -171,18 +171,18 @@ impl Diagnosis {
 
     /// A leader without a quorum still sends heartbeats at times. Its followers learn of the outage
     /// only by its pings, and then count the voters themselves.
-    async fn check_doubt(&self, view: &CoreView) {
-        let Some(leader) = self.doubted_leader(view) else { return *self.doubted.lock() = None };
+    async fn check_leaders_quorum(&self, view: &CoreView) {
+        let Some(leader) = self.leader_without_quorum(view) else { return *self.quorumless_leader.lock() = None };
         match self.shared.describe(leader).await {
-            (_, Some(said)) if said.leads => *self.doubted.lock() = None,
-            _ => self.contacts.ask_around(view).await,
+            (_, Some(said)) if said.leads => *self.quorumless_leader.lock() = None,
+            _ => self.contacts.ping_all(view).await,
         }
     }
 
     /// Returns the leader that this node follows, if that leader has no quorum.
-    fn doubted_leader(&self, view: &CoreView) -> Option<NodeId> {
+    fn leader_without_quorum(&self, view: &CoreView) -> Option<NodeId> {
         let (followed, _) = self.heard.lock().filter(|_| !view.leads)?;
-        self.doubted.lock().filter(|doubted| *doubted == followed)
+        self.quorumless_leader.lock().filter(|quorumless_leader| *quorumless_leader == followed)
     }
 
     /// True if this node knows that the cluster's writes fail or hang, although it may have a
@@ -222,19 +222,19 @@ impl Diagnosis {
             return None;
         }
 
-        let silence = if view.leads {
+        let unheard_for = if view.leads {
             self.shared.core.quorum_age(view.term)
         } else {
             self.heard.lock().map(|(_, at)| at.elapsed())
         };
-        Some(silence.unwrap_or_else(|| self.began.elapsed()))
+        Some(unheard_for.unwrap_or_else(|| self.began.elapsed()))
     }
 
     /// Waits until this node has been without a leader for `limit`, counted from the call at the
     /// earliest.
     pub(crate) async fn wait_without_leader(&self, limit: Duration) {
         tokio::time::sleep(limit).await;
-        while self.time_without_leader().is_none_or(|silence| silence < limit) {
+        while self.time_without_leader().is_none_or(|unheard_for| unheard_for < limit) {
             tokio::time::sleep(CHECK_EVERY).await;
         }
     }
@@ -248,8 +248,8 @@ impl Diagnosis {
             Some((leader, at)) => (Some(leader), Some(at.elapsed())),
             None => (None, None),
         };
-        let lacks_leader = self.doubted_leader(&view).is_some() || self.is_leaderless(&view);
-        let why = (self.speaks() && lacks_leader).then(|| self.why(&view));
+        let lacks_leader = self.leader_without_quorum(&view).is_some() || self.is_leaderless(&view);
+        let why = (self.can_count_votes() && lacks_leader).then(|| self.why(&view));
         let just_started = || self.lag.why_just_started().filter(|_| why.is_none());
         let wrong = self.what_is_wrong().or_else(just_started);
         let lags = if view.leads { self.shared.core.lags() } else { BTreeMap::new() };
@@ -257,8 +257,8 @@ impl Diagnosis {
             let Contact { answered, trouble } = self.contacts.of(id);
             let answered = answered.map(|at| at.elapsed());
             let answered = if id == self.shared.id { Some(Duration::ZERO) } else { answered };
-            let is_level = id == self.shared.id && !self.shared.disk_watch.is_stalled();
-            let behind = if is_level { Some(0) } else { lags.get(&id).copied() };
+            let is_caught_up = id == self.shared.id && !self.shared.disk_watch.is_stalled();
+            let behind = if is_caught_up { Some(0) } else { lags.get(&id).copied() };
             let room_bytes = match id == self.shared.id {
                 true => Some(self.shared.catalog.room().beyond_bytes()),
                 false => self.shared.network.room_bytes(id).filter(|_| view.leads),
@@ -275,7 +275,7 @@ impl Diagnosis {
     /// Such a node gives no reason for a missing leader, because the reason would be wrong.
     /// `Diagnosis::why` counts one vote for this node and for each voter that answers a ping. But
     /// this node does not vote. Nor does a removed one, which no leader calls any more.
-    fn speaks(&self) -> bool {
+    fn can_count_votes(&self) -> bool {
         self.abstention().is_empty() && !self.membership.is_removed()
     }
 
@@ -284,21 +284,21 @@ impl Diagnosis {
     pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str {
         let heard = *self.heard.lock();
         if heard.is_some_and(|(leader, _)| leader == from) {
-            *self.doubted.lock() = Some(from);
+            *self.quorumless_leader.lock() = Some(from);
         }
         if self.shared.disk_watch.is_stalled() { STALLED } else { self.abstention() }
     }
 
     fn abstention(&self) -> &'static str {
-        let promises = self.shared.network.promises();
-        match (promises.is_silent(), promises.trust().certainty()) {
+        let high_water_marks = self.shared.network.high_water_marks();
+        match (high_water_marks.is_recovering(), high_water_marks.trust().certainty()) {
             (true, _) => "has lost data and does not vote",
             (false, Certainty::Unsure) => "does not vote until all voters answer",
             (false, _) => "",
         }
     }
 
-    pub(crate) fn note_stopping(&self) {
+    pub(crate) fn mark_stopping(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
     }
 
@@ -323,39 +323,39 @@ impl Diagnosis {
 
         // Those reasons allow for short delays. The check of a linearizable read allows for none.
         let confirmed = timeout(CATCH_UP_MAX, reads.check_level(Freshness::default())).await;
-        let (Ok(Ok(())), Some(level_for)) = (confirmed, self.lag.check()) else {
+        let (Ok(Ok(())), Some(caught_up_for)) = (confirmed, self.lag.check()) else {
             return Some("no leader has confirmed that it has caught up".to_owned());
         };
-        let waits = self.membership.waits_for_promotion(level_for).await;
+        let waits = self.membership.waits_for_promotion(caught_up_for).await;
         waits.then(|| "a change of the voters is under way".to_owned())
     }
 
-    pub(crate) fn note_founders(&self, voices: Vec<(String, Reachability)>) {
-        *self.founders.lock() = voices;
+    pub(crate) fn set_founders(&self, pings: Vec<(String, Reachability)>) {
+        *self.founders.lock() = pings;
     }
 
     /// Returns the state of the other members, if this node lacks nothing but a leader.
     pub(crate) fn outage(&self) -> Option<Outage> {
         let view = self.shared.core.view();
         let is_sound = !self.is_stopping.load(Ordering::Relaxed)
-            && self.speaks()
+            && self.can_count_votes()
             && self.stalls.own_stall().or_else(|| self.what_is_damaged()).is_none();
         if !is_sound || !self.is_leaderless(&view) {
             return None;
         }
-        let voices = self.contacts.voices(&view);
-        if voices.is_empty() {
+        let pings = self.contacts.voter_pings(&view);
+        if pings.is_empty() {
             return Some(Outage::of_founders(self.founders.lock().clone()));
         }
-        Some(Outage { needed: quorum::votes_needed(voices.len()), voices })
+        Some(Outage { needed: quorum::votes_needed(pings.len()), pings })
     }
 
     fn why_no_vote(&self) -> Option<String> {
-        let promises = self.shared.network.promises();
+        let high_water_marks = self.shared.network.high_water_marks();
         let advice = "If all members run and none leads, see `quire cluster recover`";
-        let silent = || promises.check(self.shared.id).err().map(|why| format!("{why}. {advice}"));
+        let recovering = || high_water_marks.check(self.shared.id).err().map(|why| format!("{why}. {advice}"));
         let removed = self.membership.check_belongs().err().map(|failure| failure.to_string());
-        removed.or_else(silent).or_else(|| promises.trust().waits_for())
+        removed.or_else(recovering).or_else(|| high_water_marks.trust().waits_for())
     }
 
     fn why_no_clients(&self) -> Option<String> {
@@ -384,11 +384,11 @@ impl Diagnosis {
             .why_out_of_service()
             .or_else(|| self.why_no_vote())
             .or_else(|| self.why_no_clients())
-            .or_else(|| self.membership.why_open_in_vain())
+            .or_else(|| self.membership.why_leader_blocks_clients())
             .or_else(|| self.what_is_damaged())
             .or_else(|| self.what_is_full())
             // A full disk also makes checkpoints fail, and is the more useful reason.
-            .or_else(|| self.shared.concerns.failure())
+            .or_else(|| self.shared.alarms.failure())
             .or_else(|| self.lag.what_is_missing())
             .or_else(|| self.reach.why_no_way_to_leader())
     }
@@ -418,7 +418,7 @@ impl Diagnosis {
 
     /// True if this node is a leader that hears no quorum, or a follower that hears no leader.
     pub(crate) fn is_leaderless(&self, view: &CoreView) -> bool {
-        let limit = SILENCE_MIN.max(self.shared.lease() * 2);
+        let limit = LEADERLESS_MIN.max(self.shared.lease() * 2);
         if self.began.elapsed() < limit {
             return false;
         }
@@ -436,7 +436,7 @@ impl Diagnosis {
                 "{NO_LEADER} is known here: this node cannot follow one while its disk is stalled"
             );
         }
-        let voters = self.contacts.voices(view);
+        let voters = self.contacts.voter_pings(view);
         if voters.is_empty() {
             return format!("{NO_LEADER}: this node belongs to no cluster yet");
         }

@@ -20,8 +20,8 @@ struct CopyAge {
     awaited: Option<(u64, Instant)>,
     /// Everything that was known to be committed at this time is applied on this node. The age of
     /// the copy counts from this time.
-    level_at: Option<Instant>,
-    first_level_at: Option<Instant>,
+    caught_up_at: Option<Instant>,
+    first_caught_up_at: Option<Instant>,
 }
 
 impl CopyAge {
@@ -30,17 +30,17 @@ impl CopyAge {
     fn is_too_old(&mut self, applied: u64, committed: u64, now: Instant) -> bool {
         if applied >= committed {
             self.awaited = None;
-            self.level_at = Some(now);
+            self.caught_up_at = Some(now);
         } else {
             if let Some((_, at)) = self.awaited.take_if(|(index, _)| *index <= applied) {
-                self.level_at = Some(at);
+                self.caught_up_at = Some(at);
             }
             self.awaited.get_or_insert((committed, now));
         }
-        if self.level_at.is_some() {
-            self.first_level_at.get_or_insert(now);
+        if self.caught_up_at.is_some() {
+            self.first_caught_up_at.get_or_insert(now);
         }
-        self.level_at.is_none_or(|at| now - at > BEHIND_MAX)
+        self.caught_up_at.is_none_or(|at| now - at > BEHIND_MAX)
     }
 }
 
@@ -57,7 +57,7 @@ impl Lag {
     /// Compares the copy with the commits. Returns the time since it first caught up, if it has.
     pub(super) fn check(&self) -> Option<Duration> {
         self.entries_behind();
-        self.copy_age.lock().first_level_at.map(|at| at.elapsed())
+        self.copy_age.lock().first_caught_up_at.map(|at| at.elapsed())
     }
 
     pub(super) fn why_just_started(&self) -> Option<String> {

@@ -15,7 +15,7 @@ use quire_base::quorum::Reachability;
 pub(crate) struct Outage {
     /// The address of each voter, or of each founder of a new cluster, with the result of its last
     /// ping.
-    pub voices: Vec<(String, Reachability)>,
+    pub pings: Vec<(String, Reachability)>,
     /// So many of them must run.
     pub needed: usize,
 }
@@ -23,29 +23,29 @@ pub(crate) struct Outage {
 impl Outage {
     /// A new cluster needs all its founders. But one that fails in another way than by a refusal
     /// may belong to a running cluster, which this empty node has not found.
-    pub(super) fn of_founders(voices: Vec<(String, Reachability)>) -> Outage {
+    pub(super) fn of_founders(pings: Vec<(String, Reachability)>) -> Outage {
         let known = [Reachability::Answers, Outage::refusal()];
-        let is_new = voices.iter().all(|(_, voice)| known.contains(voice));
-        Outage { needed: if is_new { voices.len() } else { 0 }, voices }
+        let is_new = pings.iter().all(|(_, ping)| known.contains(ping));
+        Outage { needed: if is_new { pings.len() } else { 0 }, pings }
     }
 
     fn refusal() -> Reachability {
-        Reachability::Silent(REFUSED.to_owned())
+        Reachability::Unreachable(REFUSED.to_owned())
     }
 
     /// True if too many members are down, so that the restart of any member costs nothing.
     pub(crate) fn needs_restarts(&self) -> bool {
-        let down = self.voices.iter().filter(|(_, voice)| *voice == Outage::refusal()).count();
-        self.voices.len() - down < self.needed
+        let down = self.pings.iter().filter(|(_, ping)| *ping == Outage::refusal()).count();
+        self.pings.len() - down < self.needed
     }
 
     /// Returns the end of the probe's answer, if the unreachable members are pods. Kubernetes
     /// replaces no pod while an updated one is not ready.
     pub(crate) fn advice_for_kubernetes(&self) -> Option<String> {
-        let silent = self.voices.iter().filter(|(_, voice)| *voice != Reachability::Answers);
+        let unreachable = self.pings.iter().filter(|(_, ping)| *ping != Reachability::Answers);
         let mut pods = String::new();
         let mut namespace = None;
-        for (address, _) in silent {
+        for (address, _) in unreachable {
             let labels = Vec::from_iter(address::host(address::for_members(address)).split('.'));
             if let [pod, _, of, "svc", ..] = labels[..] {
                 namespace = Some(of);
@@ -63,15 +63,15 @@ mod tests {
 
     /// `a` answers, `r` refuses, and `n` has no address.
     fn outage(letters: &str, needed: usize) -> Outage {
-        let voice = |(number, letter)| {
-            let voice = match letter {
+        let ping = |(number, letter)| {
+            let ping = match letter {
                 'a' => Reachability::Answers,
                 'r' => Outage::refusal(),
-                _ => Reachability::Silent("has no address".to_owned()),
+                _ => Reachability::Unreachable("has no address".to_owned()),
             };
-            (format!("db-{number}.db-members.shop.svc.cluster.local:9001"), voice)
+            (format!("db-{number}.db-members.shop.svc.cluster.local:9001"), ping)
         };
-        Outage { voices: letters.chars().enumerate().map(voice).collect(), needed }
+        Outage { pings: letters.chars().enumerate().map(ping).collect(), needed }
     }
 
     #[test]
@@ -92,7 +92,7 @@ mod tests {
         for (letters, goes_on) in
             [("ra", true), ("rr", true), ("aa", false), ("rn", false), ("", false)]
         {
-            let founders = Outage::of_founders(outage(letters, 0).voices);
+            let founders = Outage::of_founders(outage(letters, 0).pings);
             assert_eq!(founders.needs_restarts(), goes_on, "{letters}");
         }
     }
@@ -102,7 +102,7 @@ mod tests {
         let advice = outage("nna", 2).advice_for_kubernetes().unwrap();
         assert!(advice.ends_with("`kubectl delete pod --namespace shop db-0 db-1`"), "{advice}");
         let servers =
-            Outage { voices: vec![("db1:9001".to_owned(), Outage::refusal())], needed: 1 };
+            Outage { pings: vec![("db1:9001".to_owned(), Outage::refusal())], needed: 1 };
         assert_eq!(servers.advice_for_kubernetes(), None);
     }
 }

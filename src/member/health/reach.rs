@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::contacts::trouble;
 use crate::member::{Leader, Shared};
 use crate::raft::calls::CallError;
-use crate::raft::messages::{PeerRefusal, Question};
+use crate::raft::messages::{PeerRefusal, PeerQuestion};
 use quire_base::codec::Reader;
 use quire_base::{MemberInfo, NodeId, address, quorum};
 
@@ -32,27 +32,27 @@ const PATIENCE_LEASES: u32 = 6;
 const DIAL_PAUSE: Duration = Duration::from_millis(250);
 
 /// A leader does not wait for the answer of a member that has been unresponsive for this long.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(1);
 
 /// What a member has said about its attempt to dial another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Report {
+enum DialReport {
     Dialed,
     Failed(String),
     CannotTell,
 }
 
 /// Returns how the dials have failed, if each of `reports` is a failure.
-fn common_failure(reports: &[Report]) -> Option<&str> {
+fn common_failure(reports: &[DialReport]) -> Option<&str> {
     match reports.first()? {
-        Report::Failed(how) if reports.iter().all(|it| matches!(it, Report::Failed(_))) => {
+        DialReport::Failed(how) if reports.iter().all(|it| matches!(it, DialReport::Failed(_))) => {
             Some(how)
         }
         _ => None,
     }
 }
 
-pub(crate) struct Reach {
+pub(crate) struct DialCheck {
     shared: Arc<Shared>,
     leader: Arc<Leader>,
     /// How the other voters fail to dial this member.
@@ -61,9 +61,9 @@ pub(crate) struct Reach {
     missed_leader: Mutex<Option<(NodeId, String)>>,
 }
 
-impl Reach {
-    pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>) -> Arc<Reach> {
-        Arc::new(Reach {
+impl DialCheck {
+    pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>) -> Arc<DialCheck> {
+        Arc::new(DialCheck {
             shared,
             leader,
             undialable: Mutex::default(),
@@ -89,7 +89,7 @@ impl Reach {
     }
 
     pub(super) fn why_undialable(&self) -> Option<String> {
-        let how = self.undialable.lock().clone().filter(|_| self.has_doubt())?;
+        let how = self.undialable.lock().clone().filter(|_| self.may_be_undialable())?;
         Some(format!(
             "no other voter can connect to it: {how}. Check its --address, its --listen and the \
              firewall"
@@ -103,7 +103,7 @@ impl Reach {
         is_followed.then(|| format!("it hears the leader, but cannot connect to it: {how}"))
     }
 
-    /// Answers [`Question::Dial`].
+    /// Answers [`PeerQuestion::Dial`].
     pub(crate) async fn answer_dial(
         &self,
         from: NodeId,
@@ -125,7 +125,7 @@ impl Reach {
     }
 
     /// False for a follower that hears its leader, because that proves that it can be dialed.
-    fn has_doubt(&self) -> bool {
+    fn may_be_undialable(&self) -> bool {
         self.shared.core.leads_in().is_some() || self.shared.core.is_cut_off()
     }
 
@@ -152,35 +152,35 @@ impl Reach {
     }
 
     /// Has `member` dial `target`. Returns `None` if it does not answer.
-    async fn ask_to_dial(&self, member: &MemberInfo, target: NodeId) -> Option<Report> {
+    async fn ask_to_dial(&self, member: &MemberInfo, target: NodeId) -> Option<DialReport> {
         let body = Bytes::copy_from_slice(&target.to_le_bytes());
-        let limit = self.patience() + SILENCE_MAX;
+        let limit = self.patience() + UNRESPONSIVE_AFTER;
         let network = &self.shared.network;
-        match network.call(member.id, &member.address, Question::Dial, body, limit).await {
-            Ok(how) if how.is_empty() => Some(Report::Dialed),
-            Ok(how) => Some(Report::Failed(how.escape_ascii().to_string())),
-            Err(CallError::Refused(_)) => Some(Report::CannotTell),
+        match network.call(member.id, &member.address, PeerQuestion::Dial, body, limit).await {
+            Ok(how) if how.is_empty() => Some(DialReport::Dialed),
+            Ok(how) => Some(DialReport::Failed(how.escape_ascii().to_string())),
+            Err(CallError::Refused(_)) => Some(DialReport::CannotTell),
             Err(_) => None,
         }
     }
 
     /// Returns the other members, without those that this leader knows to be absent.
     fn others_present(&self) -> Vec<MemberInfo> {
-        let silences = self.shared.core.silences();
-        let is_absent = |silence: &Option<Duration>| silence.is_none_or(|it| it > SILENCE_MAX);
+        let unheard = self.shared.core.answer_ages();
+        let is_absent = |unheard_for: &Option<Duration>| unheard_for.is_none_or(|it| it > UNRESPONSIVE_AFTER);
         let mut others = self.shared.others();
-        others.retain(|member| !silences.get(&member.id).is_some_and(is_absent));
+        others.retain(|member| !unheard.get(&member.id).is_some_and(is_absent));
         others
     }
 
     /// Returns how the other voters fail to dial this member, if they all do. The remaining members
     /// are asked too, so that each learns if it reaches its leader.
     async fn check_own_address(&self) -> Option<String> {
-        let others = self.has_doubt().then(|| self.others_present())?;
+        let others = self.may_be_undialable().then(|| self.others_present())?;
         let ask = async |member: &MemberInfo| {
             self.ask_to_dial(member, self.shared.id).await.filter(|_| member.votes())
         };
-        let reports: Vec<Report> =
+        let reports: Vec<DialReport> =
             join_all(others.iter().map(ask)).await.into_iter().flatten().collect();
         common_failure(&reports).map(str::to_owned)
     }
@@ -217,7 +217,7 @@ impl Reach {
                 self.ask_to_dial(asked, candidate.id).await
             };
             let (there, back) = join(self.ask_to_dial(candidate, voter), back).await;
-            there == Some(Report::Dialed) && !matches!(back, Some(Report::Failed(_)))
+            there == Some(DialReport::Dialed) && !matches!(back, Some(DialReport::Failed(_)))
         };
         let voters = self.shared.voters();
         let needed = quorum::votes_needed(voters.len()) - 1;
@@ -234,10 +234,10 @@ mod tests {
 
     #[test]
     fn only_reported_failures_count() {
-        let failed = || Report::Failed("refused".to_owned());
+        let failed = || DialReport::Failed("refused".to_owned());
         assert_eq!(common_failure(&[failed(), failed()]), Some("refused"));
-        assert_eq!(common_failure(&[failed(), Report::Dialed]), None);
-        assert_eq!(common_failure(&[failed(), Report::CannotTell]), None);
+        assert_eq!(common_failure(&[failed(), DialReport::Dialed]), None);
+        assert_eq!(common_failure(&[failed(), DialReport::CannotTell]), None);
         assert_eq!(common_failure(&[]), None);
     }
 }

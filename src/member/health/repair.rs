@@ -22,12 +22,12 @@ use parking_lot::Mutex;
 
 use super::diagnosis::Diagnosis;
 use crate::member::{Leader, Shared};
-use crate::raft::messages::{PeerRefusal, Question};
+use crate::raft::messages::{PeerRefusal, PeerQuestion};
 use crate::raft::snapshot::{DatabaseOffer, PageRange};
-use crate::raft::view::{described_of, offer_of, ranges};
+use crate::raft::view::{description_of, offer_of, ranges};
 use quire_base::codec::Reader;
 use quire_base::{DatabaseId, MemberInfo, NodeId, limits};
-use quire_store::pages::{DatabaseDescription, Incoming, PageNo, PagesError, Scope, Store, View};
+use quire_store::pages::{DatabaseDescription, IncomingTransfer, PageNo, PagesError, TransferScope, Store, CatalogView};
 
 /// Interval between two checks of the databases.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -50,18 +50,18 @@ pub(crate) struct Repair {
     shared: Arc<Shared>,
     leader: Arc<Leader>,
     diagnosis: Arc<Diagnosis>,
-    lending: Mutex<Lending>,
+    lending: Mutex<LentViews>,
 }
 
 /// Views that this member keeps for the repairs of other members.
 #[derive(Default)]
-struct Lending {
+struct LentViews {
     count: u64,
-    views: BTreeMap<u64, Lent>,
+    views: BTreeMap<u64, LentView>,
 }
 
-struct Lent {
-    view: Arc<View>,
+struct LentView {
+    view: Arc<CatalogView>,
     database: DatabaseId,
     used: Duration,
 }
@@ -87,15 +87,15 @@ impl Repair {
 
     pub(crate) async fn answer_repair(
         &self,
-        question: Question,
+        question: PeerQuestion,
         body: &Bytes,
     ) -> Result<Bytes, PeerRefusal> {
         let mut reader = Reader::new(body);
-        if question == Question::View {
+        if question == PeerQuestion::View {
             let database = reader.u64().map_err(PeerRefusal::new)?;
             return self.lend(database).await;
         }
-        if question == Question::Page {
+        if question == PeerQuestion::Page {
             return self.piece(reader).await;
         }
         let number = reader.u64().map_err(PeerRefusal::new)?;
@@ -104,14 +104,14 @@ impl Repair {
         let (view, database) = self.lent(number)?;
         let work = move || {
             let viewed = view.by_id(database).ok_or(PeerRefusal::new("no such view"))?;
-            let described = viewed.described();
+            let described = viewed.description();
             let end = u64::from(first) + u64::from(count);
-            let exist = end <= u64::from(described.folded.point.page_count) + 1;
+            let exist = end <= u64::from(described.position.point.page_count) + 1;
             let bytes = u64::from(count) * described.page_size as u64;
             if first == 0 || !exist || count > limits::SNAPSHOT_HASHES_MAX {
                 return Err(PeerRefusal::new("the view does not have these pages"));
             }
-            if question == Question::Hashes {
+            if question == PeerQuestion::Hashes {
                 let hashes = viewed.hashes(first, count).map_err(PeerRefusal::new)?;
                 return Ok(hashes.iter().flat_map(|hash| hash.to_le_bytes()).collect());
             }
@@ -149,7 +149,7 @@ impl Repair {
             self.offload(move || catalog.view(Some(database))).await.map_err(PeerRefusal::new)?;
         let viewed =
             view.by_id(database).ok_or(PeerRefusal::new("there is no such database here"))?;
-        let offer = offer_of(viewed.described(), None);
+        let offer = offer_of(viewed.description(), None);
         let index = view.applied().last.map_or(0, |last| last.index);
         let mut lending = self.lending.lock();
         if lending.views.len() >= limits::REPAIR_VIEWS_MAX {
@@ -158,13 +158,13 @@ impl Repair {
         lending.count += 1;
         let number = lending.count;
         let used = self.shared.now();
-        lending.views.insert(number, Lent { view: Arc::new(view), database, used });
+        lending.views.insert(number, LentView { view: Arc::new(view), database, used });
         let view = [number, index].map(u64::to_le_bytes);
         let size = [offer.page_bytes, offer.page_count].map(u32::to_le_bytes);
         Ok([view.as_flattened(), size.as_flattened(), &offer.about].concat().into())
     }
 
-    fn lent(&self, number: u64) -> Result<(Arc<View>, DatabaseId), PeerRefusal> {
+    fn lent(&self, number: u64) -> Result<(Arc<CatalogView>, DatabaseId), PeerRefusal> {
         let mut lending = self.lending.lock();
         let lent =
             lending.views.get_mut(&number).ok_or(PeerRefusal::new("this view has expired"))?;
@@ -174,7 +174,7 @@ impl Repair {
 
     fn forget_idle_views(&self) {
         let now = self.shared.now();
-        let recent = |lent: &Lent| now.saturating_sub(lent.used) < limits::REPAIR_VIEW_IDLE_MAX;
+        let recent = |lent: &LentView| now.saturating_sub(lent.used) < limits::REPAIR_VIEW_IDLE_MAX;
         self.lending.lock().views.retain(|_, lent| recent(lent));
     }
 }
@@ -241,10 +241,10 @@ impl RepairTask {
         if repair.shared.now() < self.compare_after {
             return;
         }
-        for store in repair.shared.catalog.changed().iter().filter(|store| store.take_doubt()) {
+        for store in repair.shared.catalog.changed().iter().filter(|store| store.take_maybe_diverged()) {
             let compared = tokio::time::timeout(COMPARE_MAX, repair.compare_with_leader(store));
             if !matches!(compared.await, Ok(Some(()))) {
-                store.note_doubt();
+                store.mark_maybe_diverged();
                 self.compare_after = repair.shared.now() + COMPARE_PAUSE;
                 return;
             }
@@ -327,11 +327,11 @@ impl Repair {
         if id == self.shared.id {
             return Some(());
         }
-        let leaders = self.borrow_view(store, id, &address).await.ok()?.1.folded;
-        self.shared.core.wait_applied(leaders.place.index, COMPARE_MAX).await.then_some(())?;
+        let leaders = self.borrow_view(store, id, &address).await.ok()?.1.position;
+        self.shared.core.wait_applied(leaders.log_position.index, COMPARE_MAX).await.then_some(())?;
         let store = store.clone();
         let compare = move || {
-            if store.place() < leaders.place && store.damage().is_none() && !store.is_retired() {
+            if store.log_position() < leaders.log_position && store.damage().is_none() && !store.is_retired() {
                 store.set_damaged(format!(
                     "it differs from the leader's copy, and cannot apply version {}",
                     leaders.point.version
@@ -368,7 +368,7 @@ impl Repair {
         }
         // All copies may be damaged, but in different pages. Collects the pages one by one.
         if !members.is_empty() {
-            let (described, store) = (store.described(), store.clone());
+            let (described, store) = (store.description(), store.clone());
             return match self.fetch(&PageSource::Pieces { store, members }, described).await {
                 Ok(repaired) => self.readmit(&repaired).await,
                 Err(error) => Err(format!("{why}; and {error}")),
@@ -406,7 +406,7 @@ impl Repair {
     ) -> Result<Arc<Store>, String> {
         let (source, described) = self.borrow_view(store, id, address).await?;
         tracing::info!(database = %store.name(), from = id,
-            version = described.folded.point.version,
+            version = described.position.point.version,
             "comparing the damaged copy with another member's");
         self.fetch(&source, described).await
     }
@@ -418,7 +418,7 @@ impl Repair {
         address: &str,
     ) -> Result<(PageSource, DatabaseDescription), String> {
         let body = Bytes::copy_from_slice(&store.id().to_le_bytes());
-        let answer = self.ask(id, address, Question::View, body).await?;
+        let answer = self.ask(id, address, PeerQuestion::View, body).await?;
         let mut reader = Reader::new(&answer);
         let malformed = |error: quire_base::codec::Malformed| error.to_string();
         let (view, index) = (reader.u64().map_err(malformed)?, reader.u64().map_err(malformed)?);
@@ -426,7 +426,7 @@ impl Repair {
         let page_count = reader.u32().map_err(malformed)?;
         let about = Bytes::copy_from_slice(reader.rest());
         let offer = DatabaseOffer { id: store.id(), page_bytes, page_count, about };
-        let (described, _) = described_of(&offer).map_err(|error| error.to_string())?;
+        let (described, _) = description_of(&offer).map_err(|error| error.to_string())?;
         if described.page_size != store.page_size() {
             return Err("its database with this id has another page size".to_owned());
         }
@@ -438,16 +438,16 @@ impl Repair {
         Ok((PageSource::View { id, address: address.to_owned(), view }, described))
     }
 
-    /// Builds the copy `described` from local and fetched pages, and installs it.
+    /// Builds the copy `description` from local and fetched pages, and installs it.
     async fn fetch(
         &self,
         source: &PageSource,
         described: DatabaseDescription,
     ) -> Result<Arc<Store>, String> {
         let (catalog, of) = (self.shared.catalog.clone(), described.clone());
-        let begin = move || Incoming::begin(&catalog, Scope::Part, vec![of]);
+        let begin = move || IncomingTransfer::begin(&catalog, TransferScope::Part, vec![of]);
         let mut incoming = self.offload(begin).await?;
-        let (id, count) = (described.id, described.folded.point.page_count);
+        let (id, count) = (described.id, described.position.point.page_count);
         let step = limits::SNAPSHOT_HASHES_MAX;
         for block in 0..count.div_ceil(step) {
             let first = block * step + 1;
@@ -480,7 +480,7 @@ impl Repair {
                 return self.offload(move || store.base_hashes(first, count)).await;
             }
         };
-        let answer = self.ask(id, address, Question::Hashes, pages_of(view, range)).await?;
+        let answer = self.ask(id, address, PeerQuestion::Hashes, pages_of(view, range)).await?;
         let (hashes, rest) = answer.as_chunks::<16>();
         if !rest.is_empty() || hashes.len() != count as usize {
             return Err("received a wrong number of page hashes".to_owned());
@@ -494,8 +494,8 @@ impl Repair {
         described: &DatabaseDescription,
         range: PageRange,
         hashes: &[u128],
-        mut incoming: Incoming,
-    ) -> Result<Incoming, String> {
+        mut incoming: IncomingTransfer,
+    ) -> Result<IncomingTransfer, String> {
         let DatabaseDescription { id, page_size, .. } = *described;
         let pages_max = match source {
             PageSource::View { .. } => limits::SNAPSHOT_CHUNK_BYTES_MAX / page_size,
@@ -507,7 +507,7 @@ impl Repair {
             let raw = match source {
                 PageSource::View { id, address, view } => {
                     let pages = pages_of(*view, PageRange { first, count });
-                    let answer = self.ask(*id, address, Question::Pages, pages).await?;
+                    let answer = self.ask(*id, address, PeerQuestion::Pages, pages).await?;
                     let raw = lz4_flex::block::decompress(&answer, count as usize * page_size);
                     raw.map_err(|error| error.to_string())?.into()
                 }
@@ -518,7 +518,7 @@ impl Repair {
             if raw.len() != count as usize * page_size {
                 return Err("received a wrong number of page bytes".to_owned());
             }
-            let receive = move |incoming: &mut Incoming| incoming.receive(id, first, &raw);
+            let receive = move |incoming: &mut IncomingTransfer| incoming.receive(id, first, &raw);
             (incoming, ()) = self.step(incoming, receive).await?;
             first += count;
         }
@@ -536,7 +536,7 @@ impl Repair {
         let body = [&database.to_le_bytes()[..], &page.to_le_bytes(), &hash.to_le_bytes()];
         let body = Bytes::from(body.concat());
         for member in members {
-            let asked = self.ask(member.id, &member.address, Question::Page, body.clone()).await;
+            let asked = self.ask(member.id, &member.address, PeerQuestion::Page, body.clone()).await;
             if let Some(content) = asked.ok().filter(|content| !content.is_empty()) {
                 return Ok(content);
             }
@@ -548,7 +548,7 @@ impl Repair {
         &self,
         id: NodeId,
         address: &str,
-        question: Question,
+        question: PeerQuestion,
         body: Bytes,
     ) -> Result<Bytes, String> {
         let answer =
@@ -559,9 +559,9 @@ impl Repair {
     /// Runs `work` on the incoming copy, on a thread that may block.
     async fn step<T: Send + 'static>(
         &self,
-        mut incoming: Incoming,
-        work: impl FnOnce(&mut Incoming) -> Result<T, PagesError> + Send + 'static,
-    ) -> Result<(Incoming, T), String> {
+        mut incoming: IncomingTransfer,
+        work: impl FnOnce(&mut IncomingTransfer) -> Result<T, PagesError> + Send + 'static,
+    ) -> Result<(IncomingTransfer, T), String> {
         let step = move || work(&mut incoming).map(|result| (incoming, result));
         self.offload(step).await
     }

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use crate::member::disk_inquiry::{ANSWER_MAX, DiskState};
 use crate::member::disk_watch::{STALL_AFTER, TICK};
 use crate::member::leader::handover::TRANSFER_MAX;
-use crate::member::{Concern, Leader, Shared};
+use crate::member::{Alarm, Leader, Shared};
 use quire_base::{NodeId, quorum};
 
 /// Time for which another member's report of its stall counts.
@@ -139,11 +139,11 @@ impl Stalls {
 
             // The stalled member may be unable to log this itself, if its log file is on that disk.
             if let Some(text) = &warning
-                && warning != self.shared.concerns.text(Concern::MemberDisks)
+                && warning != self.shared.alarms.text(Alarm::MemberDisks)
             {
                 tracing::warn!("{text}");
             }
-            self.shared.concerns.report(Concern::MemberDisks, warning);
+            self.shared.alarms.report(Alarm::MemberDisks, warning);
         }
     }
 

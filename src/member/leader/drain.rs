@@ -23,7 +23,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
-pub(super) struct Transactions {
+pub(super) struct TransactionDrain {
     /// Each BEGIN passes this lock as a reader. A drain holds it as the writer.
     entrance: RwLock<()>,
     open: Arc<AtomicUsize>,
@@ -59,7 +59,7 @@ impl Member {
             return None;
         }
 
-        let Transactions { entrance, open } = &self.leader.transactions;
+        let TransactionDrain { entrance, open } = &self.leader.transactions;
         let closed = entrance.write().await;
         let began = Instant::now();
         let mut last_end = began;

@@ -10,7 +10,7 @@ use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
 use super::Leader;
-use crate::member::description::Description;
+use crate::member::description::MemberDescription;
 use crate::member::disk_inquiry::DiskState;
 use crate::raft::ChangeFailure;
 use quire_base::NodeId;
@@ -53,7 +53,7 @@ impl Leader {
             Some("the disk of this node is stalled")
         } else if self.lease.check().is_err() {
             Some("this node restarted a moment ago")
-        } else if !self.shared.network.promises().trust().is_sure() {
+        } else if !self.shared.network.high_water_marks().trust().is_verified() {
             Some("this node has started from a copy that is not verified yet")
         } else {
             None
@@ -143,7 +143,7 @@ impl Leader {
 
     /// Asks a member for its description. It may lead only if its disk passes a test now: an idle
     /// member notices a stall late. It must also answer on a new connection, as clients need one.
-    async fn examine(&self, id: NodeId) -> (NodeId, Option<Description>) {
+    async fn examine(&self, id: NodeId) -> (NodeId, Option<MemberDescription>) {
         let described = async { self.shared.describe_anew(id).await.ok_or(()) };
         let disk = async { Ok(self.shared.ask_about_disk(id).await) };
         let Ok((mut description, disk)) = try_join(described, disk).await else {
@@ -170,23 +170,23 @@ impl Leader {
         loop {
             let ask = |id: &NodeId| self.examine(*id);
             let mut answers: FuturesOrdered<_> = candidates.iter().map(ask).collect();
-            let (mut silent, mut fit, mut behind) = (Vec::new(), None, None);
+            let (mut unreachable, mut fit, mut behind) = (Vec::new(), None, None);
             let lags = self.shared.core.lags();
             while let Some((id, answer)) = answers.next().await {
                 match answer {
                     Some(_) if lags.get(&id).is_none_or(|lag| *lag > SUCCESSOR_LAG_MAX) => {
                         behind = lags.get(&id).map(|lag| (id, *lag)).or(behind);
                     }
-                    Some(Description { may_lead: true, lets_in: true, .. }) => return Ok(id),
-                    Some(Description { may_lead: true, .. }) => fit = fit.or(Some(id)),
+                    Some(MemberDescription { may_lead: true, admits_clients: true, .. }) => return Ok(id),
+                    Some(MemberDescription { may_lead: true, .. }) => fit = fit.or(Some(id)),
                     Some(_) => {}
-                    None => silent.push(id),
+                    None => unreachable.push(id),
                 }
             }
             if let Some(fit) = fit {
                 return Ok(fit);
             }
-            if silent.len() == candidates.len() {
+            if unreachable.len() == candidates.len() {
                 return Err(format!(
                     "none of the voters {candidates:?} answers: leadership stays here"
                 ));
@@ -209,7 +209,7 @@ impl Leader {
     /// Pauses writes, waits until `to` has all log entries, and hands leadership to `to`. Returns
     /// true if this node stopped leading. The wait and the transfer may each take `limit`.
     pub(crate) async fn hand_over(&self, to: NodeId, limit: Duration) -> bool {
-        if tokio::time::timeout(limit, self.bring_level(to)).await != Ok(true) {
+        if tokio::time::timeout(limit, self.pause_until_caught_up(to)).await != Ok(true) {
             return false;
         }
 
@@ -232,7 +232,7 @@ impl Leader {
     }
 
     /// Pauses writes, and waits until `to` has all log entries. Returns false if `to` is lost.
-    async fn bring_level(&self, to: NodeId) -> bool {
+    async fn pause_until_caught_up(&self, to: NodeId) -> bool {
         if self.shared.disk_watch.is_stalled() {
             // Writes that are still pending then end as after any other loss of leadership.
             let _ = tokio::time::timeout(STALLED_WRITES_MAX, self.pause_writes()).await;
@@ -244,7 +244,7 @@ impl Leader {
         // Writes are paused, so they must not wait for a member that has died.
         tokio::select! {
             biased;
-            () = self.shared.core.wait_level(to) => true,
+            () = self.shared.core.wait_caught_up(to) => true,
             () = self.wait_until_lost(to) => false,
         }
     }
@@ -273,7 +273,7 @@ impl Leader {
             }
         });
         let stores = self.shared.catalog.all();
-        self.closed_again(stores.clone()).await;
+        self.close_if_paused(stores.clone()).await;
         for store in stores {
             if store.damage().is_some() {
                 // A damaged store applies nothing, so the wait would not end.

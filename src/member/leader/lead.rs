@@ -63,7 +63,7 @@ impl Leader {
             return false;
         }
         if self.leadership.borrow().open_term == Some(view.term) {
-            self.note_members(view);
+            self.publish_members(view);
             if self.are_slots_open(view.term).await {
                 return false;
             }
@@ -105,7 +105,7 @@ impl Leader {
         let open_new = move |stores: &[Arc<Store>]| stores.iter().all(|store| store.open_new(term));
         let is_open = stores.iter().all(|store| store.open_term() == Some(term))
             || self.change_slots(stores.clone(), open_new).await;
-        self.closed_again(stores).await || is_open
+        self.close_if_paused(stores).await || is_open
     }
 
     /// Opens the slots in `term`. All earlier log entries must be applied.
@@ -115,7 +115,7 @@ impl Leader {
         }
         let stores = self.shared.catalog.all();
         let opened = self.change_each(stores.clone(), move |store| _ = store.open_slot(term));
-        if !opened.await || self.closed_again(stores).await {
+        if !opened.await || self.close_if_paused(stores).await {
             return;
         }
         let now_ms = quire_base::millis(self.shared.now());
@@ -176,7 +176,7 @@ impl Leader {
         }
     }
 
-    fn note_members(&self, view: &CoreView) {
+    fn publish_members(&self, view: &CoreView) {
         self.leadership.send_if_modified(|now| {
             let changed = now.members != view.members;
             now.members.clone_from(&view.members);
@@ -206,7 +206,7 @@ impl Leader {
 
     /// If writes are paused, closes the slots of `stores` and returns true. Every function that
     /// opens slots calls this afterwards, because a pause may have begun while it opened them.
-    pub(crate) async fn closed_again(&self, stores: Vec<Arc<Store>>) -> bool {
+    pub(crate) async fn close_if_paused(&self, stores: Vec<Arc<Store>>) -> bool {
         let paused = self.paused.load(Ordering::Acquire);
         if paused {
             self.change_each(stores, |store| store.close_slot()).await;

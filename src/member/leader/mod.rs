@@ -16,10 +16,10 @@ use tokio::sync::{Notify, watch};
 
 use super::{Failure, Shared};
 use crate::raft::lease::LeaseGuard;
-use crate::raft::{ChangeFailure, Command, Outcome, WriteFailure, command};
+use crate::raft::{ChangeFailure, Command, CommandOutcome, WriteFailure, command};
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::{MemberInfo, NodeId, Worker};
-use stamps::{Stamp, next_stamp};
+use stamps::{LogTimestamp, next_stamp};
 
 pub(crate) use stamps::STAMP_LEAD_MAX_MS;
 
@@ -54,8 +54,8 @@ pub(crate) struct Leader {
     lease: Arc<LeaseGuard>,
     has_damaged_copy: AtomicBool,
     /// Locked until a new stamp is in the log, so that no entry relies on it earlier.
-    last_stamp: tokio::sync::Mutex<Option<Stamp>>,
-    transactions: drain::Transactions,
+    last_stamp: tokio::sync::Mutex<Option<LogTimestamp>>,
+    transactions: drain::TransactionDrain,
     /// A handover takes this lock for writing before it pauses writes. So a read lock delays it.
     handover: tokio::sync::RwLock<()>,
 }
@@ -80,7 +80,7 @@ impl Leader {
             lease,
             has_damaged_copy: AtomicBool::new(false),
             last_stamp: tokio::sync::Mutex::default(),
-            transactions: drain::Transactions::default(),
+            transactions: drain::TransactionDrain::default(),
             handover: tokio::sync::RwLock::default(),
         })
     }
@@ -139,7 +139,7 @@ impl Leader {
     }
 
     /// Appends a command that is not a delta and waits until it is applied.
-    pub(crate) async fn propose(&self, command: Command, term: u64) -> Result<Outcome, Failure> {
+    pub(crate) async fn propose(&self, command: Command, term: u64) -> Result<CommandOutcome, Failure> {
         self.stamp(term).await;
         let written = self.shared.core.write(command, term).await;
         let applied = async { written?.applied().await };

@@ -19,10 +19,10 @@ use tokio::task::JoinHandle;
 
 use super::Leader;
 use crate::raft::command::DELTA_OVERHEAD_BYTES;
-use crate::raft::core::Written;
+use crate::raft::core::PendingWrite;
 use crate::raft::{Command, WriteFailure, command};
 use quire_base::{DeltaId, limits};
-use quire_store::pages::{Outgoing, Part, Store};
+use quire_store::pages::{OutgoingDelta, DeltaPart, Store};
 
 struct Proposal {
     store: Arc<Store>,
@@ -33,11 +33,11 @@ struct Proposal {
     in_flight: Option<OwnedSemaphorePermit>,
 }
 
-type Proposed = (Result<Written, WriteFailure>, Proposal);
+type ProposalResult = (Result<PendingWrite, WriteFailure>, Proposal);
 
 struct Proposer {
     leader: Arc<Leader>,
-    sender: mpsc::Sender<Proposed>,
+    sender: mpsc::Sender<ProposalResult>,
     parts: Arc<Semaphore>,
     /// Index of the database that came first in the last round.
     turn: usize,
@@ -81,7 +81,7 @@ impl Proposer {
                 // If too many parts are in flight, skips this database for now. `watch_proposals`
                 // wakes the proposer again when one of these parts has been applied or has failed.
                 let Ok(permit) = self.parts.clone().try_acquire_owned() else {
-                    store.note_outgoing();
+                    store.mark_outgoing();
                     continue;
                 };
                 Some(permit)
@@ -108,7 +108,7 @@ impl Proposer {
             };
 
             if store.has_outgoing() {
-                store.note_outgoing();
+                store.mark_outgoing();
             }
             let proposal = Proposal { store, ids, at, in_flight };
             if self.sender.send((written, proposal)).await.is_err() {
@@ -122,7 +122,7 @@ impl Proposer {
     async fn entry(
         &self,
         store: &Arc<Store>,
-        first: Outgoing,
+        first: OutgoingDelta,
     ) -> (std::io::Result<Command>, Vec<DeltaId>) {
         match first.part {
             None => {
@@ -134,7 +134,7 @@ impl Proposer {
                 let read = move || {
                     let bytes = parts.read(number)?;
                     let last = number + 1 == parts.count();
-                    Ok(command::part(&Part { database, id, number, last, bytes: &bytes }))
+                    Ok(command::part(&DeltaPart { database, id, number, last, bytes: &bytes }))
                 };
                 let command = self.leader.shared.env.executor.blocking(read).await;
                 let stopping = || Err(std::io::Error::other("the node is stopping"));
@@ -163,7 +163,7 @@ impl Proposer {
 
 /// Collects `first` and the small deltas after it for one entry, until their total size reaches
 /// [`limits::ENTRY_GATHERED_BYTES`]. The last delta may bring the total above that size.
-fn gather(store: &Arc<Store>, first: Outgoing) -> (Vec<Bytes>, Vec<DeltaId>) {
+fn gather(store: &Arc<Store>, first: OutgoingDelta) -> (Vec<Bytes>, Vec<DeltaId>) {
     let mut size = first.bytes.len() + DELTA_OVERHEAD_BYTES;
     let (mut bytes, mut ids) = (vec![first.bytes], vec![first.id]);
     while size < limits::ENTRY_GATHERED_BYTES
@@ -179,7 +179,7 @@ fn gather(store: &Arc<Store>, first: Outgoing) -> (Vec<Bytes>, Vec<DeltaId>) {
 
 /// Handles the outcomes of proposals in order. A failure rewinds the database. A success is not
 /// reported here: the state machine reports it when it applies the entry.
-async fn watch_proposals(leader: Arc<Leader>, mut receiver: mpsc::Receiver<Proposed>) {
+async fn watch_proposals(leader: Arc<Leader>, mut receiver: mpsc::Receiver<ProposalResult>) {
     while let Some((written, proposal)) = receiver.recv().await {
         let applied = match written {
             Ok(written) => written.applied().await.map(drop),

@@ -14,7 +14,7 @@ const BUSY_LEAD_MS: u64 = 10;
 pub(crate) const STAMP_LEAD_MAX_MS: u64 = BUSY_LEAD_MS + 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
+pub(super) struct LogTimestamp {
     pub term: u64,
     /// Milliseconds since 1970.
     pub ms: u64,
@@ -22,9 +22,9 @@ pub(super) struct Stamp {
 
 /// Returns the stamp that must precede an entry, or `None` if `last` serves it too. `now` is the
 /// time since 1970.
-pub(super) fn next_stamp(last: Option<Stamp>, term: u64, now: Duration) -> Option<Stamp> {
+pub(super) fn next_stamp(last: Option<LogTimestamp>, term: u64, now: Duration) -> Option<LogTimestamp> {
     let rounded_up = quire_base::millis(now) + 1;
-    let exact = Stamp { term, ms: rounded_up };
+    let exact = LogTimestamp { term, ms: rounded_up };
     let Some(last) = last.filter(|last| last.term == term) else { return Some(exact) };
 
     if last.ms >= rounded_up {
@@ -32,7 +32,7 @@ pub(super) fn next_stamp(last: Option<Stamp>, term: u64, now: Duration) -> Optio
         return was_clock_set_back.then_some(exact);
     }
     let is_busy = rounded_up - last.ms < BUSY_LEAD_MS;
-    Some(if is_busy { Stamp { term, ms: rounded_up + BUSY_LEAD_MS } } else { exact })
+    Some(if is_busy { LogTimestamp { term, ms: rounded_up + BUSY_LEAD_MS } } else { exact })
 }
 
 #[cfg(test)]
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn a_new_term_needs_its_own_stamp() {
-        let last = Some(Stamp { term: 1, ms: 1005 });
-        assert_eq!(next_stamp(last, 2, Duration::from_secs(1)), Some(Stamp { term: 2, ms: 1001 }));
+        let last = Some(LogTimestamp { term: 1, ms: 1005 });
+        assert_eq!(next_stamp(last, 2, Duration::from_secs(1)), Some(LogTimestamp { term: 2, ms: 1001 }));
     }
 }

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Membership;
-use crate::member::description::Description;
+use crate::member::description::MemberDescription;
 use quire_base::{DatabaseId, DatabaseName, NodeId};
 
 const REPLACED: &str =
@@ -71,7 +71,7 @@ impl Membership {
 
     /// A leader with a closed gate hands over only to a voter. So a member with an open gate but no
     /// vote checks the leader's gate: if that stays closed, nobody serves the clients.
-    pub(super) async fn look_at_leaders_gate(&self) {
+    pub(super) async fn check_leaders_gate(&self) {
         let shared = &self.shared;
         let may_be_alone = shared.config.schema.has_gate()
             && self.admits_clients()
@@ -81,16 +81,16 @@ impl Membership {
             Some((id, _)) => shared.describe(id).await.1,
             None => None,
         };
-        let is_closed = said.is_some_and(|said| said.leads && !said.lets_in);
-        let looks = &self.looks_at_closed_leader;
-        let count = if is_closed { looks.load(Ordering::Relaxed).saturating_add(1) } else { 0 };
-        looks.store(count, Ordering::Relaxed);
+        let is_closed = said.is_some_and(|said| said.leads && !said.admits_clients);
+        let checks = &self.closed_leader_checks;
+        let count = if is_closed { checks.load(Ordering::Relaxed).saturating_add(1) } else { 0 };
+        checks.store(count, Ordering::Relaxed);
     }
 
     /// Returns why no client is served, although this member's gate is open.
-    pub(crate) fn why_open_in_vain(&self) -> Option<String> {
+    pub(crate) fn why_leader_blocks_clients(&self) -> Option<String> {
         // A leader that hands over to an open voter is gone by the second check.
-        let is_closed = self.looks_at_closed_leader.load(Ordering::Relaxed) > 1;
+        let is_closed = self.closed_leader_checks.load(Ordering::Relaxed) > 1;
         let id = self.shared.id;
         (is_closed && !self.shared.voters().contains(&id)).then(|| {
             format!(
@@ -109,8 +109,8 @@ impl Membership {
         let candidates = self.shared.core.successors();
         let asked = candidates.iter().map(|id| self.shared.describe(*id));
         let answers = futures::future::join_all(asked).await;
-        let serves = |(id, answer): (_, Option<Description>)| {
-            answer.filter(|said| said.may_lead && said.lets_in).map(|_| id)
+        let serves = |(id, answer): (_, Option<MemberDescription>)| {
+            answer.filter(|said| said.may_lead && said.admits_clients).map(|_| id)
         };
         let serving: Vec<NodeId> = answers.into_iter().filter_map(serves).collect();
         let Ok(to) = self.leader.find_successor(&serving, Duration::ZERO).await else {

@@ -15,13 +15,13 @@ use tokio::time::Instant;
 use super::Membership;
 use crate::member::leader::handover::TRANSFER_MAX;
 use crate::raft::calls::CallError;
-use crate::raft::messages::{PeerRefusal, Question};
+use crate::raft::messages::{PeerRefusal, PeerQuestion};
 use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::codec::Reader;
 use quire_base::quorum::votes_needed;
 use quire_base::{MemberInfo, NodeId, Role};
 
-/// Values of the first byte of a [`Question::Change`]. The sender asks the leader to remove the
+/// Values of the first byte of a [`PeerQuestion::Change`]. The sender asks the leader to remove the
 /// sender, to assign it a role, or to replace it because it is stopping.
 const REMOVE: u8 = 1;
 const ASSIGN: u8 = 2;
@@ -56,7 +56,7 @@ impl Membership {
     pub(crate) async fn assign_role(&self, id: NodeId, role: Role) -> Result<(), ChangeFailure> {
         self.leader.check_leads()?;
         if id == self.shared.id && role != Role::Voter {
-            return self.have_successor_change(ASSIGN, role).await;
+            return self.hand_over_and_ask(ASSIGN, role).await;
         }
         if role == Role::Voter {
             self.check_ready_to_vote(id).await?;
@@ -84,8 +84,8 @@ impl Membership {
     /// it would count as caught up, and its vote could cost the cluster its quorum.
     async fn check_alive(&self, id: NodeId) -> Result<(), ChangeFailure> {
         // Any other member must answer in order to catch up, and may still be starting.
-        let is_level = self.shared.core.lags().get(&id) == Some(&0);
-        if !is_level || self.shared.voters().contains(&id) {
+        let is_caught_up = self.shared.core.lags().get(&id) == Some(&0);
+        if !is_caught_up || self.shared.voters().contains(&id) {
             return Ok(());
         }
 
@@ -108,8 +108,8 @@ impl Membership {
             self.untold.lock().remove(&id);
             return self.shared.core.remove(id, ChangeTurn::Now).await;
         }
-        self.have_successor_change(REMOVE, Role::Spare).await?;
-        self.note_removed(true);
+        self.hand_over_and_ask(REMOVE, Role::Spare).await?;
+        self.set_removed(true);
         Ok(())
     }
 
@@ -159,7 +159,7 @@ impl Membership {
     }
 
     /// Hands leadership over, then asks the new leader to remove this member or change its role.
-    async fn have_successor_change(&self, word: u8, role: Role) -> Result<(), ChangeFailure> {
+    async fn hand_over_and_ask(&self, kind: u8, role: Role) -> Result<(), ChangeFailure> {
         let voters = self.leader.leadership().members.into_iter().filter(MemberInfo::votes);
         if voters.filter(|voter| voter.id != self.shared.id).count() == 0 {
             return Err(ChangeFailure::LastVoter(self.shared.id));
@@ -169,14 +169,14 @@ impl Membership {
 
         let _leaving = self.leaving.write().await;
         self.leader.transfer_to(0).await?;
-        self.ask_leader(word, role, CHANGE_MAX).await
+        self.ask_leader(kind, role, CHANGE_MAX).await
     }
 
-    async fn ask_leader(&self, word: u8, role: Role, limit: Duration) -> Result<(), ChangeFailure> {
+    async fn ask_leader(&self, kind: u8, role: Role, limit: Duration) -> Result<(), ChangeFailure> {
         let (id, address) = self.leader.other_leader().ok_or(ChangeFailure::NotLeader)?;
         let role = u8::try_from(role.code()).unwrap_or_default();
-        let body = Bytes::copy_from_slice(&[word, role]);
-        match self.shared.network.call(id, &address, Question::Change, body, limit).await {
+        let body = Bytes::copy_from_slice(&[kind, role]);
+        match self.shared.network.call(id, &address, PeerQuestion::Change, body, limit).await {
             Ok(_) => Ok(()),
             Err(CallError::Unreachable(_)) => Err(ChangeFailure::NotLeader),
             Err(CallError::Refused(refusal)) => Err(ChangeFailure::from_refusal(refusal)),
@@ -235,11 +235,11 @@ impl Membership {
         if !made_voter && voters == leadership.members.len() {
             return;
         }
-        let word = if made_voter { ASSIGN } else { STOPPING };
+        let kind = if made_voter { ASSIGN } else { STOPPING };
         let deadline = Instant::now() + limit;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            match self.ask_leader(word, Role::Spare, left).await {
+            match self.ask_leader(kind, Role::Spare, left).await {
                 Ok(()) => return,
                 // Retries, because a new leader refuses membership changes for a short time.
                 Err(failure) if failure.is_temporary() && Instant::now() + ASK_PAUSE < deadline => {
@@ -259,9 +259,9 @@ impl Membership {
         body: &[u8],
     ) -> Result<Bytes, PeerRefusal> {
         let mut reader = Reader::new(body);
-        let word = reader.u8().map_err(PeerRefusal::new)?;
+        let kind = reader.u8().map_err(PeerRefusal::new)?;
         let role = Role::from_code(reader.u8().map_err(PeerRefusal::new)?.into());
-        let done = match (word, role) {
+        let done = match (kind, role) {
             (REMOVE, _) => self.shared.core.remove(from, ChangeTurn::Wait).await,
             (ASSIGN, Some(role)) => self.shared.core.assign(from, role, ChangeTurn::Wait).await,
             // Runs in a task of its own, so that the change is completed even if the asking node

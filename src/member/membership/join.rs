@@ -15,7 +15,7 @@ const JOINER_MAX: Duration = Duration::from_secs(2);
 /// History of a node that asks to be a member, as that node reports it. Here a "vote" is a Raft
 /// vote that the node has stored on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Past {
+pub(crate) enum JoinerHistory {
     /// The node has a log or a vote, but has never seen itself in a membership.
     Unknown,
     /// The node has no log and no vote.
@@ -53,20 +53,20 @@ impl Membership {
     pub(crate) async fn admit_node(
         &self,
         id: NodeId,
-        past: Past,
+        past: JoinerHistory,
         address: &str,
     ) -> Option<JoinAnswer> {
         let members = self.leader.leadership().members;
         // True if the node's data directory has no log and no stored vote. If such a node is listed
         // as a voter, it has lost entries that it had acknowledged.
-        let is_empty = matches!(past, Past::Fresh | Past::Told);
+        let is_empty = matches!(past, JoinerHistory::Fresh | JoinerHistory::Told);
         let known = members.iter().find(|member| member.id == id);
         // In libdqlite, only the host program adds members and gives them addresses.
         let is_hosted = self.shared.config.hosted.is_some();
         let address = known.filter(|_| is_hosted).map_or(address, |it| &it.address);
 
         let changed = match known {
-            None if matches!(past, Past::Member | Past::Told | Past::Forgot) => {
+            None if matches!(past, JoinerHistory::Member | JoinerHistory::Told | JoinerHistory::Forgot) => {
                 return self.is_certainly_not_member(id).await.then_some(JoinAnswer::Removed);
             }
             None if is_hosted => return None,
@@ -81,7 +81,7 @@ impl Membership {
             None => match self.shared.core.add(id, address, ChangeTurn::Wait).await {
                 Ok(()) => {
                     tracing::info!(node = id, address, "a node has joined");
-                    self.note_joined(id);
+                    self.mark_joined(id);
                     Ok(())
                 }
                 // A concurrent request of the same node has added it already.
@@ -93,7 +93,7 @@ impl Membership {
             {
                 return Some(JoinAnswer::Runs(known.address.clone()));
             }
-            Some(known) if past == Past::Forgot || is_empty && known.votes() => {
+            Some(known) if past == JoinerHistory::Forgot || is_empty && known.votes() => {
                 self.remove_vote(known, address).await
             }
             Some(known) if known.address != address => {
@@ -142,16 +142,16 @@ impl Membership {
     /// member is no longer recovering, and receives the entries that it lacks.
     async fn remove_vote(&self, known: &MemberInfo, address: &str) -> Result<(), ChangeFailure> {
         let voters = self.shared.voters().len();
-        self.shared.core.take_vote(known.id, address).await?;
+        self.shared.core.remove_vote(known.id, address).await?;
         tracing::warn!(
             node = known.id,
             address,
             "a member may have forgotten votes or log entries: its vote was removed until it has \
              caught up"
         );
-        self.shared.network.promises().release(known.id);
+        self.shared.network.high_water_marks().forget(known.id);
         self.shared.network.learn(&self.shared.core.view().members);
-        self.note_joined(known.id);
+        self.mark_joined(known.id);
         // The member should vote again once it has caught up. The role manager arranges that
         // only if `roles.automatic` is on, and only if the number of voters was odd before the
         // removal. In the other cases the task below gives the vote back.
@@ -225,7 +225,7 @@ impl Membership {
     /// Makes this node connect to member `id` at `address`, even if the membership does not list
     /// that address yet. Does nothing if another process still answers as that member at the listed
     /// address.
-    pub(crate) async fn note_moved(&self, id: NodeId, address: &str) {
+    pub(crate) async fn redirect_member(&self, id: NodeId, address: &str) {
         let listed = self.shared.listed(id).filter(|_| self.shared.config.hosted.is_none());
         let Some(listed) = listed else { return };
         if listed.address == address || !self.runs_elsewhere(&listed, address).await {

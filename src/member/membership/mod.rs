@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use super::description::Description;
+use super::description::MemberDescription;
 use super::{Failure, Leader, Reads, Release, Shared};
 use quire_base::NodeId;
-use role_manager::Candidates;
+use role_manager::PromotionCandidates;
 
-pub(crate) use join::{JoinAnswer, Past};
+pub(crate) use join::{JoinAnswer, JoinerHistory};
 
 const REMOVED: &str = "this node was removed from the cluster: to join again, start it with an empty \
                        data directory, or in Kubernetes delete its volume claim and its pod";
@@ -31,10 +31,10 @@ pub(crate) struct Membership {
     shared: Arc<Shared>,
     leader: Arc<Leader>,
     reads: Arc<Reads>,
-    candidates: Candidates,
+    candidates: PromotionCandidates,
     admission: RwLock<admission::Admission>,
     /// How many checks in a row have found the leader's schema gate closed.
-    looks_at_closed_leader: AtomicU64,
+    closed_leader_checks: AtomicU64,
     weight: AtomicU64,
     /// Random number chosen at each start. Tells two processes with the same node id apart.
     run: u64,
@@ -57,9 +57,9 @@ impl Membership {
             shared,
             leader,
             reads,
-            candidates: Candidates::default(),
+            candidates: PromotionCandidates::default(),
             admission: RwLock::default(),
-            looks_at_closed_leader: AtomicU64::new(0),
+            closed_leader_checks: AtomicU64::new(0),
             removed: AtomicBool::new(false),
             leaving: tokio::sync::RwLock::default(),
             untold: Mutex::default(),
@@ -67,14 +67,14 @@ impl Membership {
         })
     }
 
-    pub(crate) fn description(&self) -> Description {
-        Description {
+    pub(crate) fn description(&self) -> MemberDescription {
+        MemberDescription {
             leads: self.leader.leading_term().is_ok(),
             may_lead: self.leader.why_unfit().is_none(),
             // A next leader with a closed schema gate must not hand leadership back to a leaving
             // member.
-            lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
-            is_copy: !self.shared.network.promises().trust().is_settled(),
+            admits_clients: self.admits_clients() && self.leaving.try_read().is_ok(),
+            is_copy: !self.shared.network.high_water_marks().trust().is_settled(),
             failure_domain: self.shared.config.member.failure_domain,
             weight: self.weight.load(Ordering::Relaxed),
             release: Release::OWN,
@@ -91,7 +91,7 @@ impl Membership {
     }
 
     /// Records the leader's report that this node was removed, or is a member. Logs each change.
-    pub(crate) fn note_removed(&self, removed: bool) {
+    pub(crate) fn set_removed(&self, removed: bool) {
         match (self.removed.swap(removed, Ordering::AcqRel), removed) {
             (false, true) => tracing::error!(
                 node = self.shared.id,
@@ -111,17 +111,17 @@ impl Membership {
         Ok(())
     }
 
-    /// Answers `Question::Describe`. `promises` is the body of the question. The leader's role
+    /// Answers `Question::Describe`. `high_water_marks` is the body of the question. The leader's role
     /// manager sends the voters' high-water marks in it, and this node remembers them. Other
     /// callers send an empty body.
-    pub(crate) fn answer_describe(&self, promises: &[u8]) -> Bytes {
-        self.shared.network.promises().take_in(self.shared.id, promises);
+    pub(crate) fn answer_describe(&self, high_water_marks: &[u8]) -> Bytes {
+        self.shared.network.high_water_marks().merge_encoded(self.shared.id, high_water_marks);
         self.description().encode()
     }
 
     /// Answers `Question::Ping` with `run`, a random number that this node chose at its start.
     /// The number tells two processes with the same node id apart.
-    pub(crate) fn answer_there(&self) -> Bytes {
+    pub(crate) fn answer_ping(&self) -> Bytes {
         Bytes::copy_from_slice(&self.run.to_le_bytes())
     }
 }

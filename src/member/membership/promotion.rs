@@ -9,7 +9,7 @@ use super::Membership;
 use super::roles::gets_vote;
 use crate::member::shared::ANSWER_MAX;
 use crate::raft::calls::CallError;
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use quire_base::NodeId;
 
 /// A leader of 0.17 cannot tell. It promotes a member within this time after that has caught up.
@@ -18,9 +18,9 @@ const PROMOTION_MAX: Duration = Duration::from_secs(4);
 const NONE_DUE: [u8; 1] = [0];
 
 impl Membership {
-    /// True while this member may be becoming a voter. `level_for` is the time since it first
+    /// True while this member may be becoming a voter. `caught_up_for` is the time since it first
     /// caught up.
-    pub(crate) async fn waits_for_promotion(&self, level_for: Duration) -> bool {
+    pub(crate) async fn waits_for_promotion(&self, caught_up_for: Duration) -> bool {
         let shared = &self.shared;
         if shared.voters().contains(&shared.id) {
             // Until the change has ended, it needs a majority of the earlier voters too.
@@ -30,16 +30,16 @@ impl Membership {
         let Some((leader, address)) = shared.core.view().leader else { return true };
         match shared
             .network
-            .call(leader, &address, Question::Promotion, Bytes::new(), ANSWER_MAX)
+            .call(leader, &address, PeerQuestion::Promotion, Bytes::new(), ANSWER_MAX)
             .await
         {
             Ok(answer) => answer[..] != NONE_DUE,
-            Err(CallError::Refused(_)) => level_for < PROMOTION_MAX,
+            Err(CallError::Refused(_)) => caught_up_for < PROMOTION_MAX,
             Err(_) => true,
         }
     }
 
-    /// Answers [`Question::Promotion`].
+    /// Answers [`PeerQuestion::Promotion`].
     pub(crate) async fn answer_promotion(&self, from: NodeId) -> Bytes {
         // In this order, because a member becomes a voter before it is no longer owed its vote.
         let is_due = self.owed_votes.lock().contains(&from)

@@ -1,5 +1,5 @@
 //! The *role manager*: a task that changes the members' roles, one at a time. On the leader, the
-//! task asks each member for its [`Description`], which has its failure domain and its weight.
+//! task asks each member for its [`MemberDescription`], which has its failure domain and its weight.
 //! [`super::roles`] then chooses the next change.
 //!
 //! A node that has asked to join is promoted (made a voter or a stand-by) as soon as it has caught
@@ -17,10 +17,10 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Membership;
-use super::roles::{MemberState, Next, next_change, successor_of};
-use crate::member::description::Description;
-use crate::member::{Concern, Shared};
-use crate::raft::messages::Question;
+use super::roles::{RoleCandidate, RoleChange, next_change, successor_of};
+use crate::member::description::MemberDescription;
+use crate::member::{Alarm, Shared};
+use crate::raft::messages::PeerQuestion;
 use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::{MemberInfo, NodeId, Role, address};
 use quire_config::Roles;
@@ -36,13 +36,13 @@ const CHECK_JOINED_EVERY: Duration = Duration::from_millis(50);
 const STABLE_FOR: Duration = Duration::from_secs(5);
 
 /// A member can be promoted only if it answered within this time.
-const READY_SILENCE_MAX: Duration = Duration::from_secs(2);
+const READY_UNHEARD_MAX: Duration = Duration::from_secs(2);
 
 /// Largest number of log entries that a member may lack when it is promoted.
 const READY_LAG_MAX: u64 = 5000;
 
 /// Time without an answer from a member after which a warning is logged.
-const AWAY_AFTER: Duration = Duration::from_secs(5);
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// If a promotion failed because the member did not catch up, the role manager does not try to
 /// promote that member for this long.
@@ -50,7 +50,7 @@ const STALLED_FOR: Duration = Duration::from_secs(60);
 
 /// What the role manager and the handlers of requests both know about the members.
 #[derive(Default)]
-pub(super) struct Candidates {
+pub(super) struct PromotionCandidates {
     /// Members that have just joined, and may still need a promotion.
     joined: Mutex<BTreeSet<NodeId>>,
     /// Failure domain and weight that each member last reported. The values are kept while a member
@@ -73,7 +73,7 @@ struct RoleManager {
     /// Current members, and the time when the list last changed.
     members: (Vec<MemberInfo>, Duration),
     /// Next change of a role that is needed, and the time when it became needed.
-    wanted: Option<(Next, Duration)>,
+    wanted: Option<(RoleChange, Duration)>,
     /// Last logged error.
     last_logged: Option<String>,
     /// Members that did not catch up for a promotion, and the time of each failure. They are not
@@ -90,17 +90,17 @@ impl RoleManager {
         let Membership { shared, leader, candidates, .. } = membership;
         let Ok(term) = leader.leading_term() else {
             *self = RoleManager::default();
-            shared.concerns.report(Concern::Members, None);
+            shared.alarms.report(Alarm::Members, None);
             candidates.joined.lock().clear();
-            return membership.look_at_leaders_gate().await;
+            return membership.check_leaders_gate().await;
         };
 
         let now = shared.now();
         if self.leads.is_none_or(|(of, _)| of != term) {
             *self = RoleManager { leads: Some((term, now)), ..RoleManager::default() };
         }
-        let concern = self.note_away(&shared.core.view().members, &shared.core.silences(), now);
-        shared.concerns.report(Concern::Members, concern);
+        let alarm = self.report_unreachable(&shared.core.view().members, &shared.core.answer_ages(), now);
+        shared.alarms.report(Alarm::Members, alarm);
 
         // A previous leader may have left a change half done.
         if let Err(failure) = shared.core.finish_change().await {
@@ -139,10 +139,10 @@ impl RoleManager {
         self.stalled.retain(|_, at| now.saturating_sub(*at) < STALLED_FOR);
         known.iter_mut().for_each(|of| of.ready &= !self.stalled.contains_key(&of.id));
         let wanted = next_change(shared.id, &known, &shared.config.roles);
-        self.note(wanted, now);
+        self.set_wanted(wanted, now);
         let Some(next) = wanted else { return candidates.forget(&known) };
 
-        let promotes = !matches!(next, Next::Assign(_, Role::Spare));
+        let promotes = !matches!(next, RoleChange::Assign(_, Role::Spare));
         let prompt = promotes && !candidates.joined.lock().is_empty();
         if prompt || self.is_stable(now, &shared.config.roles) {
             self.carry_out(shared, next).await;
@@ -155,16 +155,16 @@ impl RoleManager {
 
     /// Logs one line when a member stops answering, and one when it answers again. Returns the
     /// warning for `quire health`, if any member does not answer.
-    fn note_away(
+    fn report_unreachable(
         &mut self,
         members: &[MemberInfo],
-        silences: &BTreeMap<NodeId, Option<Duration>>,
+        unheard: &BTreeMap<NodeId, Option<Duration>>,
         now: Duration,
     ) -> Option<String> {
         self.listed_at.retain(|id, _| members.iter().any(|member| member.id == *id));
         let is_away = |of: &&MemberInfo| {
             let listed_for = now.saturating_sub(*self.listed_at.entry(of.id).or_insert(now));
-            silences.get(&of.id).is_some_and(|silence| silence.unwrap_or(listed_for) > AWAY_AFTER)
+            unheard.get(&of.id).is_some_and(|unheard_for| unheard_for.unwrap_or(listed_for) > UNREACHABLE_AFTER)
         };
         let away: Vec<&MemberInfo> = members.iter().filter(is_away).collect();
         let voters = members.iter().filter(|member| member.votes()).count();
@@ -191,7 +191,7 @@ impl RoleManager {
         (!names.is_empty()).then(|| format!("{}; {writes}. {advice}", names.join(", ")))
     }
 
-    fn note(&mut self, wanted: Option<Next>, now: Duration) {
+    fn set_wanted(&mut self, wanted: Option<RoleChange>, now: Duration) {
         if self.wanted.map(|(change, _)| change) != wanted {
             self.wanted = wanted.map(|change| (change, now));
         }
@@ -203,17 +203,17 @@ impl RoleManager {
         wanted && now.saturating_sub(self.members.1) >= delay
     }
 
-    async fn carry_out(&mut self, shared: &Shared, next: Next) {
+    async fn carry_out(&mut self, shared: &Shared, next: RoleChange) {
         let changed = match next {
-            Next::Assign(id, role) => shared.core.assign(id, role, ChangeTurn::Now).await,
-            Next::Swap(old, new) => shared.core.swap(old, new, ChangeTurn::Now).await,
+            RoleChange::Assign(id, role) => shared.core.assign(id, role, ChangeTurn::Now).await,
+            RoleChange::Swap(old, new) => shared.core.swap(old, new, ChangeTurn::Now).await,
         };
         match (changed, next) {
-            (Ok(()), Next::Assign(id, role)) => {
+            (Ok(()), RoleChange::Assign(id, role)) => {
                 self.last_logged = None;
                 tracing::info!(node = id, %role, "the role of a member was changed");
             }
-            (Ok(()), Next::Swap(old, new)) => {
+            (Ok(()), RoleChange::Swap(old, new)) => {
                 self.last_logged = None;
                 let what =
                     "a member replaced a voter that does not answer, or whose gate is closed";
@@ -248,14 +248,14 @@ fn describe_write_safety(voters: usize, answering: usize) -> String {
 }
 
 impl Placement {
-    fn of(described: &Description) -> Placement {
+    fn of(described: &MemberDescription) -> Placement {
         Placement { failure_domain: described.failure_domain, weight: described.weight }
     }
 }
 
-impl Candidates {
+impl PromotionCandidates {
     /// Stores the descriptions just received (`now`). Returns the last description of each member.
-    fn note_described(
+    fn record_placements(
         &self,
         members: &[MemberInfo],
         now: &BTreeMap<NodeId, Placement>,
@@ -267,7 +267,7 @@ impl Candidates {
     }
 
     /// Keeps in `joined` only the members that are not yet ready for a promotion.
-    fn forget(&self, known: &[MemberState]) {
+    fn forget(&self, known: &[RoleCandidate]) {
         let waits = |id: &NodeId| known.iter().any(|known| known.id == *id && !known.ready);
         self.joined.lock().retain(waits);
     }
@@ -290,36 +290,36 @@ impl Membership {
 
     /// Records a new member. If the cluster needs another voter or stand-by, the member is promoted
     /// as soon as it has caught up.
-    pub(crate) fn note_joined(&self, id: NodeId) {
+    pub(crate) fn mark_joined(&self, id: NodeId) {
         self.candidates.joined.lock().insert(id);
         self.candidates.wake.notify_one();
     }
 
     /// Returns what [`next_change`] needs to know about each member. Asks the members that are
     /// reachable for their descriptions.
-    pub(super) async fn survey(&self, led_for: Duration) -> Vec<MemberState> {
-        let (silences, lags) = (self.shared.core.silences(), self.shared.core.lags());
+    pub(super) async fn survey(&self, led_for: Duration) -> Vec<RoleCandidate> {
+        let (unheard, lags) = (self.shared.core.answer_ages(), self.shared.core.lags());
         // Takes the members from the Raft core, because the list in `Leadership` is updated
         // later and may be out of date.
         let members = self.shared.core.view().members;
-        let descriptions = self.descriptions(&members, &silences).await;
+        let descriptions = self.descriptions(&members, &unheard).await;
         let placements = descriptions.iter().map(|(id, said)| (*id, Placement::of(said))).collect();
-        let remembered = self.candidates.note_described(&members, &placements);
+        let remembered = self.candidates.record_placements(&members, &placements);
         let offline_after = self.shared.config.roles.offline_after;
         let known = |member: &MemberInfo| {
-            let silence = match member.id == self.shared.id {
+            let unheard_for = match member.id == self.shared.id {
                 true => Some(Duration::ZERO),
-                false => silences.get(&member.id).copied().flatten(),
+                false => unheard.get(&member.id).copied().flatten(),
             };
             let lag = if member.id == self.shared.id { Some(&0) } else { lags.get(&member.id) };
-            let answers = silence.is_some_and(|silence| silence <= READY_SILENCE_MAX);
+            let answers = unheard_for.is_some_and(|unheard_for| unheard_for <= READY_UNHEARD_MAX);
             let described = descriptions.contains_key(&member.id);
             let placement = remembered.get(&member.id);
-            MemberState {
+            RoleCandidate {
                 id: member.id,
                 role: member.role,
-                online: match silence {
-                    Some(silence) => silence <= offline_after,
+                online: match unheard_for {
+                    Some(unheard_for) => unheard_for <= offline_after,
                     // The member has not answered this leader yet. A voter still counts as online
                     // for `offline_after` after the election, so that it has time to answer.
                     None => member.votes() && led_for <= offline_after,
@@ -327,7 +327,7 @@ impl Membership {
                 // Requires a description from this survey: a member that sent none may have just
                 // stopped.
                 ready: answers && described && lag.is_some_and(|lag| *lag <= READY_LAG_MAX),
-                admits_clients: descriptions.get(&member.id).is_some_and(|said| said.lets_in),
+                admits_clients: descriptions.get(&member.id).is_some_and(|said| said.admits_clients),
                 failure_domain: placement.map(|placement| placement.failure_domain),
                 weight: placement.map_or(0, |placement| placement.weight),
             }
@@ -338,18 +338,18 @@ impl Membership {
     async fn descriptions(
         &self,
         members: &[MemberInfo],
-        silences: &BTreeMap<NodeId, Option<Duration>>,
-    ) -> BTreeMap<NodeId, Description> {
+        unheard: &BTreeMap<NodeId, Option<Duration>>,
+    ) -> BTreeMap<NodeId, MemberDescription> {
         let answers = |id: &NodeId| {
-            let silence = silences.get(id).copied().flatten();
-            silence.is_some_and(|silence| silence <= READY_SILENCE_MAX)
+            let unheard_for = unheard.get(id).copied().flatten();
+            unheard_for.is_some_and(|unheard_for| unheard_for <= READY_UNHEARD_MAX)
         };
-        let promises = self.shared.network.promises().encode(self.shared.id);
+        let high_water_marks = self.shared.network.high_water_marks().encode(self.shared.id);
         let one = async |member: &MemberInfo| {
-            let (id, address, said) = (member.id, &member.address, promises.clone());
+            let (id, address, said) = (member.id, &member.address, high_water_marks.clone());
             let asked =
-                self.shared.network.call(id, address, Question::Describe, said, CHECK_EVERY);
-            Some((id, Description::decode(&asked.await.ok()?).ok()?))
+                self.shared.network.call(id, address, PeerQuestion::Describe, said, CHECK_EVERY);
+            Some((id, MemberDescription::decode(&asked.await.ok()?).ok()?))
         };
         let asked = members.iter().filter(|member| answers(&member.id)).map(one);
         let mut all: BTreeMap<_, _> =
@@ -398,11 +398,11 @@ mod tests {
     #[test]
     fn a_new_member_has_time_for_its_first_answer() {
         let members = [MemberInfo { id: 2, address: "a:2".to_owned(), role: Role::Spare }];
-        let silences = BTreeMap::from([(2, None)]);
+        let unheard = BTreeMap::from([(2, None)]);
         let mut manager = RoleManager::default();
         let joined = Duration::from_secs(60);
-        assert_eq!(manager.note_away(&members, &silences, joined), None);
-        assert!(manager.note_away(&members, &silences, joined + AWAY_AFTER * 2).is_some());
+        assert_eq!(manager.report_unreachable(&members, &unheard, joined), None);
+        assert!(manager.report_unreachable(&members, &unheard, joined + UNREACHABLE_AFTER * 2).is_some());
     }
 
     /// The only voter in failure domain 2 fails to send its description once. If the role manager
@@ -411,15 +411,15 @@ mod tests {
     fn a_member_that_does_not_answer_for_once_is_what_it_was() {
         let member = |id| MemberInfo { id, address: format!("a:{id}"), role: Role::Voter };
         let placement = |failure_domain| Placement { failure_domain, weight: 7 };
-        let candidates = Candidates::default();
+        let candidates = PromotionCandidates::default();
         let both = [member(1), member(2)];
         let first = BTreeMap::from([(1, placement(1)), (2, placement(2))]);
-        assert_eq!(candidates.note_described(&both, &first), first);
+        assert_eq!(candidates.record_placements(&both, &first), first);
         let now = BTreeMap::from([(1, placement(5))]);
         let known = BTreeMap::from([(1, placement(5)), (2, placement(2))]);
-        assert_eq!(candidates.note_described(&both, &now), known);
+        assert_eq!(candidates.record_placements(&both, &now), known);
         // The description of a removed member is dropped.
-        assert_eq!(candidates.note_described(&both[..1], &now), now);
-        assert_eq!(candidates.note_described(&both, &now), now);
+        assert_eq!(candidates.record_placements(&both[..1], &now), now);
+        assert_eq!(candidates.record_placements(&both, &now), now);
     }
 }

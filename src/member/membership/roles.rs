@@ -23,7 +23,7 @@ use quire_base::{NodeId, Role};
 use quire_config::Roles;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MemberState {
+pub(crate) struct RoleCandidate {
     pub id: NodeId,
     pub role: Role,
     /// False once the member has been offline so long that another member should take its role.
@@ -39,7 +39,7 @@ pub(crate) struct MemberState {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Next {
+pub(crate) enum RoleChange {
     Assign(NodeId, Role),
     /// The first member loses its vote, and the second member becomes a voter.
     Swap(NodeId, NodeId),
@@ -48,10 +48,10 @@ pub(crate) enum Next {
 /// Returns the next change, if one is needed.
 pub(crate) fn next_change(
     leader: NodeId,
-    members: &[MemberState],
+    members: &[RoleCandidate],
     targets: &Roles,
-) -> Option<Next> {
-    let voters = InRole::of(members, Role::Voter);
+) -> Option<RoleChange> {
+    let voters = RoleGroup::of(members, Role::Voter);
     if let Some(swap) = swap_for_open_gate(leader, members, &voters) {
         return Some(swap);
     }
@@ -59,52 +59,52 @@ pub(crate) fn next_change(
     let best = best_candidate(members, &[Role::Standby, Role::Spare], &voters);
     match (voters.offline.first(), best) {
         (Some(away), Some(best)) if voters.online.len() < wanted => {
-            return Some(Next::Swap(away.id, best.id));
+            return Some(RoleChange::Swap(away.id, best.id));
         }
         (None, Some(best)) if voters.online.len() < wanted => {
-            return Some(Next::Assign(best.id, Role::Voter));
+            return Some(RoleChange::Assign(best.id, Role::Voter));
         }
         _ => {}
     }
     if voters.online.len() >= wanted {
         if let Some(best) = of_another_domain(members, &voters) {
-            return Some(Next::Assign(best.id, Role::Voter));
+            return Some(RoleChange::Assign(best.id, Role::Voter));
         }
         let all = voters.online.len() + voters.offline.len();
         let surplus = voters.offline.first().copied().or_else(|| voters.worst_but(leader));
         if let Some(surplus) = surplus.filter(|_| all > targets.voters as usize) {
-            return Some(Next::Assign(surplus.id, Role::Spare));
+            return Some(RoleChange::Assign(surplus.id, Role::Spare));
         }
     }
-    let standbys = InRole::of(members, Role::Standby);
+    let standbys = RoleGroup::of(members, Role::Standby);
     if standbys.online.len() < targets.standbys as usize
         && let Some(best) = best_candidate(members, &[Role::Spare], &standbys)
     {
-        return Some(Next::Assign(best.id, Role::Standby));
+        return Some(RoleChange::Assign(best.id, Role::Standby));
     }
     let away = standbys.offline.first().copied();
     let surplus = standbys.online.len() > targets.standbys as usize;
     let demoted = away.or_else(|| standbys.worst_but(leader).filter(|_| surplus));
-    demoted.map(|member| Next::Assign(member.id, Role::Spare))
+    demoted.map(|member| RoleChange::Assign(member.id, Role::Spare))
 }
 
-fn swap_for_open_gate(leader: NodeId, members: &[MemberState], voters: &InRole) -> Option<Next> {
+fn swap_for_open_gate(leader: NodeId, members: &[RoleCandidate], voters: &RoleGroup) -> Option<RoleChange> {
     if voters.online.iter().any(|voter| voter.admits_clients) {
         return None;
     }
     let open = Vec::from_iter(members.iter().filter(|member| member.admits_clients).copied());
     let new = best_candidate(&open, &[Role::Standby, Role::Spare], voters)?;
     let old = voters.offline.first().copied().or_else(|| voters.worst_but(leader))?;
-    Some(Next::Swap(old.id, new.id))
+    Some(RoleChange::Swap(old.id, new.id))
 }
 
-impl Next {
-    fn apply(self, members: &mut [MemberState]) {
+impl RoleChange {
+    fn apply(self, members: &mut [RoleCandidate]) {
         for member in members {
             member.role = match self {
-                Next::Assign(id, role) if id == member.id => role,
-                Next::Swap(old, _) if old == member.id => Role::Spare,
-                Next::Swap(_, new) if new == member.id => Role::Voter,
+                RoleChange::Assign(id, role) if id == member.id => role,
+                RoleChange::Swap(old, _) if old == member.id => Role::Spare,
+                RoleChange::Swap(_, new) if new == member.id => Role::Voter,
                 _ => member.role,
             };
         }
@@ -115,7 +115,7 @@ impl Next {
 pub(crate) fn gets_vote(
     id: NodeId,
     leader: NodeId,
-    mut members: Vec<MemberState>,
+    mut members: Vec<RoleCandidate>,
     targets: &Roles,
 ) -> bool {
     for member in members.iter_mut().filter(|member| member.id == id) {
@@ -124,7 +124,7 @@ pub(crate) fn gets_vote(
     // Each member changes its role at most twice.
     for _ in 0..2 * members.len() {
         match next_change(leader, &members, targets) {
-            Some(Next::Swap(_, new) | Next::Assign(new, Role::Voter)) if new == id => {
+            Some(RoleChange::Swap(_, new) | RoleChange::Assign(new, Role::Voter)) if new == id => {
                 return true;
             }
             Some(next) => next.apply(&mut members),
@@ -136,51 +136,51 @@ pub(crate) fn gets_vote(
 
 /// Returns the best member to vote instead of `leaver`, which is about to stop. Without such a
 /// member `leaver` keeps its vote: otherwise a write would be on fewer disks.
-pub(crate) fn successor_of(leaver: NodeId, members: &[MemberState]) -> Option<NodeId> {
+pub(crate) fn successor_of(leaver: NodeId, members: &[RoleCandidate]) -> Option<NodeId> {
     let votes = members.iter().any(|member| member.id == leaver && member.role == Role::Voter);
-    let rest: Vec<MemberState> =
+    let rest: Vec<RoleCandidate> =
         members.iter().filter(|member| member.id != leaver).copied().collect();
-    let voters = InRole::of(&rest, Role::Voter);
+    let voters = RoleGroup::of(&rest, Role::Voter);
     let best = best_candidate(&rest, &[Role::Standby, Role::Spare], &voters).filter(|_| votes);
     best.map(|member| member.id)
 }
 
 /// Returns the number of voters to reach: the largest odd number that exceeds neither the target
 /// nor the number of members. An offline member counts as a member only if it is a voter.
-fn voters_wanted(members: &[MemberState], targets: &Roles) -> usize {
-    let counted = |member: &&MemberState| member.online || member.role == Role::Voter;
+fn voters_wanted(members: &[RoleCandidate], targets: &Roles) -> usize {
+    let counted = |member: &&RoleCandidate| member.online || member.role == Role::Voter;
     let most = members.iter().filter(counted).count().min(targets.voters as usize);
     if most.is_multiple_of(2) { most.saturating_sub(1).max(1) } else { most }
 }
 
-struct InRole {
-    online: Vec<MemberState>,
-    offline: Vec<MemberState>,
+struct RoleGroup {
+    online: Vec<RoleCandidate>,
+    offline: Vec<RoleCandidate>,
     /// Number of online members in each failure domain.
     domains: BTreeMap<u64, usize>,
 }
 
-impl InRole {
-    fn of(members: &[MemberState], role: Role) -> InRole {
+impl RoleGroup {
+    fn of(members: &[RoleCandidate], role: Role) -> RoleGroup {
         let all = members.iter().filter(|member| member.role == role).copied();
-        let (online, offline): (Vec<MemberState>, Vec<MemberState>) =
+        let (online, offline): (Vec<RoleCandidate>, Vec<RoleCandidate>) =
             all.partition(|member| member.online);
         let mut domains = BTreeMap::new();
         for domain in online.iter().filter_map(|member| member.failure_domain) {
             *domains.entry(domain).or_default() += 1;
         }
-        InRole { online, offline, domains }
+        RoleGroup { online, offline, domains }
     }
 
-    fn in_domain(&self, member: &MemberState) -> usize {
+    fn in_domain(&self, member: &RoleCandidate) -> usize {
         member.failure_domain.and_then(|of| self.domains.get(&of)).copied().unwrap_or_default()
     }
 
     /// Returns the online member to demote first, never `leader`. Prefers a member that is not
     /// ready, then the failure domain with the most members in this role, then the highest weight.
-    fn worst_but(&self, leader: NodeId) -> Option<MemberState> {
+    fn worst_but(&self, leader: NodeId) -> Option<RoleCandidate> {
         let others = self.online.iter().filter(|member| member.id != leader);
-        let key = |member: &&MemberState| {
+        let key = |member: &&RoleCandidate| {
             (!member.ready, self.in_domain(member), member.weight, member.id)
         };
         others.max_by_key(key).copied()
@@ -189,9 +189,9 @@ impl InRole {
 
 /// Returns the best ready member that has one of the roles in `from`. Prefers a failure domain that
 /// has no online member in `there`, then the lowest weight.
-fn best_candidate(members: &[MemberState], from: &[Role], there: &InRole) -> Option<MemberState> {
+fn best_candidate(members: &[RoleCandidate], from: &[Role], there: &RoleGroup) -> Option<RoleCandidate> {
     let candidates = members.iter().filter(|member| member.ready && from.contains(&member.role));
-    let key = |member: &&MemberState| {
+    let key = |member: &&RoleCandidate| {
         (there.in_domain(member) > 0, member.weight, member.role, member.id)
     };
     candidates.min_by_key(key).copied()
@@ -200,13 +200,13 @@ fn best_candidate(members: &[MemberState], from: &[Role], there: &InRole) -> Opt
 /// Returns a member to promote from a failure domain without a voter, if another domain has several
 /// voters. Returns `None` while an online voter's domain is unknown, because that voter may be in
 /// the candidate's domain.
-fn of_another_domain(members: &[MemberState], voters: &InRole) -> Option<MemberState> {
+fn of_another_domain(members: &[RoleCandidate], voters: &RoleGroup) -> Option<RoleCandidate> {
     let crowded = voters.domains.values().any(|count| *count > 1);
     let domains_known = voters.online.iter().all(|member| member.failure_domain.is_some());
-    let elsewhere = |member: &&MemberState| {
+    let elsewhere = |member: &&RoleCandidate| {
         member.failure_domain.is_some_and(|of| !voters.domains.contains_key(&of))
     };
-    let candidates: Vec<MemberState> = members.iter().filter(elsewhere).copied().collect();
+    let candidates: Vec<RoleCandidate> = members.iter().filter(elsewhere).copied().collect();
     let best = best_candidate(&candidates, &[Role::Standby, Role::Spare], voters);
     best.filter(|_| crowded && domains_known)
 }
@@ -223,8 +223,8 @@ mod tests {
 
     /// Builds members from letters: `V` voter, `S` stand-by, `-` spare. Lower case, or `.` for a
     /// spare, means offline. `n` is a spare that has not caught up.
-    fn members(text: &str) -> Vec<MemberState> {
-        let member = |(id, letter): (u64, char)| MemberState {
+    fn members(text: &str) -> Vec<RoleCandidate> {
+        let member = |(id, letter): (u64, char)| RoleCandidate {
             id,
             role: match letter.to_ascii_uppercase() {
                 'V' => Role::Voter,
@@ -240,16 +240,16 @@ mod tests {
         (1..).zip(text.chars()).map(member).collect()
     }
 
-    fn next(text: &str) -> Option<Next> {
+    fn next(text: &str) -> Option<RoleChange> {
         next_change(1, &members(text), TARGETS)
     }
 
     #[test]
     fn an_open_gate_gets_a_vote_if_no_voter_has_one() {
         for (text, open, expected) in [
-            ("VVVS", &[4][..], Some(Next::Swap(3, 4))),
-            ("VvVS", &[4], Some(Next::Swap(2, 4))),
-            ("VVVSS", &[5], Some(Next::Swap(3, 5))),
+            ("VVVS", &[4][..], Some(RoleChange::Swap(3, 4))),
+            ("VvVS", &[4], Some(RoleChange::Swap(2, 4))),
+            ("VVVSS", &[5], Some(RoleChange::Swap(3, 5))),
             ("VVVS", &[2, 4], None),
             ("VVVS", &[], None),
             ("VS", &[2], None),
@@ -270,15 +270,15 @@ mod tests {
     }
 
     /// Makes all changes in turn, and returns the members' final roles.
-    fn settled(mut members: Vec<MemberState>, targets: &Roles) -> String {
+    fn settled(mut members: Vec<RoleCandidate>, targets: &Roles) -> String {
         for _ in 0..50 {
             let next = next_change(1, &members, targets);
             let mut set = |id: NodeId, role| {
                 members.iter_mut().find(|member| member.id == id).unwrap().role = role;
             };
             match next {
-                Some(Next::Assign(id, role)) => set(id, role),
-                Some(Next::Swap(old, new)) => {
+                Some(RoleChange::Assign(id, role)) => set(id, role),
+                Some(RoleChange::Swap(old, new)) => {
                     set(new, Role::Voter);
                     set(old, Role::Spare);
                 }
@@ -286,7 +286,7 @@ mod tests {
             }
         }
         assert_eq!(next_change(1, &members, targets), None, "it never ends: {members:?}");
-        let letter = |member: &MemberState| match (member.role, member.online) {
+        let letter = |member: &RoleCandidate| match (member.role, member.online) {
             (Role::Voter, true) => 'V',
             (Role::Voter, false) => 'v',
             (Role::Standby, true) => 'S',
@@ -300,16 +300,16 @@ mod tests {
     #[test]
     fn a_cluster_grows() {
         assert_eq!(next("V"), None);
-        assert_eq!(next("V-"), Some(Next::Assign(2, Role::Standby)));
+        assert_eq!(next("V-"), Some(RoleChange::Assign(2, Role::Standby)));
         assert_eq!(next("VS"), None, "of two members one votes");
         assert_eq!(
             next("VS-"),
-            Some(Next::Assign(2, Role::Voter)),
+            Some(RoleChange::Assign(2, Role::Voter)),
             "the stand-by before the spare"
         );
         assert_eq!(next("VVn"), None, "it has to catch up first");
-        assert_eq!(next("VV-"), Some(Next::Assign(3, Role::Voter)));
-        assert_eq!(next("VVV-"), Some(Next::Assign(4, Role::Standby)));
+        assert_eq!(next("VV-"), Some(RoleChange::Assign(3, Role::Voter)));
+        assert_eq!(next("VVV-"), Some(RoleChange::Assign(4, Role::Standby)));
         assert_eq!(settled(members("V---------"), TARGETS), "VVVSSS----");
         let five = &targets(5, 0);
         assert_eq!(
@@ -322,19 +322,19 @@ mod tests {
 
     #[test]
     fn a_cluster_shrinks() {
-        assert_eq!(next("VVVV"), Some(Next::Assign(4, Role::Spare)), "an even number");
+        assert_eq!(next("VVVV"), Some(RoleChange::Assign(4, Role::Spare)), "an even number");
         assert_eq!(settled(members("VV"), TARGETS), "VV", "a third one was removed");
         assert_eq!(settled(members("VVVVV"), &targets(1, 1)), "VS---");
-        assert_eq!(next_change(4, &members("VVVV"), TARGETS), Some(Next::Assign(3, Role::Spare)));
+        assert_eq!(next_change(4, &members("VVVV"), TARGETS), Some(RoleChange::Assign(3, Role::Spare)));
     }
 
     #[test]
     fn a_voter_that_stays_away_is_replaced() {
         assert_eq!(next("VVv"), None, "no other member can replace it");
-        assert_eq!(next("VVvS"), Some(Next::Swap(3, 4)));
-        assert_eq!(next("VVvV"), Some(Next::Assign(3, Role::Spare)), "once the other votes");
+        assert_eq!(next("VVvS"), Some(RoleChange::Swap(3, 4)));
+        assert_eq!(next("VVvV"), Some(RoleChange::Assign(3, Role::Spare)), "once the other votes");
         assert_eq!(next("VVv."), None, "a member that is away cannot replace it");
-        assert_eq!(next("VVVs"), Some(Next::Assign(4, Role::Spare)));
+        assert_eq!(next("VVVs"), Some(RoleChange::Assign(4, Role::Spare)));
         assert_eq!(settled(members("VvvSSS--"), TARGETS), "V..VVSSS");
     }
 
@@ -354,13 +354,13 @@ mod tests {
         all[4].weight = 9;
         assert_eq!(
             next_change(1, &all, TARGETS),
-            Some(Next::Assign(6, Role::Voter)),
+            Some(RoleChange::Assign(6, Role::Voter)),
             "the lighter one"
         );
         assert_eq!(settled(all.clone(), TARGETS), "VSVSSV", "not the leader of the crowded one");
         all[5].online = false;
         all[5].ready = false;
-        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(5, Role::Voter)));
+        assert_eq!(next_change(1, &all, TARGETS), Some(RoleChange::Assign(5, Role::Voter)));
         for member in &mut all {
             member.failure_domain = Some(member.id);
         }
@@ -375,15 +375,15 @@ mod tests {
         for (member, domain) in all.iter_mut().zip([Some(1), None, None, Some(2)]) {
             member.failure_domain = domain;
         }
-        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(4, Role::Standby)));
+        assert_eq!(next_change(1, &all, TARGETS), Some(RoleChange::Assign(4, Role::Standby)));
         all[1].failure_domain = Some(1);
         assert_eq!(
             next_change(1, &all, TARGETS),
-            Some(Next::Assign(4, Role::Standby)),
+            Some(RoleChange::Assign(4, Role::Standby)),
             "the third may be in 2"
         );
         all[2].failure_domain = Some(3);
-        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(4, Role::Voter)));
+        assert_eq!(next_change(1, &all, TARGETS), Some(RoleChange::Assign(4, Role::Voter)));
     }
 
     #[test]
@@ -391,12 +391,12 @@ mod tests {
         let mut all = members("V---");
         all[1].weight = 5;
         all[3].weight = 1;
-        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(3, Role::Voter)));
+        assert_eq!(next_change(1, &all, TARGETS), Some(RoleChange::Assign(3, Role::Voter)));
         assert_eq!(settled(all.clone(), TARGETS), "VSVV");
         for member in &mut all {
             member.role = Role::Voter;
         }
-        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(2, Role::Spare)));
+        assert_eq!(next_change(1, &all, TARGETS), Some(RoleChange::Assign(2, Role::Spare)));
     }
 
     #[test]

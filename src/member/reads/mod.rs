@@ -25,13 +25,13 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::{Failure, Leader, Shared};
 use crate::raft::config::without_drift;
-use crate::raft::messages::{PeerRefusal, Question};
+use crate::raft::messages::{PeerRefusal, PeerQuestion};
 use crate::raft::terms::{TermRounds, own_term};
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::planted::{Bug, planted};
 use quire_base::{Freshness, ReadLevel};
-use rounds::{Awake, Reader, Rounds};
-pub(crate) use waivers::Waivers;
+use rounds::{SuspendWatch, QueuedRead, Rounds};
+pub(crate) use waivers::LeaseWaivers;
 
 /// Time limit of [`Reads::try_to_catch_up`], which takes up to four round trips.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
@@ -53,14 +53,14 @@ pub(crate) struct Reads {
     /// Time when a local read last began a successful check with the leader, on the monotonic
     /// clock. A later local read skips that check if this time is within the read's maximum age.
     fresh_at: Mutex<Option<Duration>>,
-    awake: Mutex<Awake>,
-    pub waivers: Waivers,
+    awake: Mutex<SuspendWatch>,
+    pub waivers: LeaseWaivers,
 }
 
 impl Reads {
     pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>) -> Arc<Reads> {
         Arc::new(Reads {
-            waivers: Waivers::new(shared.clone()),
+            waivers: LeaseWaivers::new(shared.clone()),
             shared,
             leader,
             rounds: Rounds::default(),
@@ -88,7 +88,7 @@ impl Reads {
             let index = timeout(COMMIT_TIMEOUT, round).await.ok().flatten();
             for reader in waiting {
                 // An error means that the reader has stopped waiting.
-                let _ = reader.tell.send(index.ok_or(Failure::NotLeader));
+                let _ = reader.reply.send(index.ok_or(Failure::NotLeader));
             }
         }
     }
@@ -145,7 +145,7 @@ impl Reads {
     pub(crate) async fn confirm_for_follower(&self) -> Result<u64, Failure> {
         self.leader.leading_term()?;
         let index = self.wait_for_round(true).await?;
-        self.shared.network.note_reader();
+        self.shared.network.record_reader();
         Ok(index)
     }
 
@@ -153,15 +153,15 @@ impl Reads {
         if planted(Bug::StaleRead) {
             return Ok(self.shared.core.applied_index().unwrap_or(0));
         }
-        let (tell, receiver) = oneshot::channel();
-        self.rounds.join(Reader { tell, is_remote });
-        self.rounds.expect_the_crowd();
+        let (reply, receiver) = oneshot::channel();
+        self.rounds.join(QueuedRead { reply, is_remote });
+        self.rounds.batch_requests_if_busy();
         let confirmed = receiver.await;
-        // If many clients read, `expect_the_crowd` lets a client program on the same core send
+        // If many clients read, `batch_requests_if_busy` lets a client program on the same core send
         // several requests before Linux runs this thread again. The thread reads them together.
         // The call affects only the next sleep of the calling thread. During the wait above, the
         // thread may have slept, or the task may have changed threads. So the call is repeated.
-        self.rounds.expect_the_crowd();
+        self.rounds.batch_requests_if_busy();
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }
 
@@ -179,7 +179,7 @@ impl Reads {
         }
     }
 
-    /// Answers [`Question::Term`].
+    /// Answers [`PeerQuestion::Term`].
     pub(crate) fn answer_term(&self) -> Result<Bytes, PeerRefusal> {
         let term = own_term(&self.shared.log, &self.shared.network);
         let term = term.ok_or_else(|| PeerRefusal::new("this node does not know its term"))?;
@@ -193,7 +193,7 @@ impl Reads {
         let asking = self.shared.network.call(
             id,
             &address,
-            Question::ReadIndex,
+            PeerQuestion::ReadIndex,
             Bytes::new(),
             COMMIT_TIMEOUT,
         );
@@ -281,6 +281,6 @@ impl Reads {
         let relied_on = age.max(self.waivers.short_lease());
         self.waivers.allow_lease(term, age, now)
             && age < self.shared.lease().min(without_drift(granted))
-            && self.awake.lock().for_the_last(relied_on, clock.asleep(), clock.monotonic())
+            && self.awake.lock().was_awake_for(relied_on, clock.asleep(), clock.monotonic())
     }
 }

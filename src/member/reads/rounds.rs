@@ -1,5 +1,5 @@
 //! Queue of the reads that wait for the next *round*. In a round, a quorum confirms that this node
-//! still leads. Lease reads can skip the round, unless the machine was suspended ([`Awake`]).
+//! still leads. Lease reads can skip the round, unless the machine was suspended ([`SuspendWatch`]).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -17,22 +17,22 @@ const CROWD_MIN: usize = 12;
 /// Longest wait of a round for more reads.
 const GATHER_MAX: Duration = Duration::from_millis(1);
 
-pub(crate) struct Reader {
-    pub tell: oneshot::Sender<Result<u64, Failure>>,
+pub(crate) struct QueuedRead {
+    pub reply: oneshot::Sender<Result<u64, Failure>>,
     /// Set when the read runs on a follower.
     pub is_remote: bool,
 }
 
 #[derive(Default)]
-struct Waiting {
-    readers: Vec<Reader>,
+struct ReadQueue {
+    readers: Vec<QueuedRead>,
     /// The task that runs the rounds wakes when this many readers wait.
     wanted: usize,
 }
 
 #[derive(Default)]
 pub(crate) struct Rounds {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<ReadQueue>,
     wake: Notify,
     /// True while at least [`CROWD_MIN`] clients read.
     is_crowded: AtomicBool,
@@ -40,7 +40,7 @@ pub(crate) struct Rounds {
 
 /// Record of the suspensions of this machine that this node has noticed.
 #[derive(Default)]
-pub(crate) struct Awake {
+pub(crate) struct SuspendWatch {
     /// Total time that the machine has been suspended.
     slept: Duration,
     /// Time when the last suspension was noticed, on the monotonic clock.
@@ -51,20 +51,20 @@ pub(crate) struct Awake {
 /// These clocks are not read at the same moment, so the difference varies a little.
 const SLEEP_MIN: Duration = Duration::from_millis(10);
 
-impl Awake {
+impl SuspendWatch {
     /// Returns true if the machine was not suspended during the last `age`. `slept` is its total
     /// suspended time. A lease can expire during a suspension, while the monotonic clock stands
     /// still.
-    pub(crate) fn for_the_last(&mut self, age: Duration, slept: Duration, now: Duration) -> bool {
+    pub(crate) fn was_awake_for(&mut self, age: Duration, slept: Duration, now: Duration) -> bool {
         if slept > self.slept + SLEEP_MIN {
-            *self = Awake { slept, since: now };
+            *self = SuspendWatch { slept, since: now };
         }
         age <= now.saturating_sub(self.since)
     }
 }
 
 impl Rounds {
-    pub(crate) fn join(&self, reader: Reader) {
+    pub(crate) fn join(&self, reader: QueuedRead) {
         let mut waiting = self.waiting.lock();
         waiting.readers.push(reader);
         if waiting.readers.len() == waiting.wanted {
@@ -73,7 +73,7 @@ impl Rounds {
         }
     }
 
-    pub(crate) fn expect_the_crowd(&self) {
+    pub(crate) fn batch_requests_if_busy(&self) {
         if self.is_crowded.load(Ordering::Relaxed) {
             expect_requests();
         }
@@ -91,7 +91,7 @@ impl Rounds {
     /// A round costs as much processor time as several reads. So if many clients read, this
     /// function waits a moment until most of them have queued a read. It does not wait for all
     /// clients, because the cores would be idle meanwhile.
-    pub(crate) async fn gather(&self, last: usize) -> Vec<Reader> {
+    pub(crate) async fn gather(&self, last: usize) -> Vec<QueuedRead> {
         let crowd = last + self.waiting.lock().readers.len();
         self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);
         if crowd >= CROWD_MIN {
@@ -113,7 +113,7 @@ mod tests {
         {
             let (rounds, began) = (Rounds::default(), tokio::time::Instant::now());
             (0..readers)
-                .for_each(|_| rounds.join(Reader { tell: oneshot::channel().0, is_remote: false }));
+                .for_each(|_| rounds.join(QueuedRead { reply: oneshot::channel().0, is_remote: false }));
             assert_eq!(rounds.gather(last).await.len(), readers);
             assert_eq!(began.elapsed(), GATHER_MAX * u32::from(waits));
         }
@@ -124,10 +124,10 @@ mod tests {
     #[test]
     fn what_a_quorum_said_before_the_machine_slept_counts_no_more() {
         let ms = Duration::from_millis;
-        let mut awake = Awake::default();
-        assert!(awake.for_the_last(ms(100), ms(0), ms(5000)));
-        assert!(!awake.for_the_last(ms(100), ms(60_000), ms(5010)));
-        assert!(!awake.for_the_last(ms(150), ms(60_001), ms(5060)));
-        assert!(awake.for_the_last(ms(40), ms(60_000), ms(5060)));
+        let mut awake = SuspendWatch::default();
+        assert!(awake.was_awake_for(ms(100), ms(0), ms(5000)));
+        assert!(!awake.was_awake_for(ms(100), ms(60_000), ms(5010)));
+        assert!(!awake.was_awake_for(ms(150), ms(60_001), ms(5060)));
+        assert!(awake.was_awake_for(ms(40), ms(60_000), ms(5060)));
     }
 }

@@ -27,7 +27,7 @@ use super::super::shared::{ANSWER_MAX, Shared};
 use crate::raft::calls::CallError;
 use crate::raft::config::without_drift;
 use crate::raft::connection::ConnectError;
-use crate::raft::messages::{PeerRefusal, Question};
+use crate::raft::messages::{PeerRefusal, PeerQuestion};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::planted::{Bug, planted};
 use quire_base::{MemberInfo, NodeId, millis};
@@ -83,7 +83,7 @@ impl WaiverNotice {
 
 /// What the leader knows.
 #[derive(Default)]
-struct Given {
+struct LeaderWaivers {
     /// The last notice that this member has made.
     notice: WaiverNotice,
     /// Each member that got a notice in this term, with the time from which it may have a waiver.
@@ -96,7 +96,7 @@ struct Given {
 
 /// What a follower knows.
 #[derive(Default)]
-struct Held {
+struct FollowerWaiver {
     /// The newest notice that this member has received.
     notice: WaiverNotice,
     /// Time at which that notice arrived.
@@ -105,7 +105,7 @@ struct Held {
     used_in: u64,
 }
 
-impl Held {
+impl FollowerWaiver {
     /// Returns the time from which this member has a waiver for `term`, unless a further notice
     /// arrives. `None` if it will get none, or has used it.
     fn waived_from(&self, term: u64) -> Option<Duration> {
@@ -119,20 +119,20 @@ impl Held {
 }
 
 /// Both sides of the waivers: `given` is used while this member leads, and `held` while it follows.
-pub(crate) struct Waivers {
+pub(crate) struct LeaseWaivers {
     shared: Arc<Shared>,
-    given: Mutex<Given>,
+    given: Mutex<LeaderWaivers>,
     /// Wakes the leader to take the waivers back, because a client wants a lease read.
     wanted: Notify,
-    held: Mutex<Held>,
+    held: Mutex<FollowerWaiver>,
     disconnected: Notify,
     /// The leader, while this follower probes it or campaigns against it.
     pub(super) suspect: watch::Sender<Option<NodeId>>,
 }
 
-impl Waivers {
-    pub(super) fn new(shared: Arc<Shared>) -> Waivers {
-        Waivers {
+impl LeaseWaivers {
+    pub(super) fn new(shared: Arc<Shared>) -> LeaseWaivers {
+        LeaseWaivers {
             shared,
             given: Mutex::default(),
             wanted: Notify::new(),
@@ -178,11 +178,11 @@ impl Waivers {
         }
 
         // A holder does no harm if it has not answered for so long that it is not in the quorum.
-        let may_be_in_quorum = |(id, silence): (NodeId, Option<Duration>)| {
+        let may_be_in_quorum = |(id, unheard_for): (NodeId, Option<Duration>)| {
             given.holders.get(&id).is_some_and(has_waiver)
-                && silence.is_some_and(|silence| silence <= age + self.shared.lease())
+                && unheard_for.is_some_and(|unheard_for| unheard_for <= age + self.shared.lease())
         };
-        !self.shared.core.silences().into_iter().any(may_be_in_quorum)
+        !self.shared.core.answer_ages().into_iter().any(may_be_in_quorum)
     }
 
     /// Sends notices to the other members, at intervals and whenever this member leads.
@@ -247,7 +247,7 @@ impl Waivers {
         // A frozen member must not hold up the renewals for the others.
         let limit = if notice.is_waived { ANSWER_MAX } else { self.short_lease() / 2 };
         let sent_at = self.shared.now();
-        let inquiry = network.call(member.id, &member.address, Question::Waiver, body, limit);
+        let inquiry = network.call(member.id, &member.address, PeerQuestion::Waiver, body, limit);
         let has_no_waiver = match timeout(limit, inquiry).await.unwrap_or(Err(CallError::Late)) {
             Ok(answer) => answer[..] == [0],
             // The member has just started.
@@ -267,7 +267,7 @@ impl Waivers {
         }
     }
 
-    /// Answers [`Question::Waiver`] with 1 if this member has a waiver, or has used one.
+    /// Answers [`PeerQuestion::Waiver`] with 1 if this member has a waiver, or has used one.
     pub(crate) fn answer(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let notice = WaiverNotice::decode(body).map_err(PeerRefusal::new)?;
 
@@ -282,7 +282,7 @@ impl Waivers {
     }
 
     /// Wakes the probe of the leader, because a leader's connection to this member has ended.
-    pub(crate) fn note_disconnected(&self) {
+    pub(crate) fn probe_after_disconnect(&self) {
         self.disconnected.notify_one();
     }
 
@@ -382,7 +382,7 @@ mod tests {
         let ms = Duration::from_millis;
         let notice = WaiverNotice { term: 3, number: 9, is_waived: false, short_lease: ms(200) };
         let notice = WaiverNotice::decode(&notice.encode()).unwrap();
-        let held = Held { notice, received_at: ms(1000), used_in: 0 };
+        let held = FollowerWaiver { notice, received_at: ms(1000), used_in: 0 };
         assert_eq!(held.waived_from(3), Some(ms(1200)));
     }
 }

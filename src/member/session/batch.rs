@@ -7,9 +7,9 @@ use crate::sqlite::{BatchStatement, Cancel, RowSink, SqlError, pragma};
 use quire_base::sql;
 
 use super::super::Failure;
-use super::client_transaction::Ending;
+use super::client_transaction::RequestEnding;
 use super::work::Work;
-use super::{Answer, Session, only_statement};
+use super::{QueryAnswer, Session, only_statement};
 
 impl Session {
     /// Runs statements as one transaction, or as a part of the open transaction: all take effect,
@@ -20,8 +20,8 @@ impl Session {
         statements: Vec<BatchStatement>,
         cancel: &Cancel,
         sink: S,
-    ) -> Result<Answer<S>, Failure> {
-        let ending = if self.client_has_transaction() { Ending::None } else { Ending::Alone };
+    ) -> Result<QueryAnswer<S>, Failure> {
+        let ending = if self.client_has_transaction() { RequestEnding::None } else { RequestEnding::Alone };
         let checked = self.check_batch(&statements);
         let request = self.request;
         let work = checked.map(|()| Work::batch(statements, request, cancel, sink));
@@ -33,7 +33,7 @@ impl Session {
         if answer.is_err() && self.transcribing().is_none() {
             self.counters = counters;
             if let Some(connection) = self.own_connection() {
-                connection.seed(&counters);
+                connection.set_counters(&counters);
             }
         }
         answer

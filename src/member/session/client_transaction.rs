@@ -14,7 +14,7 @@ use quire_base::phrases::ADVICE_ROLLBACK;
 use quire_base::sql::{self, Control, Verb};
 
 use super::super::Failure;
-use super::{Own, Session, only_statement};
+use super::{OwnConnection, Session, only_statement};
 
 #[derive(Debug, Default)]
 pub(crate) enum ClientTransaction {
@@ -238,7 +238,7 @@ fn commits(statement: SqlText<'_>, opener: Option<&str>) -> bool {
 /// Whether a request was meant to end the client's transaction. The client assumes that end even if
 /// the request fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum RequestEnding {
     /// The client may have a transaction afterwards.
     None,
     /// The request is one statement outside of a transaction. A failed BEGIN begins none.
@@ -249,11 +249,11 @@ pub(super) enum Ending {
     Rollback,
 }
 
-impl Ending {
+impl RequestEnding {
     /// `had_no_transaction` is true if the client had no transaction before `sql`.
-    pub(super) fn of(sql: &str, had_no_transaction: bool) -> Ending {
+    pub(super) fn of(sql: &str, had_no_transaction: bool) -> RequestEnding {
         if had_no_transaction && only_statement(sql).is_ok() {
-            return Ending::Alone;
+            return RequestEnding::Alone;
         }
 
         // The last BEGIN, COMMIT or ROLLBACK of the request decides.
@@ -262,9 +262,9 @@ impl Ending {
             .filter(|control| !matches!(control, Control::Savepoint | Control::Release))
             .last();
         match last {
-            Some(Control::Commit) => Ending::Commit,
-            Some(Control::Rollback) => Ending::Rollback,
-            _ => Ending::None,
+            Some(Control::Commit) => RequestEnding::Commit,
+            Some(Control::Rollback) => RequestEnding::Rollback,
+            _ => RequestEnding::None,
         }
     }
 }
@@ -274,7 +274,7 @@ impl Session {
     /// its database no longer has the session's name for it.
     pub(super) fn leave_old_epoch(&mut self) -> Result<(), Failure> {
         let epoch = self.database.store().epoch();
-        let is_old = |own: &Own| own.borrowed.epoch != epoch || self.database.is_outdated();
+        let is_old = |own: &OwnConnection| own.borrowed.epoch != epoch || self.database.is_outdated();
         if self.own.as_ref().is_some_and(is_old) {
             self.drop_own();
         }
@@ -335,17 +335,17 @@ impl Session {
     }
 
     /// Updates the client's transaction after a failed request. Returns the error for the client.
-    pub(super) fn after_failure(&mut self, ending: Ending, failure: Failure) -> Failure {
+    pub(super) fn after_failure(&mut self, ending: RequestEnding, failure: Failure) -> Failure {
         let failure = self.explain_departure(failure);
         match ending {
-            Ending::None => {}
-            Ending::Commit => self.client_transaction.fail_commit(&failure),
+            RequestEnding::None => {}
+            RequestEnding::Commit => self.client_transaction.fail_commit(&failure),
             // A failed COMMIT is remembered until the client rolls back or begins again.
-            Ending::Alone if self.client_transaction.has_failed_commit() => {}
-            Ending::Alone | Ending::Rollback => self.client_transaction = ClientTransaction::None,
+            RequestEnding::Alone if self.client_transaction.has_failed_commit() => {}
+            RequestEnding::Alone | RequestEnding::Rollback => self.client_transaction = ClientTransaction::None,
         }
 
-        if ending != Ending::None {
+        if ending != RequestEnding::None {
             // The client assumes that it has no transaction now, so none may stay open.
             self.roll_back();
             return failure;
@@ -415,20 +415,20 @@ mod tests {
     /// first".
     #[test]
     fn a_begin_that_failed_leaves_nothing_to_end() {
-        assert_eq!(Ending::of("BEGIN", true), Ending::Alone);
+        assert_eq!(RequestEnding::of("BEGIN", true), RequestEnding::Alone);
         // The script may have failed after its BEGIN.
-        assert_eq!(Ending::of("BEGIN; INSERT INTO t VALUES(1)", true), Ending::None);
-        assert_eq!(Ending::of("INSERT INTO t VALUES(1)", false), Ending::None);
+        assert_eq!(RequestEnding::of("BEGIN; INSERT INTO t VALUES(1)", true), RequestEnding::None);
+        assert_eq!(RequestEnding::of("INSERT INTO t VALUES(1)", false), RequestEnding::None);
     }
 
     #[test]
     fn the_last_word_of_a_script_tells_whether_a_transaction_is_left() {
         for sql in ["COMMIT", "BEGIN; INSERT INTO t VALUES(1); END"] {
-            assert_eq!(Ending::of(sql, false), Ending::Commit, "{sql}");
+            assert_eq!(RequestEnding::of(sql, false), RequestEnding::Commit, "{sql}");
         }
-        assert_eq!(Ending::of("rollback; SAVEPOINT a", false), Ending::Rollback);
+        assert_eq!(RequestEnding::of("rollback; SAVEPOINT a", false), RequestEnding::Rollback);
         for sql in ["", "BEGIN; SELECT 1", "COMMIT; BEGIN", "ROLLBACK TO a", "RELEASE a"] {
-            assert_eq!(Ending::of(sql, false), Ending::None, "{sql}");
+            assert_eq!(RequestEnding::of(sql, false), RequestEnding::None, "{sql}");
         }
     }
 

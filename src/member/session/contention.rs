@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rusqlite::ffi;
 
 use crate::sqlite::connection::OtherWriters;
-use crate::sqlite::{Counting, SqlError, SqlText};
+use crate::sqlite::{RowidsGuard, SqlError, SqlText};
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 
@@ -48,26 +48,26 @@ impl Fallback {
 /// Counts the COMMIT and RELEASE statements that a request still has to run. They are not counted
 /// in a request that only reads, because such a request cannot conflict.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Outlook {
+pub(crate) struct Lookahead {
     commits: usize,
     releases: usize,
 }
 
-impl Outlook {
+impl Lookahead {
     /// Looks through all statements of a request, before the first one runs.
-    pub(crate) fn of<'a>(statements: impl IntoIterator<Item = &'a str>) -> Outlook {
-        let mut outlook = Outlook::default();
+    pub(crate) fn of<'a>(statements: impl IntoIterator<Item = &'a str>) -> Lookahead {
+        let mut lookahead = Lookahead::default();
         let mut may_write = false;
         for statement in statements.into_iter().map(SqlText::new) {
             match statement.verb {
-                Verb::Commit => outlook.commits += 1,
-                Verb::Release => outlook.releases += 1,
+                Verb::Commit => lookahead.commits += 1,
+                Verb::Release => lookahead.releases += 1,
                 Verb::Begin | Verb::Savepoint | Verb::Rollback => {}
                 _ => may_write = may_write || !statement.is_read_only(),
             }
         }
 
-        if may_write { outlook } else { Outlook::default() }
+        if may_write { lookahead } else { Lookahead::default() }
     }
 
     /// True if the request writes, and may end a transaction.
@@ -78,7 +78,7 @@ impl Outlook {
 
 /// How a transaction runs that has begun without the write slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(super) enum ConcurrencyMode {
     /// It takes the slot at its first write.
     Plain,
     /// It writes to private pages, and takes the slot at COMMIT.
@@ -92,14 +92,14 @@ pub(super) enum Mode {
 pub(super) struct Contention {
     /// Keeps the database's rowid counters alive, from a concurrent transaction's BEGIN until its
     /// last answer.
-    counting: Option<Counting>,
+    counting: Option<RowidsGuard>,
     /// Why the last transaction that began was to take the slot at once, if it was.
     fallback: Option<Fallback>,
     /// Set if the client has begun that transaction with the word CONCURRENT.
     is_explicit: bool,
     /// Number of holders that had given the write slot back when that transaction began.
     turns_before: u64,
-    outlook: Outlook,
+    lookahead: Lookahead,
     /// Conflicts of concurrent transactions in a row.
     conflicts: u8,
     /// Set if the next BEGIN takes the slot, so that a retry cannot fail in the same way.
@@ -107,21 +107,21 @@ pub(super) struct Contention {
 }
 
 impl Contention {
-    pub(super) fn set_outlook(&mut self, outlook: Outlook) {
-        self.outlook = outlook;
+    pub(super) fn set_lookahead(&mut self, lookahead: Lookahead) {
+        self.lookahead = lookahead;
     }
 
     /// True if the running request has a statement left that may commit.
     pub(super) fn commits_in_request(&self) -> bool {
-        self.outlook.may_commit()
+        self.lookahead.may_commit()
     }
 
     /// Removes a statement that is about to run from the lookahead.
     #[inline]
-    pub(super) fn note_statement(&mut self, verb: Verb) {
+    pub(super) fn advance_lookahead(&mut self, verb: Verb) {
         match verb {
-            Verb::Commit => self.outlook.commits = self.outlook.commits.saturating_sub(1),
-            Verb::Release => self.outlook.releases = self.outlook.releases.saturating_sub(1),
+            Verb::Commit => self.lookahead.commits = self.lookahead.commits.saturating_sub(1),
+            Verb::Release => self.lookahead.releases = self.lookahead.releases.saturating_sub(1),
             _ => {}
         }
     }
@@ -131,7 +131,7 @@ impl Contention {
     pub(super) fn open(&mut self, sql: SqlText<'_>) -> bool {
         let is_begin = sql.verb == Verb::Begin;
         // A transaction that a SAVEPOINT opens can also end with a RELEASE.
-        let ends_in_request = self.outlook.commits > 0 || (!is_begin && self.outlook.releases > 0);
+        let ends_in_request = self.lookahead.commits > 0 || (!is_begin && self.lookahead.releases > 0);
         // In libSQL's syntax, BEGIN READONLY promises not to write.
         let only_reads = is_begin && sql.has_any_word(&["READONLY"]);
 
@@ -156,8 +156,8 @@ impl Contention {
         database: &Database,
         account: &Arc<Account>,
     ) -> Option<Fallback> {
-        self.note_begun();
-        self.note_progress();
+        self.use_up_retry();
+        self.reset_conflicts();
 
         let reason = self.fallback?;
         if begins_writing(begin) || !self.wants_concurrency(database, account) {
@@ -171,16 +171,16 @@ impl Contention {
         &mut self,
         database: &Database,
         account: &Arc<Account>,
-    ) -> Mode {
-        self.note_begun();
+    ) -> ConcurrencyMode {
+        self.use_up_retry();
 
         let mode = if !self.wants_concurrency(database, account) {
-            Mode::Plain
+            ConcurrencyMode::Plain
         } else if database.concurrency.admits() {
             self.counting = Some(database.concurrency.rowids.count());
-            Mode::Concurrent
+            ConcurrencyMode::Concurrent
         } else {
-            Mode::Demoted
+            ConcurrencyMode::Demoted
         };
 
         self.turns_before = database.slot().turns();
@@ -189,7 +189,7 @@ impl Contention {
 
     /// A retry is used up only once its transaction has begun. If the wait for the slot fails, the
     /// next BEGIN takes the slot again.
-    fn note_begun(&mut self) {
+    fn use_up_retry(&mut self) {
         if self.fallback == Some(Fallback::Retry) {
             self.must_retry_with_slot = false;
         }
@@ -225,7 +225,7 @@ impl Contention {
     }
 
     /// Makes the next BEGIN take the slot, if the slot would have prevented a statement's `error`.
-    pub(super) fn note_error(&mut self, error: &SqlError) {
+    pub(super) fn record_error(&mut self, error: &SqlError) {
         let has_old_snapshot = error.code == ffi::SQLITE_BUSY_SNAPSHOT;
         // A concurrent transaction's pages count as its session's memory. With the slot they do
         // not.
@@ -236,13 +236,13 @@ impl Contention {
     }
 
     /// Counts a replay of a concurrent transaction that has ended in a conflict.
-    pub(super) fn note_conflict(&mut self) {
+    pub(super) fn count_conflict(&mut self) {
         self.conflicts = self.conflicts.saturating_add(1);
         self.must_retry_with_slot = self.conflicts >= CONFLICTS_MAX;
     }
 
     /// Ends a row of conflicts, because a transaction is at head and holds the slot.
-    pub(super) fn note_progress(&mut self) {
+    pub(super) fn reset_conflicts(&mut self) {
         self.conflicts = 0;
     }
 

@@ -75,10 +75,10 @@ impl Session {
         if !self.client_transaction.is_none() {
             return Failure::TransactionEnded(super::client_transaction::ended_because(&why));
         }
-        let has_successor = self.member.catalog().by_name(self.database.name()).is_some();
+        let has_replacement = self.member.catalog().by_name(self.database.name()).is_some();
         match failure {
             // Nothing was executed, so the client repeats the statement on the new database.
-            Failure::NotLeader if has_successor => failure,
+            Failure::NotLeader if has_replacement => failure,
             _ => Failure::Departed(why),
         }
     }

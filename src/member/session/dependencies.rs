@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::sqlite::{Connection, Published, Seen};
+use crate::sqlite::{Connection, PublishedDelta, ReadVersion};
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::planted::{Bug, planted};
 use quire_base::{Freshness, ReadLevel};
@@ -20,20 +20,20 @@ use super::super::shared::resolve;
 use super::super::{Failure, Member};
 
 /// The versions that one connection has published and read since it was last asked.
-pub(super) struct Versions {
-    pub published: Vec<Published>,
-    seen: Option<Seen>,
+pub(super) struct UsedVersions {
+    pub published: Vec<PublishedDelta>,
+    seen: Option<ReadVersion>,
 }
 
-impl Versions {
-    pub(super) fn take_from(connection: &Connection) -> Versions {
-        Versions { published: connection.take_published(), seen: connection.take_seen() }
+impl UsedVersions {
+    pub(super) fn take_from(connection: &Connection) -> UsedVersions {
+        UsedVersions { published: connection.take_published(), seen: connection.take_seen() }
     }
 }
 
 /// The reads that the last check of the read level covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Checked {
+enum LevelCheck {
     #[default]
     Nothing,
     /// All further reads of this request, because the check began after it had arrived.
@@ -44,33 +44,33 @@ enum Checked {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Read {
-    seen: Seen,
+struct VersionRead {
+    seen: ReadVersion,
     /// True if the read is known to meet the read level.
     is_fresh: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Dependencies {
-    published: Vec<Published>,
+    published: Vec<PublishedDelta>,
     /// The last version that was read in each epoch. Once it is applied, so are the earlier ones.
-    reads: Vec<Read>,
-    checked: Checked,
+    reads: Vec<VersionRead>,
+    checked: LevelCheck,
     /// Set once a commit of this request is applied.
     has_committed: bool,
 }
 
 impl Dependencies {
-    pub(super) fn add(&mut self, Versions { published, seen }: Versions) {
+    pub(super) fn add(&mut self, UsedVersions { published, seen }: UsedVersions) {
         self.published.extend(published);
 
         let Some(seen) = seen else { return };
-        let is_fresh = self.checked != Checked::Nothing;
+        let is_fresh = self.checked != LevelCheck::Nothing;
         match self.reads.iter_mut().find(|read| read.seen.epoch == seen.epoch) {
             Some(read) => {
-                *read = Read { seen: read.seen.max(seen), is_fresh: read.is_fresh && is_fresh };
+                *read = VersionRead { seen: read.seen.max(seen), is_fresh: read.is_fresh && is_fresh };
             }
-            None => self.reads.push(Read { seen, is_fresh }),
+            None => self.reads.push(VersionRead { seen, is_fresh }),
         }
     }
 
@@ -89,15 +89,15 @@ impl Dependencies {
 
     /// Forgets the check of the last snapshot, because the next statement may take a new one.
     pub(super) fn leave_snapshot(&mut self) {
-        if self.checked == Checked::Snapshot && !planted(Bug::LevelOutlived) {
-            self.checked = Checked::Nothing;
+        if self.checked == LevelCheck::Snapshot && !planted(Bug::LevelOutlived) {
+            self.checked = LevelCheck::Nothing;
         }
     }
 
     /// A check outlives its request only for a snapshot that is still open, and has been read.
     pub(super) fn end_request(&mut self, has_read_snapshot: bool) {
-        let is_covered = has_read_snapshot && self.checked != Checked::Nothing;
-        self.checked = if is_covered { Checked::Snapshot } else { Checked::Nothing };
+        let is_covered = has_read_snapshot && self.checked != LevelCheck::Nothing;
+        self.checked = if is_covered { LevelCheck::Snapshot } else { LevelCheck::Nothing };
         self.has_committed = false;
     }
 
@@ -108,9 +108,9 @@ impl Dependencies {
         member: &Member,
         level: Freshness,
     ) -> Result<(), Failure> {
-        if self.checked == Checked::Nothing {
+        if self.checked == LevelCheck::Nothing {
             member.check_level(level).await?;
-            self.checked = Checked::Request;
+            self.checked = LevelCheck::Request;
         }
         Ok(())
     }
@@ -154,7 +154,7 @@ impl Dependencies {
             }
 
             // A quorum has stored a commit of this request, so this node led after its arrival.
-            self.checked = Checked::Request;
+            self.checked = LevelCheck::Request;
             for read in &mut self.reads {
                 read.is_fresh |= read.seen.epoch == delta.epoch;
             }
@@ -169,7 +169,7 @@ impl Dependencies {
         level: Freshness,
     ) -> Result<(), Failure> {
         let applied = async {
-            for Read { seen, .. } in &self.reads {
+            for VersionRead { seen, .. } in &self.reads {
                 let waiting = store.wait_applied(seen.version, seen.epoch);
                 let resolution = resolve(store, waiting, COMMIT_TIMEOUT).await;
                 if resolution != Some(Resolution::Applied) {
@@ -185,7 +185,7 @@ impl Dependencies {
         // Both waits take a round trip, so they overlap.
         let checked = check_level_afterwards(member, store, level, unchecked.seen.epoch);
         tokio::try_join!(biased; applied, checked)?;
-        self.checked = Checked::Request;
+        self.checked = LevelCheck::Request;
         Ok(())
     }
 }
@@ -209,11 +209,11 @@ mod tests {
     use super::*;
 
     fn read(dependencies: &mut Dependencies, version: u64, epoch: u64) {
-        dependencies.add(Versions { published: Vec::new(), seen: Some(Seen { version, epoch }) });
+        dependencies.add(UsedVersions { published: Vec::new(), seen: Some(ReadVersion { version, epoch }) });
     }
 
     fn reads(dependencies: &Dependencies) -> Vec<(u64, u64, bool)> {
-        let parts = |read: &Read| (read.seen.version, read.seen.epoch, read.is_fresh);
+        let parts = |read: &VersionRead| (read.seen.version, read.seen.epoch, read.is_fresh);
         dependencies.reads.iter().map(parts).collect()
     }
 
@@ -233,7 +233,7 @@ mod tests {
     fn a_check_does_not_cover_an_earlier_read() {
         let mut dependencies = Dependencies::default();
         read(&mut dependencies, 5, 1);
-        dependencies.checked = Checked::Request;
+        dependencies.checked = LevelCheck::Request;
         read(&mut dependencies, 6, 1);
         read(&mut dependencies, 9, 2);
         assert_eq!(reads(&dependencies), [(6, 1, false), (9, 2, true)]);

@@ -6,29 +6,29 @@
 
 use std::sync::Arc;
 
-use crate::sqlite::connection::Described;
+use crate::sqlite::connection::StatementInfo;
 use crate::sqlite::{Cancel, Connection, RowSink, SqlError, SqlText};
 use quire_base::sql::{self, Verb};
 
 use super::super::Failure;
-use super::super::database::Borrowed;
-use super::client_transaction::Ending;
-use super::exit::{Draft, Drafted};
+use super::super::database::BorrowedConnection;
+use super::client_transaction::RequestEnding;
+use super::exit::{Draft, DraftResult};
 use super::no_rows::NoRows;
 use super::route::{Route, begins_writing};
 use super::work::Work;
-use super::{Own, Session, only_statement};
+use super::{OwnConnection, Session, only_statement};
 
 /// SQLite's description of a statement, or its reason to refuse the statement.
-type Prepared = Result<Described, SqlError>;
+type DescribeResult = Result<StatementInfo, SqlError>;
 
 impl Session {
     /// Prepares the first statement of `sql`. Returns its description, and the byte offset in `sql`
     /// at which the statement ends.
-    pub async fn describe(&mut self, sql: &str) -> Result<(Described, usize), Failure> {
+    pub async fn describe(&mut self, sql: &str) -> Result<(StatementInfo, usize), Failure> {
         let first = sql::pieces(sql).next().ok_or(Failure::EmptyStatement)?;
         let draft = self.draft_description(first.text.into(), None::<NoRows>).await;
-        let (described, _) = self.deliver(draft, || Ending::None).await?;
+        let (described, _) = self.deliver(draft, || RequestEnding::None).await?;
         Ok((described, first.start + first.text.len()))
     }
 
@@ -37,9 +37,9 @@ impl Session {
         &mut self,
         sql: &str,
         sink: S,
-    ) -> Result<(Described, S), Failure> {
+    ) -> Result<(StatementInfo, S), Failure> {
         let draft = self.draft_description(only_statement(sql)?.into(), Some(sink)).await;
-        let (described, sink) = self.deliver(draft, || Ending::None).await?;
+        let (described, sink) = self.deliver(draft, || RequestEnding::None).await?;
         Ok((described, sink.expect("the draft returns the sink")))
     }
 
@@ -48,7 +48,7 @@ impl Session {
         &mut self,
         statement: Arc<str>,
         mut sink: Option<S>,
-    ) -> Drafted<(Described, Option<S>)> {
+    ) -> DraftResult<(StatementInfo, Option<S>)> {
         self.begin_statement()?;
         // Preparing a PRAGMA can change a setting, and so end the transcript.
         let sql = SqlText::new(&statement);
@@ -60,7 +60,7 @@ impl Session {
 
         let described = self.describe_on_any(&statement).await?;
         if let Some(columns) = sink.take_if(|_| described.columns > 0) {
-            sink = Some(self.tell_columns(statement, &described, columns).await?);
+            sink = Some(self.send_columns(statement, &described, columns).await?);
         }
         if needs_schema {
             self.depend_on_own();
@@ -69,7 +69,7 @@ impl Session {
     }
 
     /// Prepares a statement on a reader if that will do, and else on the own connection.
-    async fn describe_on_any(&mut self, statement: &Arc<str>) -> Result<Described, Failure> {
+    async fn describe_on_any(&mut self, statement: &Arc<str>) -> Result<StatementInfo, Failure> {
         if self.own.is_none() {
             self.follow_replacement()?;
             let described = self.describe_on_reader(statement).await?;
@@ -87,10 +87,10 @@ impl Session {
         Ok(described?)
     }
 
-    async fn tell_columns<S: RowSink + Send + 'static>(
+    async fn send_columns<S: RowSink + Send + 'static>(
         &mut self,
         statement: Arc<str>,
-        described: &Described,
+        described: &StatementInfo,
         mut sink: S,
     ) -> Result<S, Failure> {
         // A pooled reader knows neither temporary tables nor the schema of an open transaction.
@@ -103,7 +103,7 @@ impl Session {
         let lent = match own {
             Some(own) => own,
             None => {
-                Own { borrowed: self.database.reader(&self.account, self.permission)?, slot: None }
+                OwnConnection { borrowed: self.database.reader(&self.account, self.permission)?, slot: None }
             }
         };
 
@@ -118,7 +118,7 @@ impl Session {
         Ok(sink)
     }
 
-    async fn describe_on_reader(&mut self, statement: &Arc<str>) -> Result<Described, Failure> {
+    async fn describe_on_reader(&mut self, statement: &Arc<str>) -> Result<StatementInfo, Failure> {
         let (described, reader) = self.reader_for(statement).await?;
         self.database.return_reader(reader);
         Ok(described?)
@@ -129,7 +129,7 @@ impl Session {
     /// transaction that writes must get the write slot before its snapshot, or another session
     /// could write in between. Returns `None` if no transaction is open, if the snapshot is already
     /// taken, or if the reader cannot describe the statement.
-    async fn describe_before_snapshot(&mut self, statement: &Arc<str>) -> Option<Described> {
+    async fn describe_before_snapshot(&mut self, statement: &Arc<str>) -> Option<StatementInfo> {
         if !self.in_transaction() || self.holds_snapshot() {
             return None;
         }
@@ -161,7 +161,7 @@ impl Session {
         Ok(described.map_or(work.request.is_some(), |it| !it.readonly && !it.explain))
     }
 
-    async fn describe_on_own(&mut self, statement: &Arc<str>) -> Result<Prepared, Failure> {
+    async fn describe_on_own(&mut self, statement: &Arc<str>) -> Result<DescribeResult, Failure> {
         let own = self.own.take().ok_or(Failure::NotLeader)?;
         let statement = statement.clone();
         let describe = move || (own.connection().describe(&statement), own);
@@ -174,7 +174,7 @@ impl Session {
     pub(super) async fn reader_for(
         &mut self,
         statement: &Arc<str>,
-    ) -> Result<(Prepared, Borrowed), Failure> {
+    ) -> Result<(DescribeResult, BorrowedConnection), Failure> {
         let reader = self.database.reader(&self.account, self.permission)?;
         let statement = statement.clone();
         self.inline_or_offload(move || (reader.connection.describe(&statement), reader)).await

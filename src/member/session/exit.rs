@@ -13,17 +13,17 @@ use quire_base::Fate;
 use quire_base::planted::{Bug, planted};
 
 use super::super::Failure;
-use super::super::databases::queue::Writer;
+use super::super::databases::queue::WriterKind;
 use super::Session;
-use super::client_transaction::Ending;
-use super::dependencies::Versions;
+use super::client_transaction::RequestEnding;
+use super::dependencies::UsedVersions;
 use crate::sqlite::SqlError;
 
 /// A result or an error that may show what a quorum does not hold.
 #[must_use]
 pub(super) struct Draft<T>(T);
 
-pub(super) type Drafted<T> = Result<Draft<T>, Draft<Failure>>;
+pub(super) type DraftResult<T> = Result<Draft<T>, Draft<Failure>>;
 
 impl<T> Draft<T> {
     pub(super) fn new(value: T) -> Draft<T> {
@@ -49,7 +49,7 @@ impl From<SqlError> for Draft<Failure> {
 
 /// What the caller of a session does with an answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Answers {
+pub(super) enum AnswerMode {
     /// It may send it at once.
     Sent,
     Held,
@@ -65,12 +65,12 @@ impl Session {
     /// `ending` says what a failure leaves of the client's transaction.
     pub(super) async fn deliver<T>(
         &mut self,
-        draft: Drafted<T>,
-        ending: impl FnOnce() -> Ending,
+        draft: DraftResult<T>,
+        ending: impl FnOnce() -> RequestEnding,
     ) -> Result<T, Failure> {
         // A request id is valid for one request only.
         self.request = None;
-        self.writer = Writer::Client;
+        self.writer = WriterKind::Client;
 
         let result = draft.map(|Draft(answer)| answer).map_err(|Draft(failure)| failure);
         if result.is_err() {
@@ -79,7 +79,7 @@ impl Session {
         }
 
         // Later statements of a held request must know whether a commit has succeeded.
-        let is_held = self.answers == Answers::Held
+        let is_held = self.answers == AnswerMode::Held
             && self.in_transaction()
             && !self.dependencies.has_published();
         let waited = if is_held || self.dependencies.is_empty() {
@@ -109,29 +109,29 @@ impl Session {
 
     /// The caller must send no answer to its client until [`Session::release_answers`] succeeds.
     pub(crate) fn hold_answers(&mut self) {
-        self.answers = Answers::Held;
+        self.answers = AnswerMode::Held;
     }
 
     /// Waits until all answers so far may be sent. Later statements wait by themselves again.
     pub(crate) async fn release_answers(&mut self) -> Result<(), Failure> {
-        let draft = match std::mem::replace(&mut self.answers, Answers::Sent) {
-            Answers::Void { is_outcome_unknown: true } => Err(Failure::LeadershipLost.into()),
-            Answers::Void { is_outcome_unknown: false } => Err(Failure::NotLeader.into()),
+        let draft = match std::mem::replace(&mut self.answers, AnswerMode::Sent) {
+            AnswerMode::Void { is_outcome_unknown: true } => Err(Failure::LeadershipLost.into()),
+            AnswerMode::Void { is_outcome_unknown: false } => Err(Failure::NotLeader.into()),
             _ if self.dependencies.is_empty() || planted(Bug::HeldAnswerSent) => return Ok(()),
-            Answers::Held | Answers::Sent => Ok(Draft(())),
+            AnswerMode::Held | AnswerMode::Sent => Ok(Draft(())),
         };
-        Box::pin(self.deliver(draft, || Ending::None)).await
+        Box::pin(self.deliver(draft, || RequestEnding::None)).await
     }
 
     /// Makes the answers depend on what the own connection has read and published. Call this after
     /// each statement on it.
     pub(super) fn depend_on_own(&mut self) {
         if let Some(own) = &self.own {
-            self.depend_on(Versions::take_from(own.connection()));
+            self.depend_on(UsedVersions::take_from(own.connection()));
         }
     }
 
-    pub(super) fn depend_on(&mut self, versions: Versions) {
+    pub(super) fn depend_on(&mut self, versions: UsedVersions) {
         if self.is_gate {
             for delta in &versions.published {
                 let database = self.database.store().id();
@@ -154,8 +154,8 @@ impl Session {
     async fn wait_for_dependencies(&mut self) -> Result<(), Failure> {
         let waited = self.dependencies.wait(&self.member, self.database.store(), self.level).await;
         if waited.is_err() {
-            if self.answers == Answers::Held {
-                self.answers = Answers::Void { is_outcome_unknown: false };
+            if self.answers == AnswerMode::Held {
+                self.answers = AnswerMode::Void { is_outcome_unknown: false };
             }
             if self.in_transaction() {
                 self.drop_own();
@@ -167,8 +167,8 @@ impl Session {
     /// After a commit with an unknown outcome, `release_answers` must not say that nothing was
     /// executed.
     fn void_if_unknown(&mut self, failure: &Failure) {
-        if self.answers != Answers::Sent && failure.fate() == Fate::OutcomeUnknown {
-            self.answers = Answers::Void { is_outcome_unknown: true };
+        if self.answers != AnswerMode::Sent && failure.fate() == Fate::OutcomeUnknown {
+            self.answers = AnswerMode::Void { is_outcome_unknown: true };
         }
     }
 

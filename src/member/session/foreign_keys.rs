@@ -6,14 +6,14 @@
 //!
 //! *Invariant*: after a transaction, the setting is the same as before the transaction.
 
-use crate::sqlite::connection::foreign_keys::Actions;
+use crate::sqlite::connection::foreign_keys::KeyActions;
 use crate::sqlite::{RowSink, pragma};
 use quire_base::sql::Verb;
 
 use super::super::Failure;
-use super::exit::Drafted;
+use super::exit::DraftResult;
 use super::work::Work;
-use super::{Answer, Session};
+use super::{QueryAnswer, Session};
 
 /// Whether the client has asked for foreign keys, or only has them because they are on by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,14 +44,14 @@ pub(super) struct ForeignKeyState {
     /// Set while a PRAGMA in the transaction has turned foreign keys off.
     are_suspended: bool,
     /// How an earlier session's OFF bears on the next statements.
-    pub actions: Actions,
+    pub actions: KeyActions,
     choice: KeyChoice,
     /// Set if a migration has announced that its next statement must fire the ON DELETE actions.
     is_next_chosen: bool,
 }
 
 impl Session {
-    pub(crate) fn set_key_actions(&mut self, actions: Actions) {
+    pub(crate) fn set_key_actions(&mut self, actions: KeyActions) {
         self.foreign_keys.actions = actions;
     }
 
@@ -87,7 +87,7 @@ impl Session {
     pub(super) async fn run_following_foreign_keys<S: RowSink + Send + 'static>(
         &mut self,
         work: Box<Work<S>>,
-    ) -> Drafted<Answer<S>> {
+    ) -> DraftResult<QueryAnswer<S>> {
         if !self.in_transaction() {
             self.resume_foreign_keys()?;
             return self.run_on_own(work).await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quire_base::limits;
 
-use super::super::databases::queue::{Exceeded, Limit};
+use super::super::databases::queue::{ExceededLimit, HoldLimit};
 use super::{Session, SlotGuard, WAITED_TOO_LONG};
 
 /// Reason in the client's errors after `timeouts.idle_transaction` has ended its transaction.
@@ -33,7 +33,7 @@ impl Session {
         let is_overdue = |slot: &SlotGuard| slot.is_overdue(self.total_limit());
         !self.is_exempt
             && self.own_slot().is_some_and(is_overdue)
-            && self.expire(&reason(Exceeded::Transaction))
+            && self.expire(&reason(ExceededLimit::Transaction))
     }
 
     /// Returns the time that other sessions have waited for this transaction.
@@ -44,7 +44,7 @@ impl Session {
     /// Waits until the open transaction has delayed other sessions for too long, in total or while
     /// its client is idle. `waited_before` is the value that [`Session::waited`] had when the
     /// client's last statement ended.
-    pub(crate) async fn blocks_others_too_long(&mut self, waited_before: Duration) -> Exceeded {
+    pub(crate) async fn blocks_others_too_long(&mut self, waited_before: Duration) -> ExceededLimit {
         let total = self.total_limit();
         let mut idle = self.idle_limit();
         idle.waited_max = idle.waited_max.saturating_add(waited_before);
@@ -60,23 +60,23 @@ impl Session {
     // A program that embeds a node sets a limit without its `extend_` key. So only the default
     // values are extensible.
 
-    fn idle_limit(&self) -> Limit {
+    fn idle_limit(&self) -> HoldLimit {
         let waited_max = self.member.config().timeouts.idle_writer;
         let may_extend = self.member.config().timeouts.extend_idle_writer;
-        Limit { waited_max, is_extensible: may_extend && waited_max == limits::IDLE_WRITER_MAX }
+        HoldLimit { waited_max, is_extensible: may_extend && waited_max == limits::IDLE_WRITER_MAX }
     }
 
-    fn total_limit(&self) -> Limit {
+    fn total_limit(&self) -> HoldLimit {
         let waited_max = self.member.config().timeouts.transaction_max();
         let may_extend = self.member.config().timeouts.extend_transaction;
-        Limit { waited_max, is_extensible: may_extend && waited_max == limits::TRANSACTION_MAX }
+        HoldLimit { waited_max, is_extensible: may_extend && waited_max == limits::TRANSACTION_MAX }
     }
 }
 
-fn reason(exceeded: Exceeded) -> String {
+fn reason(exceeded: ExceededLimit) -> String {
     let setting = match exceeded {
-        Exceeded::IdleWriter => "their busy timeout, or timeouts.idle_writer",
-        Exceeded::Transaction => "timeouts.transaction",
+        ExceededLimit::IdleWriter => "their busy timeout, or timeouts.idle_writer",
+        ExceededLimit::Transaction => "timeouts.transaction",
     };
     format!("{WAITED_TOO_LONG} ({setting})")
 }

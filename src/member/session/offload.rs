@@ -9,21 +9,21 @@ use std::time::Duration;
 use rusqlite::ffi;
 use tokio::sync::Notify;
 
-use crate::sqlite::{Cancel, Ran, RowSink, SqlError, SqlText};
+use crate::sqlite::{Cancel, ExecSummary, RowSink, SqlError, SqlText};
 
 use super::super::Failure;
-use super::super::database::Borrowed;
-use super::super::executor::{Job, explain_displaced};
-use super::exit::{Draft, Drafted};
-use super::work::{self, Done, Query};
-use super::{Answer, Own, Reading, Session};
+use super::super::database::BorrowedConnection;
+use super::super::executor::{SqlJobKind, explain_displaced};
+use super::exit::{Draft, DraftResult};
+use super::work::{self, WriteSummary, SlicedQuery};
+use super::{QueryAnswer, OwnConnection, QueryConnection, Session};
 
 /// Result of reading a query until its sink was full.
-struct Slice<S> {
-    own: Own,
+struct RowSlice<S> {
+    own: OwnConnection,
     sink: S,
     /// `Ok(None)` if more rows follow.
-    read: Result<Option<Ran>, SqlError>,
+    read: Result<Option<ExecSummary>, SqlError>,
     took: Duration,
 }
 
@@ -54,12 +54,12 @@ impl Session {
     pub(super) async fn offload_write<T: Send + 'static>(
         &mut self,
         cancel: &Cancel,
-        write: impl FnOnce() -> (Done, T) + Send + 'static,
-    ) -> Result<(Done, T), Failure> {
+        write: impl FnOnce() -> (WriteSummary, T) + Send + 'static,
+    ) -> Result<(WriteSummary, T), Failure> {
         let unclaimed = UnclaimedWrite(Some(self.database.proposer()));
         let write = move || (write(), unclaimed);
         // The box keeps the caller's future small for short statements, which never get here.
-        let running = Box::pin(self.member.executor.run(Job::Write, None, cancel, write));
+        let running = Box::pin(self.member.executor.run(SqlJobKind::Write, None, cancel, write));
         let (((mut done, rest), unclaimed), is_displaced) = running.await?;
         unclaimed.claim();
 
@@ -73,36 +73,36 @@ impl Session {
     /// `None` for later slices.
     pub(super) async fn read_on<S: RowSink + Send + 'static>(
         &mut self,
-        reader: Borrowed,
-        query: Option<Query>,
+        reader: BorrowedConnection,
+        query: Option<SlicedQuery>,
         cancel: &Cancel,
         sink: S,
-    ) -> Drafted<Answer<S>> {
-        let shape = query.as_ref().map(Query::shape);
-        let lent = Own { borrowed: reader, slot: None };
-        let Slice { own: Own { borrowed: reader, .. }, sink, read, took } =
+    ) -> DraftResult<QueryAnswer<S>> {
+        let shape = query.as_ref().map(SlicedQuery::shape);
+        let lent = OwnConnection { borrowed: reader, slot: None };
+        let RowSlice { own: OwnConnection { borrowed: reader, .. }, sink, read, took } =
             self.read_slice(lent, query, cancel, sink).await?;
         if let (Some(shape), Ok(Some(_))) = (shape, &read) {
-            self.note_short(took, || shape);
+            self.unmark_slow_if_short(took, || shape);
         }
-        self.busy_timeout = reader.connection.notes().busy_timeout.unwrap_or(self.busy_timeout);
+        self.busy_timeout = reader.connection.findings().busy_timeout.unwrap_or(self.busy_timeout);
         let Some(ran) = read.transpose() else {
-            self.reading = Some(Reading::Pooled(reader));
-            return Ok(Draft::new(Answer::More(sink)));
+            self.reading = Some(QueryConnection::Pooled(reader));
+            return Ok(Draft::new(QueryAnswer::More(sink)));
         };
         self.database.return_reader(reader);
-        Ok(Draft::new(Answer::Done(ran?, sink)))
+        Ok(Draft::new(QueryAnswer::Done(ran?, sink)))
     }
 
     /// Like [`Session::read_on`], from the session's own connection.
     pub(super) async fn read_own<S: RowSink + Send + 'static>(
         &mut self,
-        own: Own,
-        query: Option<Query>,
+        own: OwnConnection,
+        query: Option<SlicedQuery>,
         cancel: &Cancel,
         sink: S,
-    ) -> Drafted<Answer<S>> {
-        let Slice { own, sink, read, took } = self.read_slice(own, query, cancel, sink).await?;
+    ) -> DraftResult<QueryAnswer<S>> {
+        let RowSlice { own, sink, read, took } = self.read_slice(own, query, cancel, sink).await?;
         self.is_long |= took > quire_base::limits::SHORT_STATEMENT_MAX;
         self.own = Some(own);
         self.depend_on_own();
@@ -115,10 +115,10 @@ impl Session {
             read.as_ref().err(),
         );
         let Some(ran) = read? else {
-            self.reading = Some(Reading::Session);
-            return Ok(Draft::new(Answer::More(sink)));
+            self.reading = Some(QueryConnection::Session);
+            return Ok(Draft::new(QueryAnswer::More(sink)));
         };
-        Ok(Draft::new(Answer::Done(ran, sink)))
+        Ok(Draft::new(QueryAnswer::Done(ran, sink)))
     }
 
     /// Reads one slice. A slice that runs long is interrupted (*displaced*) if no permit for long
@@ -127,14 +127,14 @@ impl Session {
     /// and so does the query of a session that holds the write slot.
     async fn read_slice<S: RowSink + Send + 'static>(
         &mut self,
-        mut own: Own,
-        query: Option<Query>,
+        mut own: OwnConnection,
+        query: Option<SlicedQuery>,
         cancel: &Cancel,
         mut sink: S,
-    ) -> Result<Slice<S>, Failure> {
+    ) -> Result<RowSlice<S>, Failure> {
         let threads = &self.member.executor;
         let clock = &self.member.env().clock;
-        let job = if own.slot.is_some() { Job::Write } else { Job::Query };
+        let job = if own.slot.is_some() { SqlJobKind::Write } else { SqlJobKind::Query };
         let mut permit = None;
         loop {
             let begins = query.clone();
@@ -143,7 +143,7 @@ impl Session {
             let read = move || {
                 let began = clock.monotonic();
                 let read = work::read_slice(own.connection(), begins, &stop, &mut sink);
-                Slice { own, sink, read, took: clock.monotonic().saturating_sub(began) }
+                RowSlice { own, sink, read, took: clock.monotonic().saturating_sub(began) }
             };
             let (slice, is_displaced) = threads.run(job, permit.take(), cancel, read).await?;
             self.usage.has_scanned |= slice.own.connection().take_has_scanned();
@@ -152,12 +152,12 @@ impl Session {
                 return Ok(slice);
             }
 
-            if query.is_some() && job == Job::Query {
+            if query.is_some() && job == SqlJobKind::Query {
                 permit = threads.wait_for_permit(cancel).await;
             }
             if permit.is_none() {
                 let read = slice.read.map_err(|error| explain_displaced(error, cancel));
-                return Ok(Slice { read, ..slice });
+                return Ok(RowSlice { read, ..slice });
             }
             own = slice.own;
             sink = slice.sink;

@@ -8,7 +8,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use crate::sqlite::{Ran, Request, Retention, SqlText, Stored};
+use crate::sqlite::{ExecSummary, OnceRequest, Retention, SqlText, StoredResult};
 use quire_base::phrases::ID_USED_BY_STATEMENT;
 use quire_base::sql::Verb;
 use quire_base::{Permission, RequestId, limits};
@@ -29,7 +29,7 @@ static NOT_FOR_TRANSACTION: LazyLock<String> =
     LazyLock::new(|| format!("{ID_USED_BY_STATEMENT}, not for a transaction; nothing was run"));
 
 pub(crate) struct OnceTransaction {
-    request: Request,
+    request: OnceRequest,
     /// Bytes that the client has set with `set_outcome`, and gets back if it retries the
     /// transaction. `None` if they exceeded the size limit: then COMMIT fails.
     outcome: Option<Vec<u8>>,
@@ -43,7 +43,7 @@ impl Session {
     }
 
     /// Like [`Session::set_request`], with the limits within which the id is remembered. With
-    /// `after`, a position of [`Request::after`] replaces `age`.
+    /// `after`, a position of [`OnceRequest::after`] replaces `age`.
     pub(crate) fn set_request_within(
         &mut self,
         id: RequestId,
@@ -56,7 +56,7 @@ impl Session {
             return;
         }
         let clock = &self.member.env().clock;
-        self.request = Some(Request {
+        self.request = Some(OnceRequest {
             id,
             age,
             after,
@@ -86,10 +86,10 @@ impl Session {
 
     /// Sets the counters, such as `last_insert_rowid()`, as if `sql` had run in this session. `ran`
     /// is its stored result.
-    pub(crate) fn count_stored(&mut self, sql: &str, ran: Ran) {
+    pub(crate) fn count_stored(&mut self, sql: &str, ran: ExecSummary) {
         self.count(Verb::of(sql), Some(ran));
         if let Some(own) = &self.own {
-            own.connection().seed(&self.counters);
+            own.connection().set_counters(&self.counters);
         }
     }
 
@@ -129,11 +129,11 @@ impl Session {
                 self.once = Some(OnceTransaction { request, outcome: Some(Vec::new()) });
                 Ok(())
             }
-            Some(Stored::Transaction { last_insert_rowid, changes, outcome }) => {
+            Some(StoredResult::Transaction { last_insert_rowid, changes, outcome }) => {
                 Err(Failure::AlreadyExecuted { last_insert_rowid, changes, outcome })
             }
-            Some(Stored::Failure { fingerprint: Stored::OF_TRANSACTION, .. }) => {
-                Err(Request::unstored().into())
+            Some(StoredResult::Failure { fingerprint: StoredResult::OF_TRANSACTION, .. }) => {
+                Err(OnceRequest::unstored().into())
             }
             Some(_) => Err(Failure::Once(&NOT_FOR_TRANSACTION)),
         }
@@ -149,7 +149,7 @@ impl Session {
         let connection = own.connection();
         let Some(outcome) = &once.outcome else { return Err(Failure::Once(OUTCOME_TOO_LARGE)) };
 
-        let stored = Stored::Transaction {
+        let stored = StoredResult::Transaction {
             last_insert_rowid: self.counters.last_insert_rowid,
             changes: self.counters.changes,
             outcome: outcome.clone(),
@@ -157,7 +157,7 @@ impl Session {
         let remembered = connection.remember_transaction(&once.request, &stored);
         // Storing the id has changed the connection's counters, such as `last_insert_rowid()`.
         // Restore them, so that the answer to COMMIT has the client's values.
-        connection.seed(&self.counters);
+        connection.set_counters(&self.counters);
         remembered.map_err(Failure::from)
     }
 
@@ -171,7 +171,7 @@ impl Session {
             own.connection().forget_transaction();
         }
         if carried || committing {
-            own.connection().seed(&self.counters);
+            own.connection().set_counters(&self.counters);
         }
     }
 }

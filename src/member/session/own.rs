@@ -14,10 +14,10 @@ use quire_base::planted::{Bug, planted};
 use quire_base::sql::Verb;
 
 use super::super::Failure;
-use super::exit::{Draft, Drafted};
+use super::exit::{Draft, DraftResult};
 use super::route::Route;
-use super::work::{Done, Work};
-use super::{Answer, Own, Reading, Session};
+use super::work::{WriteSummary, Work};
+use super::{QueryAnswer, OwnConnection, QueryConnection, Session};
 
 impl Session {
     /// Runs one statement on the own connection. Takes the write slot first if the statement needs
@@ -25,7 +25,7 @@ impl Session {
     pub(super) async fn run_on_own<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
-    ) -> Drafted<Answer<S>> {
+    ) -> DraftResult<QueryAnswer<S>> {
         // For the COMMIT of a concurrent transaction, this includes the replay.
         let writes = self.prepare_own(&work).await?;
 
@@ -70,17 +70,17 @@ impl Session {
             // The refused attempt has set `changes()` to 0, and the client knows of no such
             // attempt.
             if let Some(connection) = self.own_connection() {
-                connection.seed(&self.counters);
+                connection.set_counters(&self.counters);
             }
             return Box::pin(self.run_on_own(work)).await;
         }
 
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;
         self.is_long |= !was_quick;
-        self.database.note_quick(shape, was_quick && done.result.is_ok());
+        self.database.set_quick(shape, was_quick && done.result.is_ok());
 
         self.usage.add(&done);
-        self.count(work.verb, done.ran);
+        self.count(work.verb, done.counters);
         self.after_once(work.request.is_some(), commits);
         if begins && done.result.is_ok() {
             self.begin_transcript(work.statement());
@@ -92,7 +92,7 @@ impl Session {
             // The statement changed only a temp table, or failed early.
             self.give_back_slot();
         }
-        Ok(Draft::new(Answer::Done(done.result?, work.sink)))
+        Ok(Draft::new(QueryAnswer::Done(done.result?, work.sink)))
     }
 
     /// Runs a query outside of a transaction. Like a reader, it reads the applied version, and so
@@ -100,7 +100,7 @@ impl Session {
     async fn query_alone<S: RowSink + Send + 'static>(
         &mut self,
         work: Box<Work<S>>,
-    ) -> Drafted<Answer<S>> {
+    ) -> DraftResult<QueryAnswer<S>> {
         self.wait_until_fresh().await?;
 
         let own = self.own.take().ok_or(Failure::NotLeader)?;
@@ -115,9 +115,9 @@ impl Session {
     /// SQL. Puts `own` back into the session.
     async fn query_on_own<S: RowSink + Send + 'static>(
         &mut self,
-        own: Own,
+        own: OwnConnection,
         mut work: Box<Work<S>>,
-    ) -> Drafted<Answer<S>> {
+    ) -> DraftResult<QueryAnswer<S>> {
         let short = match self.member.executor.try_inline() {
             Some(_permit) => work.try_short_read(own.connection()),
             None => None,
@@ -130,17 +130,17 @@ impl Session {
         self.usage.has_scanned |= own.connection().take_has_scanned();
         self.own = Some(own);
         self.after_own(work.statement(), ran.as_ref().err());
-        Ok(Draft::new(Answer::Done(ran?, work.sink)))
+        Ok(Draft::new(QueryAnswer::Done(ran?, work.sink)))
     }
 
     /// Runs any other statement to its end, and puts `own` back into the session. Returns the
     /// result, the work, and the time that the statement took.
     async fn step_on_own<S: RowSink + Send + 'static>(
         &mut self,
-        own: Own,
+        own: OwnConnection,
         mut work: Box<Work<S>>,
         may_run_inline: bool,
-    ) -> Result<(Done, Box<Work<S>>, Duration), Failure> {
+    ) -> Result<(WriteSummary, Box<Work<S>>, Duration), Failure> {
         let clock = self.member.env().clock.clone();
         let cancel = work.cancel.clone();
         let write = move || {
@@ -171,7 +171,7 @@ impl Session {
             self.usage.has_conflicted = true;
         }
         if let Some(error) = error {
-            self.contention.note_error(error);
+            self.contention.record_error(error);
         }
 
         let Some(connection) = self.own_connection() else { return };
@@ -218,7 +218,7 @@ impl Session {
     pub(super) fn follow_settings(&mut self) {
         let Some(own) = &self.own else { return };
         self.has_client_state |= own.connection().has_client_state();
-        self.busy_timeout = own.connection().notes().busy_timeout.unwrap_or(self.busy_timeout);
+        self.busy_timeout = own.connection().findings().busy_timeout.unwrap_or(self.busy_timeout);
     }
 
     /// Takes a connection from the pool as the session's own, unless the session has one. Fails if
@@ -230,9 +230,9 @@ impl Session {
         self.member.leading_term()?;
 
         let borrowed = self.database.own(&self.account, self.permission)?;
-        borrowed.connection.seed(&self.counters);
+        borrowed.connection.set_counters(&self.counters);
         borrowed.connection.set_busy_timeout(self.busy_timeout)?;
-        self.own = Some(Own { borrowed, slot: None });
+        self.own = Some(OwnConnection { borrowed, slot: None });
         Ok(())
     }
 
@@ -250,7 +250,7 @@ impl Session {
     pub(super) fn give_back(&mut self) {
         if self.has_client_state {
             self.give_back_slot();
-        } else if let Some(Own { borrowed, slot }) = self.own.take() {
+        } else if let Some(OwnConnection { borrowed, slot }) = self.own.take() {
             self.database.return_own(borrowed);
             drop(slot);
         }
@@ -258,7 +258,7 @@ impl Session {
 
     /// Releases the slot and the connection after a request, if no transaction is open.
     pub(super) fn follow_transaction(&mut self, failed: bool) {
-        if matches!(self.reading, Some(Reading::Session)) {
+        if matches!(self.reading, Some(QueryConnection::Session)) {
             // The next slice of the query needs the connection.
             return;
         }

@@ -13,10 +13,10 @@ use rusqlite::ffi;
 use super::no_rows::NoRows;
 use super::work::{Work, bytes_of};
 use crate::sqlite::{
-    Cancel, Columns, Connection, ConnectionOptions, Link, Ran, RowSink, SqlError, SqlText, Surplus,
-    Value, ValueRef, View,
+    Cancel, Columns, Connection, ConnectionOptions, VfsLink, ExecSummary, RowSink, SqlError, SqlText, ExtraParams,
+    Value, ValueRef, DatabaseView,
 };
-use quire_base::memory::{Account, Held};
+use quire_base::memory::{Account, Reservation};
 use quire_base::{Executor, Permission, phrases};
 use quire_client::Rows;
 use quire_schema::{Answer, Database, DatabaseError, DatabaseErrorKind, FIRE_ACTIONS, Pieces, Tx};
@@ -38,9 +38,9 @@ impl Database for PrivateCopy {
     }
 
     fn begin(&self) -> Answer<'_, Box<dyn Tx>> {
-        let is_cramped = self.room_bytes < self.options.transaction_bytes_max;
+        let has_less_room = self.room_bytes < self.options.transaction_bytes_max;
         let options = ConnectionOptions {
-            view: View::Copy,
+            view: DatabaseView::Copy,
             shared: false,
             transaction_bytes_max: self.options.transaction_bytes_max.min(self.room_bytes),
             ..self.options.clone()
@@ -59,7 +59,7 @@ impl Database for PrivateCopy {
                 account,
                 executor,
                 cancel: Cancel::default(),
-                is_cramped,
+                has_less_room,
                 is_next_chosen: false,
             };
             transaction.execute("BEGIN IMMEDIATE", Vec::new()).await?;
@@ -75,12 +75,12 @@ impl Database for PrivateCopy {
 struct Transaction {
     /// `None` while a statement runs.
     connection: Option<Box<Connection>>,
-    link: Arc<Link>,
+    link: Arc<VfsLink>,
     account: Arc<Account>,
     executor: Executor,
     cancel: Cancel,
     /// Set if the copy has less room than a transaction may change.
-    is_cramped: bool,
+    has_less_room: bool,
     /// Set if the next statement must fire the actions of foreign keys.
     is_next_chosen: bool,
 }
@@ -91,8 +91,8 @@ impl Transaction {
         sql: SqlText<'_>,
         params: Vec<Value>,
         sink: S,
-    ) -> Result<(Ran, S), DatabaseError> {
-        let mut work = Work::new(sql, params, Surplus::Refused, None, &self.cancel, sink);
+    ) -> Result<(ExecSummary, S), DatabaseError> {
+        let mut work = Work::new(sql, params, ExtraParams::Refused, None, &self.cancel, sink);
         work.keys.is_migration = true;
         work.keys.are_chosen =
             std::mem::replace(&mut self.is_next_chosen, sql.text == FIRE_ACTIONS);
@@ -103,7 +103,7 @@ impl Transaction {
         self.connection = Some(connection);
         match ran {
             Ok(ran) => Ok((ran, sink)),
-            Err(error) if self.is_cramped && error.message.contains(phrases::TOO_LARGE) => Err(
+            Err(error) if self.has_less_room && error.message.contains(phrases::TOO_LARGE) => Err(
                 DatabaseError::new(DatabaseErrorKind::Lost, "the private copy has no more room"),
             ),
             Err(error) => Err(classify(error)),
@@ -136,8 +136,8 @@ impl Tx for Transaction {
     fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
         Box::pin(async move {
             let held = self.account.hold_nothing();
-            let sink = Collected { columns: Vec::new(), rows: Vec::new(), held };
-            let (_, Collected { columns, rows, .. }) =
+            let sink = ChargedRows { columns: Vec::new(), rows: Vec::new(), held };
+            let (_, ChargedRows { columns, rows, .. }) =
                 self.run(SqlText::new(sql), params, sink).await?;
             Ok(Rows::new(columns, rows))
         })
@@ -153,13 +153,13 @@ impl Tx for Transaction {
     }
 }
 
-struct Collected {
+struct ChargedRows {
     columns: Vec<String>,
     rows: Vec<Vec<Value>>,
-    held: Held,
+    held: Reservation,
 }
 
-impl RowSink for Collected {
+impl RowSink for ChargedRows {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         self.columns = columns.names().map(str::to_owned).collect();
         Ok(())

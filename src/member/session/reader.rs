@@ -3,20 +3,20 @@
 //!
 //! *Invariant*: the read level is checked before the reader takes its snapshot.
 
-use crate::sqlite::{Ran, RowSink, SqlError};
+use crate::sqlite::{ExecSummary, RowSink, SqlError};
 use quire_base::sql::Verb;
 
 use super::super::Failure;
-use super::super::database::Borrowed;
+use super::super::database::BorrowedConnection;
 use super::exit::Draft;
 use super::work::Work;
-use super::{Answer, Attempt, Route, Session};
+use super::{QueryAnswer, RouteResult, Route, Session};
 
 impl Session {
     pub(super) async fn run_on_reader<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
-    ) -> Result<Attempt<S>, Draft<Failure>> {
+    ) -> Result<RouteResult<S>, Draft<Failure>> {
         self.wait_until_fresh().await?;
         // While it waited, a follower may have applied a change of the database's name.
         self.follow_replacement()?;
@@ -40,7 +40,7 @@ impl Session {
         &mut self,
         mut work: Box<Work<S>>,
         may_be_short: bool,
-    ) -> Result<Attempt<S>, Draft<Failure>> {
+    ) -> Result<RouteResult<S>, Draft<Failure>> {
         let (described, reader) = self.reader_for(&work.sql).await?;
         let belongs = match described {
             Ok(described) if described.needs_own_connection => Some(Route::Own),
@@ -57,13 +57,13 @@ impl Session {
         };
         if let Some(route) = belongs {
             self.database.return_reader(reader);
-            return Ok(Attempt::Elsewhere(route, work));
+            return Ok(RouteResult::Elsewhere(route, work));
         }
         if may_be_short && let Some(ran) = self.read_inline(&mut work, &reader) {
             return self.answer_short(work, reader, ran);
         }
         let (query, cancel, sink) = work.into_query();
-        self.read_on(reader, Some(query), &cancel, sink).await.map(Attempt::Finished)
+        self.read_on(reader, Some(query), &cancel, sink).await.map(RouteResult::Finished)
     }
 
     /// Runs the statement on this thread, which also serves sockets. Returns `None`, without any
@@ -71,12 +71,12 @@ impl Session {
     fn read_inline<S: RowSink>(
         &self,
         work: &mut Work<S>,
-        reader: &Borrowed,
-    ) -> Option<Result<Ran, SqlError>> {
+        reader: &BorrowedConnection,
+    ) -> Option<Result<ExecSummary, SqlError>> {
         let _permit = self.inline_permit(work)?;
         let began = self.member.env().clock.monotonic();
         let ran = work.try_short_read(&reader.connection);
-        self.note_held_up(work, began);
+        self.mark_slow_if_blocked(work, began);
         ran
     }
 
@@ -85,16 +85,16 @@ impl Session {
     fn answer_short<S>(
         &mut self,
         work: Box<Work<S>>,
-        reader: Borrowed,
-        ran: Result<Ran, SqlError>,
-    ) -> Result<Attempt<S>, Draft<Failure>> {
+        reader: BorrowedConnection,
+        ran: Result<ExecSummary, SqlError>,
+    ) -> Result<RouteResult<S>, Draft<Failure>> {
         self.usage.has_scanned |= reader.connection.take_has_scanned();
-        let notes = reader.connection.notes();
+        let notes = reader.connection.findings();
         self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
         self.database.return_reader(reader);
         if ran.is_err() && notes.needs_own_connection {
-            return Ok(Attempt::Elsewhere(Route::Own, work));
+            return Ok(RouteResult::Elsewhere(Route::Own, work));
         }
-        Ok(Attempt::Finished(Draft::new(Answer::Done(ran?, work.sink))))
+        Ok(RouteResult::Finished(Draft::new(QueryAnswer::Done(ran?, work.sink))))
     }
 }

@@ -36,16 +36,16 @@
 use rusqlite::ffi;
 
 use crate::metrics::series;
-use crate::sqlite::connection::Replayed;
-use crate::sqlite::{Budget, Cancel, Connection, SqlError, SqlText};
+use crate::sqlite::connection::ReplayResult;
+use crate::sqlite::{StepBudget, Cancel, Connection, SqlError, SqlText};
 use quire_base::Permission;
 use quire_base::sql::{Control, Verb};
 
 use super::super::Failure;
-use super::super::executor::{Job, explain_displaced};
+use super::super::executor::{SqlJobKind, explain_displaced};
 use super::Session;
 use super::client_transaction::ended_because;
-use super::contention::{Fallback, Mode};
+use super::contention::{Fallback, ConcurrencyMode};
 use super::work::{Work, if_within_budget};
 
 // Both reasons complete `phrases::CONFLICT`, so they begin with "another transaction".
@@ -91,10 +91,10 @@ impl Session {
         }
 
         let mode = self.contention.begin_without_slot(&self.database, &self.account);
-        if mode == Mode::Demoted {
+        if mode == ConcurrencyMode::Demoted {
             self.fall_back(Fallback::Conflicts);
         }
-        let is_concurrent = mode == Mode::Concurrent;
+        let is_concurrent = mode == ConcurrencyMode::Concurrent;
         own.connection().begin_transcript(is_concurrent, self.account.hold_nothing());
     }
 
@@ -231,15 +231,15 @@ impl Session {
                 return Err(failure);
             }
         };
-        self.database.concurrency.note_replay(!replayed.is_equal());
+        self.database.concurrency.count_replay(!replayed.is_equal());
 
         let (why, error) = match replayed {
-            Replayed::Equal => {
-                self.contention.note_progress();
+            ReplayResult::Equal => {
+                self.contention.reset_conflicts();
                 return Ok(());
             }
-            Replayed::Conflict => (CONFLICTED.to_owned(), conflict(CONFLICTED)),
-            Replayed::Violation(broken) => {
+            ReplayResult::Conflict => (CONFLICTED.to_owned(), conflict(CONFLICTED)),
+            ReplayResult::Violation(broken) => {
                 let why = format!("{CAME_FIRST} ({broken})");
                 let error =
                     if self.reports_violation(next) { violation(broken) } else { conflict(&why) };
@@ -249,7 +249,7 @@ impl Session {
 
         self.member.metrics().conflicts.inc();
         self.usage.has_conflicted = true;
-        self.contention.note_conflict();
+        self.contention.count_conflict();
         self.abort(&why);
         Err(error.into())
     }
@@ -316,7 +316,7 @@ impl Session {
 
         // Head may have moved during the wait. It cannot move now that the slot is ours.
         let is_behind_head =
-            self.transcribing().is_some_and(|connection| connection.link().is_overtaken());
+            self.transcribing().is_some_and(|connection| connection.link().is_behind_head());
         if !is_behind_head {
             return Ok(true);
         }
@@ -326,7 +326,7 @@ impl Session {
     // ---- both kinds
 
     /// Runs the replay: on this thread if it is short, else on a thread for SQL.
-    async fn replay(&mut self, cancel: &Cancel) -> Result<Replayed, Failure> {
+    async fn replay(&mut self, cancel: &Cancel) -> Result<ReplayResult, Failure> {
         self.member.metrics().replays.inc();
         let writers = self.contention.other_writers(&self.database);
         let own = self.own.take().ok_or(Failure::NotLeader)?;
@@ -334,15 +334,15 @@ impl Session {
         if !self.is_long
             && let Some(_permit) = self.member.executor.try_inline()
             && let Some(replayed) =
-                if_within_budget(own.connection().replay(writers, Budget::Short, cancel))
+                if_within_budget(own.connection().replay(writers, StepBudget::Short, cancel))
         {
             self.own = Some(own);
             return Ok(replayed?);
         }
 
-        let job = if own.slot.is_some() { Job::Write } else { Job::Query };
+        let job = if own.slot.is_some() { SqlJobKind::Write } else { SqlJobKind::Query };
         let stop = cancel.clone();
-        let replay = move || (own.connection().replay(writers, Budget::Unlimited, &stop), own);
+        let replay = move || (own.connection().replay(writers, StepBudget::Unlimited, &stop), own);
         let running = Box::pin(self.member.executor.run(job, None, cancel, replay));
         let ((replayed, own), is_displaced) = running.await?;
         self.own = Some(own);

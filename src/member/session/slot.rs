@@ -16,7 +16,7 @@ use quire_base::{Permission, limits};
 use super::super::Failure;
 use super::super::write::SlotGuard;
 use super::Session;
-use super::exit::Answers;
+use super::exit::AnswerMode;
 use super::route::begins_writing;
 use super::work::Work;
 
@@ -70,7 +70,7 @@ impl Session {
         let lacks_slot = wants_slot && !only_reads && own.slot.is_none();
         // SQLite refuses the writes of a transaction that reads a version below the head. So
         // waiting for the slot would be useless.
-        if lacks_slot && !own.connection().link().is_overtaken() {
+        if lacks_slot && !own.connection().link().is_behind_head() {
             self.take_slot(&work.cancel).await?;
         }
         Ok(writes)
@@ -85,7 +85,7 @@ impl Session {
         // A first read that is answered before COMMIT needs the read level checked. That takes a
         // round trip to a quorum, which should not be spent in the slot.
         let is_first_read = self.in_transaction() && !self.holds_snapshot();
-        let waits_at_commit = self.answers == Answers::Held || self.contention.commits_in_request();
+        let waits_at_commit = self.answers == AnswerMode::Held || self.contention.commits_in_request();
         if is_first_read && !waits_at_commit {
             self.dependencies.check_level(&self.member, self.level).await?;
         }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::work::Done;
+use super::work::WriteSummary;
 
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Usage {
+pub(crate) struct StatementCost {
     /// Includes the rows that triggers and foreign keys have changed.
     pub rows_changed: u64,
     /// Set if SQLite has gone through a table or an index without a key to search for.
@@ -15,8 +15,8 @@ pub(crate) struct Usage {
     pub has_conflicted: bool,
 }
 
-impl Usage {
-    pub(super) fn add(&mut self, done: &Done) {
+impl StatementCost {
+    pub(super) fn add(&mut self, done: &WriteSummary) {
         if let Ok(ran) = &done.result
             && done.has_changed
         {

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::sqlite::connection::Surplus;
-use crate::sqlite::connection::foreign_keys::{Actions, KeyRules, dropped_table};
+use crate::sqlite::connection::ExtraParams;
+use crate::sqlite::connection::foreign_keys::{KeyActions, KeyRules, dropped_table};
 use crate::sqlite::{
-    BatchStatement, Budget, Cancel, Connection, Delivery, Invocation, Ran, Request, RowSink,
-    SqlError, SqlText, Statements, Value,
+    BatchStatement, StepBudget, Cancel, Connection, Delivery, Invocation, ExecSummary, OnceRequest, RowSink,
+    SqlError, SqlText, InvokedSql, Value,
 };
 use quire_base::sql::{self, Verb};
 
@@ -53,11 +53,11 @@ pub(crate) struct Work<S> {
     /// Connection to try first. A batch counts as a write.
     pub route: Route,
     params: Vec<Value>,
-    surplus: Surplus,
+    surplus: ExtraParams,
     /// Statements of a batch. They run instead of `sql`.
     batch: Vec<BatchStatement>,
     /// Request id, if the statement has one.
-    pub request: Option<Request>,
+    pub request: Option<OnceRequest>,
     /// Set if an error must undo the statement, even with the conflict rule FAIL.
     pub is_whole: bool,
     pub keys: KeyRules,
@@ -67,13 +67,13 @@ pub(crate) struct Work<S> {
 
 /// Text and parameters of a query. Its rows are read in several steps: see [`read_slice`].
 #[derive(Clone)]
-pub(crate) struct Query {
+pub(crate) struct SlicedQuery {
     sql: Arc<str>,
     params: Vec<Value>,
-    surplus: Surplus,
+    surplus: ExtraParams,
 }
 
-impl Query {
+impl SlicedQuery {
     /// Returns a hash of the text without literals, like [`Work::shape`].
     pub(crate) fn shape(&self) -> u64 {
         shape_of(&self.sql)
@@ -81,11 +81,11 @@ impl Query {
 }
 
 /// Result of a statement that writes.
-pub(crate) struct Done {
-    pub result: Result<Ran, SqlError>,
+pub(crate) struct WriteSummary {
+    pub result: Result<ExecSummary, SqlError>,
     /// Counters such as `changes()` after the statement, even if it failed. `None` if the statement
     /// was read-only or did not run.
-    pub ran: Option<Ran>,
+    pub counters: Option<ExecSummary>,
     /// Set if the statement has not run, because it needs a connection of the session's own.
     pub needs_own_connection: bool,
     pub has_scanned: bool,
@@ -105,7 +105,7 @@ impl<S> Work<S> {
     /// True for a single INSERT, UPDATE or DELETE that a replay can repeat. A replay would not
     /// refuse the actions of foreign keys.
     pub(crate) fn changes_only_rows(&self) -> bool {
-        self.verb.counts_changes() && self.batch.is_empty() && self.keys.actions == Actions::AsSet
+        self.verb.counts_changes() && self.batch.is_empty() && self.keys.actions == KeyActions::AsSet
     }
 }
 
@@ -113,8 +113,8 @@ impl<S: RowSink> Work<S> {
     pub(crate) fn new(
         sql: SqlText<'_>,
         params: Vec<Value>,
-        surplus: Surplus,
-        request: Option<Request>,
+        surplus: ExtraParams,
+        request: Option<OnceRequest>,
         cancel: &Cancel,
         sink: S,
     ) -> Box<Work<S>> {
@@ -136,7 +136,7 @@ impl<S: RowSink> Work<S> {
     /// Creates the work for several statements that run as one transaction.
     pub(crate) fn batch(
         batch: Vec<BatchStatement>,
-        request: Option<Request>,
+        request: Option<OnceRequest>,
         cancel: &Cancel,
         sink: S,
     ) -> Box<Work<S>> {
@@ -144,7 +144,7 @@ impl<S: RowSink> Work<S> {
         let representative = batch.iter().rfind(counts).or(batch.first());
         let sql = SqlText::new(representative.map_or("", |statement| &statement.sql));
 
-        let work = Work::new(sql, Vec::new(), Surplus::Refused, request, cancel, sink);
+        let work = Work::new(sql, Vec::new(), ExtraParams::Refused, request, cancel, sink);
         Box::new(Work { route: Route::Slot, batch, ..*work })
     }
 
@@ -165,33 +165,33 @@ impl<S: RowSink> Work<S> {
     pub(crate) fn try_short_read(
         &mut self,
         connection: &Connection,
-    ) -> Option<Result<Ran, SqlError>> {
+    ) -> Option<Result<ExecSummary, SqlError>> {
         let sql = SqlText { text: &self.sql, verb: self.verb };
-        let statements = Statements::One { sql, params: &self.params, surplus: self.surplus };
+        let statements = InvokedSql::One { sql, params: &self.params, surplus: self.surplus };
         let query = Invocation { statements, request: None };
-        if_within_budget(connection.execute(query, Budget::Short, &self.cancel, &mut self.sink))
+        if_within_budget(connection.execute(query, StepBudget::Short, &self.cancel, &mut self.sink))
     }
 
     /// Converts the work to a query after [`Work::try_short_read`] returned `None`.
-    pub(crate) fn into_query(self) -> (Query, Cancel, S) {
+    pub(crate) fn into_query(self) -> (SlicedQuery, Cancel, S) {
         let Work { sql, params, surplus, cancel, sink, .. } = self;
-        (Query { sql, params, surplus }, cancel, sink)
+        (SlicedQuery { sql, params, surplus }, cancel, sink)
     }
 
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
-    pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
+    pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<WriteSummary> {
         // Only `write` has the safeguards that these statements need.
         if self.needs_key_rules() || self.needs_undo(connection) {
             return None;
         }
 
         let changes_before = connection.total_changes();
-        let result = if_within_budget(self.execute(connection, Budget::Short))?;
-        Some(Done::collect(connection, result, changes_before))
+        let result = if_within_budget(self.execute(connection, StepBudget::Short))?;
+        Some(WriteSummary::collect(connection, result, changes_before))
     }
 
     /// Runs the statement to its end, however long that takes. The sink holds all of its rows.
-    pub(crate) fn write(&mut self, connection: &Connection) -> Done {
+    pub(crate) fn write(&mut self, connection: &Connection) -> WriteSummary {
         self.sink.begin(Delivery::Hold);
         let changes_before = connection.total_changes();
 
@@ -200,21 +200,21 @@ impl<S: RowSink> Work<S> {
             KeyRules { in_transaction, ..self.keys.clone() }
         };
         connection.set_key_rules(self.needs_key_rules().then(rules));
-        let result = self.execute(connection, Budget::Unlimited);
+        let result = self.execute(connection, StepBudget::Unlimited);
         // Another session may use the connection next.
         connection.set_key_rules(None);
 
-        Done::collect(connection, result, changes_before)
+        WriteSummary::collect(connection, result, changes_before)
     }
 
-    fn execute(&mut self, connection: &Connection, budget: Budget) -> Result<Ran, SqlError> {
+    fn execute(&mut self, connection: &Connection, budget: StepBudget) -> Result<ExecSummary, SqlError> {
         let sql = SqlText { text: &self.sql, verb: self.verb };
         let statements = if !self.batch.is_empty() {
-            Statements::Batch(&self.batch)
-        } else if budget == Budget::Unlimited && self.needs_undo(connection) {
-            Statements::Whole { sql, params: &self.params }
+            InvokedSql::Batch(&self.batch)
+        } else if budget == StepBudget::Unlimited && self.needs_undo(connection) {
+            InvokedSql::Whole { sql, params: &self.params }
         } else {
-            Statements::One { sql, params: &self.params, surplus: self.surplus }
+            InvokedSql::One { sql, params: &self.params, surplus: self.surplus }
         };
         let invocation = Invocation { statements, request: self.request.as_ref() };
         connection.execute(invocation, budget, &self.cancel, &mut self.sink)
@@ -223,7 +223,7 @@ impl<S: RowSink> Work<S> {
     /// True if the client may wrongly believe that foreign keys are off, or the work drops a table.
     fn needs_key_rules(&self) -> bool {
         let drops = |verb: Verb, sql: &str| verb == Verb::Other && dropped_table(sql).is_some();
-        self.keys.actions == Actions::Refused
+        self.keys.actions == KeyActions::Refused
             || drops(self.verb, &self.sql)
             || self.batch.iter().any(|it| drops(Verb::of(&it.sql), &it.sql))
     }
@@ -234,26 +234,26 @@ impl<S: RowSink> Work<S> {
     }
 }
 
-impl Done {
+impl WriteSummary {
     /// Takes from `connection` what it has recorded about the statement that has just ended.
     fn collect(
         connection: &Connection,
-        result: Result<Ran, SqlError>,
+        result: Result<ExecSummary, SqlError>,
         changes_before: u64,
-    ) -> Done {
+    ) -> WriteSummary {
         let needs_own_connection =
-            result.is_err() && connection.notes().needs_own_connection && connection.is_shared();
+            result.is_err() && connection.findings().needs_own_connection && connection.is_shared();
 
         // A statement that has failed can have changed the counters, too.
-        let noted = connection.take_ran();
+        let noted = connection.take_last_write();
         let ran = match &result {
             Ok(ran) if ran.wrote => Some(*ran),
             _ => noted,
         };
 
-        Done {
+        WriteSummary {
             result,
-            ran,
+            counters: ran,
             needs_own_connection,
             has_scanned: connection.take_has_scanned(),
             has_changed: connection.total_changes() != changes_before,
@@ -261,7 +261,7 @@ impl Done {
     }
 }
 
-/// Returns `None` if the work must run again, with [`Budget::Unlimited`].
+/// Returns `None` if the work must run again, with [`StepBudget::Unlimited`].
 pub(super) fn if_within_budget<T>(result: Result<T, SqlError>) -> Option<Result<T, SqlError>> {
     Some(result).filter(|result| !result.as_ref().is_err_and(SqlError::is_over_budget))
 }
@@ -280,11 +280,11 @@ pub(super) fn bytes_of(params: &[Value]) -> usize {
 /// is `Some` to begin a query, and `None` to continue the connection's open query.
 pub(crate) fn read_slice(
     connection: &Connection,
-    query: Option<Query>,
+    query: Option<SlicedQuery>,
     cancel: &Cancel,
     sink: &mut dyn RowSink,
-) -> Result<Option<Ran>, SqlError> {
-    if let Some(Query { sql, params, surplus }) = query {
+) -> Result<Option<ExecSummary>, SqlError> {
+    if let Some(SlicedQuery { sql, params, surplus }) = query {
         sink.begin(Delivery::Stream);
         connection.open_query(&sql, params, surplus)?;
     }

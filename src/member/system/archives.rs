@@ -22,7 +22,7 @@ use super::tables::{
     statement,
 };
 pub(crate) use intervals::{EVERY_MIN, Intervals};
-pub(crate) use rules::{Rules, Target};
+pub(crate) use rules::{ArchiveRules, ArchiveTarget};
 
 /// The node's own database is archived to each destination, with the longest retention there.
 const PUT: &str = "INSERT INTO archives VALUES(?1, ?2, ?3, ?4, ?5), (?6, ?2, '_quire', ?4, ?5) \
@@ -67,17 +67,17 @@ impl Archive {
         self.database.starts_with('_')
     }
 
-    pub(crate) fn target(&self) -> Target {
-        Target { destination: self.destination.clone(), keep_ms: self.keep_ms }
+    pub(crate) fn target(&self) -> ArchiveTarget {
+        ArchiveTarget { destination: self.destination.clone(), keep_ms: self.keep_ms }
     }
 }
 
-pub(crate) enum Edit {
+pub(crate) enum ArchiveEdit {
     /// Adds an archive, or changes its retention.
     Put {
         id: DatabaseId,
         database: String,
-        target: Target,
+        target: ArchiveTarget,
     },
     Remove {
         id: DatabaseId,
@@ -100,7 +100,7 @@ pub(crate) enum Edit {
     /// Without a target, the rule is an exception.
     PutRule {
         pattern: String,
-        target: Option<Target>,
+        target: Option<ArchiveTarget>,
     },
     RemoveRule {
         pattern: String,
@@ -120,50 +120,50 @@ pub(crate) enum Edit {
     },
 }
 
-impl Edit {
-    pub(crate) fn remove(archive: &Archive) -> Edit {
-        Edit::Remove { id: archive.id, destination: archive.destination.clone() }
+impl ArchiveEdit {
+    pub(crate) fn remove(archive: &Archive) -> ArchiveEdit {
+        ArchiveEdit::Remove { id: archive.id, destination: archive.destination.clone() }
     }
 
-    pub(crate) fn turn_off(archive: &Archive) -> Edit {
-        Edit::TurnOff { id: archive.id, destination: archive.destination.clone() }
+    pub(crate) fn turn_off(archive: &Archive) -> ArchiveEdit {
+        ArchiveEdit::TurnOff { id: archive.id, destination: archive.destination.clone() }
     }
 
-    pub(crate) fn forget(archive: &Archive) -> Edit {
-        Edit::Forget { id: archive.id, destination: archive.destination.clone() }
+    pub(crate) fn forget(archive: &Archive) -> ArchiveEdit {
+        ArchiveEdit::Forget { id: archive.id, destination: archive.destination.clone() }
     }
 
     /// `system` is the id of the node's own database, and `since` the next index of the log.
     fn statements(self, system: DatabaseId, since: u64) -> Vec<BatchStatement> {
         match self {
-            Edit::Put { id, database, target } => {
+            ArchiveEdit::Put { id, database, target } => {
                 let row = params![id, target.destination, database, target.keep_ms, since, system];
                 vec![statement(PUT, row)]
             }
-            Edit::Remove { id, destination } => {
+            ArchiveEdit::Remove { id, destination } => {
                 let key = params![id, destination];
                 vec![
                     statement("DELETE FROM archives WHERE id = ? AND destination = ?", key.clone()),
                     statement("DELETE FROM archive_starts WHERE id = ? AND destination = ?", key),
                 ]
             }
-            Edit::TurnOff { id, destination } => {
+            ArchiveEdit::TurnOff { id, destination } => {
                 let copy = "REPLACE INTO archives_off SELECT id, destination, database, keep_ms, \
                     since FROM archives WHERE id = ? AND destination = ?";
                 let create = statement(&ARCHIVES_OFF.create_sql(), Vec::new());
                 let mut statements = vec![create, statement(copy, params![id, destination])];
-                statements.extend(Edit::Remove { id, destination }.statements(system, since));
+                statements.extend(ArchiveEdit::Remove { id, destination }.statements(system, since));
                 statements
             }
-            Edit::Forget { id, destination } => {
+            ArchiveEdit::Forget { id, destination } => {
                 let delete = "DELETE FROM archives_off WHERE id = ? AND destination = ?";
                 vec![statement(delete, params![id, destination])]
             }
-            Edit::Rename { id, database } => {
+            ArchiveEdit::Rename { id, database } => {
                 let rename = "UPDATE archives SET database = ? WHERE id = ?";
                 vec![intervals::rename(id, &database), statement(rename, params![database, id])]
             }
-            Edit::PutRule { pattern, target } => {
+            ArchiveEdit::PutRule { pattern, target } => {
                 let row = match target {
                     Some(it) => params![pattern, it.destination, it.keep_ms],
                     None => vec![pattern.into(), Value::Null, Value::Null],
@@ -173,16 +173,16 @@ impl Edit {
                     statement(LIMIT_WAITING, params![limits::ARCHIVES_MAX as u64]),
                 ]
             }
-            Edit::RemoveRule { pattern } => {
+            ArchiveEdit::RemoveRule { pattern } => {
                 vec![statement("DELETE FROM archive_rules WHERE pattern = ?", params![pattern])]
             }
-            Edit::PutInterval { pattern, every_ms } => intervals::put(&pattern, every_ms),
-            Edit::BeginAgain { destination } => {
+            ArchiveEdit::PutInterval { pattern, every_ms } => intervals::put(&pattern, every_ms),
+            ArchiveEdit::BeginAgain { destination } => {
                 let update = |table| format!("UPDATE {table} SET since = ? WHERE destination = ?");
                 let updates = ["archives", "archive_starts"].map(update);
                 updates.map(|sql| statement(&sql, params![since, destination])).into()
             }
-            Edit::ShortenSystem { destination } => {
+            ArchiveEdit::ShortenSystem { destination } => {
                 vec![statement(SHORTEN_SYSTEM, params![destination, system])]
             }
         }
@@ -200,38 +200,38 @@ pub(crate) async fn list_off(member: &Member) -> Result<Vec<Archive>, Failure> {
 }
 
 /// Reads this member's copy.
-pub(crate) async fn rules(member: &Member) -> Result<Rules, Failure> {
+pub(crate) async fn rules(member: &Member) -> Result<ArchiveRules, Failure> {
     Ok(rules_in(tables::read(member, "SELECT * FROM archive_rules", Vec::new()).await?))
 }
 
-fn rules_in(rows: Vec<(String, Option<String>, Option<u64>)>) -> Rules {
+fn rules_in(rows: Vec<(String, Option<String>, Option<u64>)>) -> ArchiveRules {
     let target = |destination: Option<String>, keep_ms: Option<u64>| {
-        Some(Target { destination: destination?, keep_ms: keep_ms? })
+        Some(ArchiveTarget { destination: destination?, keep_ms: keep_ms? })
     };
-    Rules(rows.into_iter().map(|(pattern, to, keep_ms)| (pattern, target(to, keep_ms))).collect())
+    ArchiveRules(rows.into_iter().map(|(pattern, to, keep_ms)| (pattern, target(to, keep_ms))).collect())
 }
 
 /// On the leader: the archives and the rules, which only the holder of this can change. Otherwise
 /// a rule that is just being removed could still add archives.
-pub(crate) struct Settings<'a> {
+pub(crate) struct ArchiveSettings<'a> {
     member: &'a Arc<Member>,
     pub archives: Vec<Archive>,
-    pub rules: Rules,
+    pub rules: ArchiveRules,
     _lock: MutexGuard<'a, ()>,
 }
 
-impl<'a> Settings<'a> {
+impl<'a> ArchiveSettings<'a> {
     /// Waits for other changes, and adapts the rows to the databases that were created, renamed or
     /// replaced.
-    pub(crate) async fn lock(member: &'a Arc<Member>) -> Result<Settings<'a>, Failure> {
+    pub(crate) async fn lock(member: &'a Arc<Member>) -> Result<ArchiveSettings<'a>, Failure> {
         let _lock = member.archiving().settings.lock().await;
-        let mut settings = Settings { member, archives: vec![], rules: Rules::default(), _lock };
+        let mut settings = ArchiveSettings { member, archives: vec![], rules: ArchiveRules::default(), _lock };
         settings.edit(Vec::new()).await?;
         Ok(settings)
     }
 
     /// Stores the edits in their order, and then all that follows from them and from the catalog.
-    pub(crate) async fn edit(&mut self, mut edits: Vec<Edit>) -> Result<(), Failure> {
+    pub(crate) async fn edit(&mut self, mut edits: Vec<ArchiveEdit>) -> Result<(), Failure> {
         loop {
             self.store(edits).await?;
             self.archives = list(self.member).await?;
@@ -244,7 +244,7 @@ impl<'a> Settings<'a> {
         }
     }
 
-    async fn store(&self, edits: Vec<Edit>) -> Result<(), Failure> {
+    async fn store(&self, edits: Vec<ArchiveEdit>) -> Result<(), Failure> {
         let member = self.member;
         let mut edits = edits.into_iter();
         while !edits.as_slice().is_empty() {
@@ -263,7 +263,7 @@ impl<'a> Settings<'a> {
     }
 
     /// Returns the edits that renames, replacements and new databases call for.
-    fn corrections(&self) -> Vec<Edit> {
+    fn corrections(&self) -> Vec<ArchiveEdit> {
         let catalog = self.member.catalog();
         let mut archived: BTreeSet<DatabaseId> = self.archives.iter().map(|it| it.id).collect();
         let mut edits = Vec::new();
@@ -280,7 +280,7 @@ impl<'a> Settings<'a> {
                 && archived.insert(next.id())
             {
                 let database = archive.database.clone();
-                edits.push(Edit::Put { id: next.id(), database, target: archive.target() });
+                edits.push(ArchiveEdit::Put { id: next.id(), database, target: archive.target() });
             }
         }
 
@@ -289,7 +289,7 @@ impl<'a> Settings<'a> {
             let holder = DatabaseName::stored(name).ok().and_then(|it| catalog.by_name(&it));
             let is_held = |id| self.archives.iter().any(|it| it.id == id && it.database == name);
             if holder.is_some_and(|it| is_held(it.id())) {
-                edits.push(Edit::RemoveRule { pattern: name.to_owned() });
+                edits.push(ArchiveEdit::RemoveRule { pattern: name.to_owned() });
             }
         }
 
@@ -300,7 +300,7 @@ impl<'a> Settings<'a> {
                 if !name.is_hidden()
                     && let Some(target) = self.rules.target_of(name.as_str()).cloned()
                 {
-                    edits.push(Edit::Put { id: store.id(), database: name.to_string(), target });
+                    edits.push(ArchiveEdit::Put { id: store.id(), database: name.to_string(), target });
                 }
             }
         }
@@ -311,31 +311,31 @@ impl<'a> Settings<'a> {
 
     /// A renamed database takes its archive along. Its old name keeps the setting for the next
     /// database, and if its new name had a longer retention at this destination, that one counts.
-    fn follow_rename(&self, archive: &Archive, name: &str) -> Vec<Edit> {
+    fn follow_rename(&self, archive: &Archive, name: &str) -> Vec<ArchiveEdit> {
         let Archive { id, destination, database: old, keep_ms, .. } = archive;
         let mut edits = Vec::new();
         let is_exception = self.rules.0.get(old).is_some_and(Option::is_none);
         if !is_exception && self.rules.target_of(old) != Some(&archive.target()) {
-            edits.push(Edit::PutRule { pattern: old.clone(), target: Some(archive.target()) });
+            edits.push(ArchiveEdit::PutRule { pattern: old.clone(), target: Some(archive.target()) });
         }
-        edits.push(Edit::Rename { id: *id, database: name.to_owned() });
+        edits.push(ArchiveEdit::Rename { id: *id, database: name.to_owned() });
 
         let earlier = self.archives.iter().filter(|it| it.database == name).map(Archive::target);
         let of_name = earlier.chain(self.rules.0.get(name).cloned().flatten());
         let longer = of_name.filter(|it| it.destination == *destination && it.keep_ms > *keep_ms);
         if let Some(target) = longer.max_by_key(|it| it.keep_ms) {
-            edits.push(Edit::Put { id: *id, database: name.to_owned(), target });
+            edits.push(ArchiveEdit::Put { id: *id, database: name.to_owned(), target });
         }
         edits
     }
 
     /// A rename can turn one of the archives in `off` on again, by one of the `edits`. Nobody has
     /// asked to shorten its history, so it gets at least its earlier retention.
-    fn follow_ended(&self, off: &[Archive], edits: &mut Vec<Edit>) {
+    fn follow_ended(&self, off: &[Archive], edits: &mut Vec<ArchiveEdit>) {
         let kept: BTreeMap<_, _> =
             off.iter().map(|it| ((it.id, it.destination.clone()), it.keep_ms)).collect();
         for edit in edits.iter_mut() {
-            if let Edit::Put { id, target, .. } = edit
+            if let ArchiveEdit::Put { id, target, .. } = edit
                 && let Some(kept_ms) = kept.get(&(*id, target.destination.clone()))
             {
                 target.keep_ms = target.keep_ms.max(*kept_ms);
@@ -346,26 +346,26 @@ impl<'a> Settings<'a> {
         let is_obsolete = |it: &&Archive| {
             on.contains(&(it.id, &it.destination)) || self.member.catalog().by_id(it.id).is_none()
         };
-        edits.extend(off.iter().filter(is_obsolete).map(Edit::forget));
+        edits.extend(off.iter().filter(is_obsolete).map(ArchiveEdit::forget));
     }
 
     /// The node's own database has an archive at each destination that is in use, and at no other.
-    fn system_corrections(&self) -> Vec<Edit> {
+    fn system_corrections(&self) -> Vec<ArchiveEdit> {
         let (system, others): (Vec<&Archive>, Vec<&Archive>) =
             self.archives.iter().partition(|it| it.is_system());
-        let mut of_rules: BTreeMap<&str, &Target> =
+        let mut of_rules: BTreeMap<&str, &ArchiveTarget> =
             self.rules.targets().map(|it| (it.destination.as_str(), it)).collect();
 
         let mut edits = Vec::new();
         for archive in system {
             let has_rule = of_rules.remove(archive.destination.as_str()).is_some();
             if !has_rule && others.iter().all(|it| it.destination != archive.destination) {
-                edits.push(Edit::remove(archive));
+                edits.push(ArchiveEdit::remove(archive));
             }
         }
         if let Some(store) = self.member.catalog().by_name(&DatabaseName::system()) {
             for target in of_rules.into_values().cloned() {
-                edits.push(Edit::Put {
+                edits.push(ArchiveEdit::Put {
                     id: store.id(),
                     database: store.name().to_string(),
                     target,
@@ -378,7 +378,7 @@ impl<'a> Settings<'a> {
 
 /// On the leader: makes the rows follow the catalog. Returns them afterwards.
 pub(crate) async fn follow_catalog(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
-    Ok(Settings::lock(member).await?.archives)
+    Ok(ArchiveSettings::lock(member).await?.archives)
 }
 
 /// True once `cluster` has made the first backup of this archive, or has failed to. If a leader
@@ -392,7 +392,7 @@ pub(crate) async fn has_started(
 }
 
 /// On the leader.
-pub(crate) async fn note_start(
+pub(crate) async fn record_start(
     member: &Arc<Member>,
     archive: &Archive,
     cluster: &str,

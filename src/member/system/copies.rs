@@ -34,7 +34,7 @@ pub(crate) async fn record(member: &Arc<Member>) -> Result<(), Failure> {
 /// On the leader: removes the record. Returns false if there was none.
 pub(crate) async fn confirm(member: &Arc<Member>) -> Result<bool, Failure> {
     member.confirm_by_quorum().await?;
-    let settled = member.network().promises().trust().wait_until_settled();
+    let settled = member.network().high_water_marks().trust().wait_until_settled();
     tokio::time::timeout(RECORD_WAIT_MAX, settled).await.map_err(|_| {
         Failure::Refused("the leader cannot write yet: see `quire health`".to_owned())
     })?;
@@ -50,7 +50,7 @@ pub(crate) async fn confirm(member: &Arc<Member>) -> Result<bool, Failure> {
 pub(crate) async fn may_delete(member: &Member) -> bool {
     // If all voters are copies, they count as settled only after the record is committed. So that
     // is checked first: the read below then cannot miss the record.
-    member.network().promises().trust().is_settled()
+    member.network().high_water_marks().trust().is_settled()
         && member.check_level(ReadLevel::Linearizable.into()).await.is_ok()
         && matches!(is_recorded(member).await, Ok(false))
 }

@@ -13,18 +13,18 @@ use super::{lease_reads, replicas};
 use crate::member::{Failure, Member};
 use crate::sqlite::{CHANGES_TABLES, CONCURRENT_TABLE, SqlError};
 use quire_base::DatabaseName;
-use quire_cli::api::answers::Settings;
+use quire_cli::api::answers::SettingsInfo;
 
 /// On the leader.
-pub(crate) async fn read(member: &Arc<Member>, name: &DatabaseName) -> Result<Settings, Failure> {
+pub(crate) async fn read(member: &Arc<Member>, name: &DatabaseName) -> Result<SettingsInfo, Failure> {
     member.confirm_by_quorum().await?;
     let database = member.open_existing(name).await?;
     let replicas = replicas::admits_readers(member, name).await?;
 
     let reader = member.clone();
-    let read = move || -> Result<Settings, SqlError> {
+    let read = move || -> Result<SettingsInfo, SqlError> {
         let account = reader.memory().open_account();
-        Ok(Settings {
+        Ok(SettingsInfo {
             concurrent: database.has_table(&account, CONCURRENT_TABLE.0)?,
             changes: database.has_table(&account, CHANGES_TABLES[0].0)?,
             reads: lease_reads::level_of(&reader, &database)?.name().to_owned(),

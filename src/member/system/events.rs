@@ -19,7 +19,7 @@ use rusqlite::ffi;
 use crate::member::Member;
 use crate::member::databases::database::Database;
 use crate::sqlite::{
-    Budget, Cancel, Columns, Delivery, Invocation, RowSink, SqlError, Surplus, Value, ValueRef,
+    StepBudget, Cancel, Columns, Delivery, Invocation, RowSink, SqlError, ExtraParams, Value, ValueRef,
 };
 use quire_base::{Permission, ReadLevel};
 
@@ -64,8 +64,8 @@ impl db::Database for LocalCopy {
             let params = values(query.params);
             let reader = database.reader(&account, Permission::Admin)?;
             let ran = reader.connection.execute(
-                Invocation::new(&query.sql, &params, Surplus::Refused),
-                Budget::Unlimited,
+                Invocation::new(&query.sql, &params, ExtraParams::Refused),
+                StepBudget::Unlimited,
                 &cancel,
                 &mut sink,
             );

@@ -27,17 +27,17 @@ pub(crate) const TOKEN: &str = "schema-gate";
 const READ: &str = "SELECT * FROM gate_commits";
 
 /// Most commits that wait to be recorded. Those after a client's commit wait for ever.
-const UNNOTED_MAX: usize = 64;
+const UNRECORDED_MAX: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct GateCommits {
-    unnoted: Mutex<Unnoted>,
+    unrecorded: Mutex<UnrecordedCommits>,
     has_news: AtomicBool,
-    noting: tokio::sync::Mutex<()>,
+    recording: tokio::sync::Mutex<()>,
 }
 
 #[derive(Clone, Default)]
-struct Unnoted {
+struct UnrecordedCommits {
     database: DatabaseId,
     /// The epoch of each version.
     epochs: BTreeMap<u64, u64>,
@@ -46,12 +46,12 @@ struct Unnoted {
 impl GateCommits {
     /// Remembers that a gate has published `version`.
     pub(crate) fn add(&self, database: DatabaseId, version: u64, epoch: u64) {
-        let mut unnoted = self.unnoted.lock();
-        if unnoted.database != database {
-            *unnoted = Unnoted { database, epochs: BTreeMap::new() };
+        let mut unrecorded = self.unrecorded.lock();
+        if unrecorded.database != database {
+            *unrecorded = UnrecordedCommits { database, epochs: BTreeMap::new() };
         }
-        if unnoted.epochs.len() < UNNOTED_MAX {
-            unnoted.epochs.insert(version, epoch);
+        if unrecorded.epochs.len() < UNRECORDED_MAX {
+            unrecorded.epochs.insert(version, epoch);
             self.has_news.store(true, Ordering::Release);
         }
     }
@@ -59,25 +59,25 @@ impl GateCommits {
 
 /// Runs a request of a gate, and records what it has committed, so that the next leader knows it
 /// too.
-pub(crate) async fn run_and_note<T>(member: &Arc<Member>, request: impl Future<Output = T>) -> T {
+pub(crate) async fn run_and_record<T>(member: &Arc<Member>, request: impl Future<Output = T>) -> T {
     let _no_handover = member.leader.delay_handover().await;
     let outcome = request.await;
     if member.gate_commits.has_news.swap(false, Ordering::Acquire)
-        && let Err(error) = note_commits(member).await
+        && let Err(error) = record_commits(member).await
     {
         tracing::debug!(%error, "the commits of the schema gate were not recorded");
     }
     outcome
 }
 
-async fn note_commits(member: &Arc<Member>) -> Result<(), Failure> {
-    let _turn = member.gate_commits.noting.lock().await;
-    let Unnoted { database, epochs } = member.gate_commits.unnoted.lock().clone();
+async fn record_commits(member: &Arc<Member>) -> Result<(), Failure> {
+    let _turn = member.gate_commits.recording.lock().await;
+    let UnrecordedCommits { database, epochs } = member.gate_commits.unrecorded.lock().clone();
     let store = member.catalog().by_id(database).filter(|_| !epochs.is_empty());
     let Some(store) = store else { return Ok(()) };
 
-    let noted = read(member).await?.get(&database).copied().unwrap_or(0);
-    let mut last = noted;
+    let recorded = read(member).await?.get(&database).copied().unwrap_or(0);
+    let mut last = recorded;
     while let Some(epoch) = epochs.get(&(last + 1)) {
         let resolved = store.wait_applied(last + 1, *epoch).resolved();
         match tokio::time::timeout(COMMIT_TIMEOUT, resolved).await {
@@ -85,19 +85,19 @@ async fn note_commits(member: &Arc<Member>) -> Result<(), Failure> {
             Ok(Resolution::Dropped { .. }) | Err(_) => break,
         }
     }
-    if last > noted {
+    if last > recorded {
         write(member, database, last).await?;
     }
 
-    let mut unnoted = member.gate_commits.unnoted.lock();
-    if unnoted.database == database {
-        unnoted.epochs.retain(|version, _| *version > last);
+    let mut unrecorded = member.gate_commits.unrecorded.lock();
+    if unrecorded.database == database {
+        unrecorded.epochs.retain(|version, _| *version > last);
     }
     Ok(())
 }
 
 /// Records that the commits of `import`, which is about to get the gate, are no client's either.
-pub(super) async fn note_import(member: &Arc<Member>, import: &Store) -> Result<(), Failure> {
+pub(super) async fn record_import(member: &Arc<Member>, import: &Store) -> Result<(), Failure> {
     // The rows of dropped databases prove nothing any more.
     let mut gone = Vec::from_iter(read(member).await?.into_keys());
     gone.retain(|id| member.catalog().by_id(*id).is_none());
@@ -109,13 +109,13 @@ pub(super) async fn note_import(member: &Arc<Member>, import: &Store) -> Result<
 }
 
 /// For each database with a gate: the last version before the first commit of a client.
-pub(crate) struct Proof(BTreeMap<DatabaseId, u64>);
+pub(crate) struct GateProof(BTreeMap<DatabaseId, u64>);
 
-impl Proof {
+impl GateProof {
     /// On the leader. Take the versions to judge before this call, because the gate goes on.
-    pub(crate) async fn read(member: &Arc<Member>) -> Result<Proof, Failure> {
-        note_commits(member).await?;
-        Ok(Proof(read(member).await?))
+    pub(crate) async fn read(member: &Arc<Member>) -> Result<GateProof, Failure> {
+        record_commits(member).await?;
+        Ok(GateProof(read(member).await?))
     }
 
     /// True if only an import and the gate have written `version` of the database.
@@ -144,7 +144,7 @@ mod tests {
     fn the_stored_sample_is_read() {
         let connection = open_sample("gate-commits-1.sql", &[GATE_COMMITS]);
         let rows: Vec<(DatabaseId, u64)> = query(&connection, READ, Vec::new());
-        let proof = Proof(rows.into_iter().collect());
+        let proof = GateProof(rows.into_iter().collect());
         let asked = [(4, 7), (4, 8), (9, 0), (9, 1)];
         assert_eq!(
             asked.map(|(id, version)| proof.covers(id, version)),

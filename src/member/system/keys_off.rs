@@ -6,7 +6,7 @@
 //! its own. A *rebuild* changes a table in SQLite's way: OFF, create a copy, fill it, drop the
 //! table, rename the copy, ON.
 //!
-//! *Invariant*: a row counts for at most [`DOUBT_MAX`]. Beyond [`OWN_ROWS_MAX`] rows, a user has at
+//! *Invariant*: a row counts for at most [`OFF_VALID_FOR`]. Beyond [`OWN_ROWS_MAX`] rows, a user has at
 //! most three more for each database.
 
 mod new_tables;
@@ -25,9 +25,9 @@ use quire_base::{DatabaseId, DatabaseName};
 pub(crate) use new_tables::NEW_TABLES_MAX;
 
 /// How long a client may rely on an OFF.
-const DOUBT_MAX: Duration = Duration::from_secs(600);
+const OFF_VALID_FOR: Duration = Duration::from_secs(600);
 
-/// A row for [`Doubt::Drops`] is written again only after this time. Some programs begin each
+/// A row for [`OffScope::Drops`] is written again only after this time. Some programs begin each
 /// request with an OFF.
 const RENEW_AFTER: Duration = Duration::from_secs(60);
 
@@ -52,7 +52,7 @@ const KEEP_FOR_REBUILD: &str = "UPDATE OR REPLACE foreign_keys_off SET only_drop
 /// The statements for which a client may believe that foreign keys are off. A later variant has a
 /// wider scope, which includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Doubt {
+pub(crate) enum OffScope {
     /// A write has used the OFF. So it can still be meant only for the DROP TABLE of a rebuild.
     Drops,
     /// An unused ON has followed an unused OFF in the middle of a rebuild. The ON may be that of
@@ -62,21 +62,21 @@ pub(crate) enum Doubt {
     Writes,
 }
 
-impl Doubt {
-    const WIDEST_FIRST: [Doubt; 3] = [Doubt::Writes, Doubt::Rebuild, Doubt::Drops];
+impl OffScope {
+    const WIDEST_FIRST: [OffScope; 3] = [OffScope::Writes, OffScope::Rebuild, OffScope::Drops];
 
     /// Returns the value of the column `only_drops`.
     fn code(self) -> i64 {
         match self {
-            Doubt::Writes => 0,
-            Doubt::Drops => 1,
-            Doubt::Rebuild => 2,
+            OffScope::Writes => 0,
+            OffScope::Drops => 1,
+            OffScope::Rebuild => 2,
         }
     }
 }
 
 /// The rows of one user and one database. Only the leader may change them.
-pub(crate) struct KeysOff<'a> {
+pub(crate) struct ForeignKeysOff<'a> {
     pub member: &'a Arc<Member>,
     pub database: &'a Arc<Database>,
     pub user: &'a str,
@@ -88,26 +88,26 @@ async fn rows(member: &Member) -> Result<Option<Arc<[ForeignKeysRow]>>, Failure>
 
     // The version is taken first, so the rows are at least as new.
     let version = system.store().applied().version;
-    let cached = system.keys_off.lock().clone();
+    let cached = system.foreign_keys_off.lock().clone();
     let rows = match cached {
         Some((cached_version, rows)) if cached_version == version => rows,
         _ => {
             let read = tables::read::<ForeignKeysRow>(member, READ, Vec::new());
             let rows: Arc<[_]> = Box::pin(read).await?.into();
-            *system.keys_off.lock() = Some((version, rows.clone()));
+            *system.foreign_keys_off.lock() = Some((version, rows.clone()));
             rows
         }
     };
     Ok(Some(rows).filter(|rows| !rows.is_empty()))
 }
 
-impl KeysOff<'_> {
+impl ForeignKeysOff<'_> {
     /// Returns the statements for which this user may believe that foreign keys are off, or `None`
     /// if no OFF is stored. If the user has several rows, the widest scope counts. For example,
     /// with a used and an unused OFF it is all writes.
-    pub(crate) async fn doubt(&self) -> Result<Option<Doubt>, Failure> {
+    pub(crate) async fn scope(&self) -> Result<Option<OffScope>, Failure> {
         let Some(rows) = rows(self.member).await? else { return Ok(None) };
-        Ok(Doubt::WIDEST_FIRST.into_iter().find(|doubt| self.lasts(&rows, *doubt, Duration::ZERO)))
+        Ok(OffScope::WIDEST_FIRST.into_iter().find(|scope| self.lasts(&rows, *scope, Duration::ZERO)))
     }
 
     /// Stores an OFF that no write has used, and the tables that its session has `created` since.
@@ -117,7 +117,7 @@ impl KeysOff<'_> {
         session: i64,
         created: &[NameHash],
     ) -> Result<(), Failure> {
-        let values = [session, self.time_in(DOUBT_MAX), OWN_ROWS_MAX];
+        let values = [session, self.time_in(OFF_VALID_FOR), OWN_ROWS_MAX];
         let mut statements = self.addition_of(created, session);
         statements.push(self.statement(ADD_UNUSED, &values));
         self.write(statements).await
@@ -132,8 +132,8 @@ impl KeysOff<'_> {
     ) -> Result<(), Failure> {
         let mut statements = created.map(|it| self.keeping_of(it, session)).unwrap_or_default();
         statements.extend(self.removal_of(session));
-        if !self.has(Doubt::Drops, DOUBT_MAX.saturating_sub(RENEW_AFTER)).await? {
-            statements.push(self.statement(ADD_USED, &[self.time_in(DOUBT_MAX)]));
+        if !self.has(OffScope::Drops, OFF_VALID_FOR.saturating_sub(RENEW_AFTER)).await? {
+            statements.push(self.statement(ADD_USED, &[self.time_in(OFF_VALID_FOR)]));
         }
         self.write(statements).await
     }
@@ -141,8 +141,8 @@ impl KeysOff<'_> {
     /// Removes the row of `session`, and each OFF that a write has used.
     pub(crate) async fn end_used(&self, session: Option<i64>) -> Result<(), Failure> {
         let mut statements = self.removal_of(session);
-        if self.has(Doubt::Drops, Duration::ZERO).await? {
-            statements.push(self.statement(REMOVE_ALL, &[Doubt::Drops.code()]));
+        if self.has(OffScope::Drops, Duration::ZERO).await? {
+            statements.push(self.statement(REMOVE_ALL, &[OffScope::Drops.code()]));
             statements.push(self.statement(new_tables::REMOVE_OWN, &[new_tables::OF_USED_OFF]));
         }
         self.write(statements).await
@@ -152,12 +152,12 @@ impl KeysOff<'_> {
     /// holds for DROP TABLE.
     pub(crate) async fn end_unused(&self, session: Option<i64>) -> Result<(), Failure> {
         let mut statements = self.removal_of(session);
-        let doubt = self.doubt().await?;
-        if doubt >= Some(Doubt::Rebuild) && !self.has_new_table().await? {
-            for ended in [Doubt::Writes, Doubt::Rebuild] {
+        let scope = self.scope().await?;
+        if scope >= Some(OffScope::Rebuild) && !self.has_new_table().await? {
+            for ended in [OffScope::Writes, OffScope::Rebuild] {
                 statements.push(self.statement(REMOVE_ALL, &[ended.code()]));
             }
-        } else if doubt == Some(Doubt::Writes) {
+        } else if scope == Some(OffScope::Writes) {
             statements.push(self.statement(KEEP_FOR_REBUILD, &[]));
         }
         self.write(statements).await
@@ -172,14 +172,14 @@ impl KeysOff<'_> {
         self.database.store().id()
     }
 
-    async fn has(&self, doubt: Doubt, longer_than: Duration) -> Result<bool, Failure> {
-        Ok(rows(self.member).await?.is_some_and(|rows| self.lasts(&rows, doubt, longer_than)))
+    async fn has(&self, scope: OffScope, longer_than: Duration) -> Result<bool, Failure> {
+        Ok(rows(self.member).await?.is_some_and(|rows| self.lasts(&rows, scope, longer_than)))
     }
 
     /// True if one of the user's rows has this scope, and lasts longer than this time.
-    fn lasts(&self, rows: &[ForeignKeysRow], doubt: Doubt, longer_than: Duration) -> bool {
+    fn lasts(&self, rows: &[ForeignKeysRow], scope: OffScope, longer_than: Duration) -> bool {
         let time = self.time_in(longer_than);
-        rows.iter().any(|row| doubt_of(row, self.database_id(), self.user, time) == Some(doubt))
+        rows.iter().any(|row| scope_of(row, self.database_id(), self.user, time) == Some(scope))
     }
 
     /// Returns the seconds since 1970 after `wait`.
@@ -208,13 +208,13 @@ impl KeysOff<'_> {
 
 /// Returns the scope of a row of [`READ`], if it is this user's and has not expired at `time`, in
 /// seconds since 1970.
-fn doubt_of(row: &ForeignKeysRow, database: DatabaseId, user: &str, time: i64) -> Option<Doubt> {
+fn scope_of(row: &ForeignKeysRow, database: DatabaseId, user: &str, time: i64) -> Option<OffScope> {
     let (its_database, its_user, only_drops, expires) = row;
     let is_own = *its_database == database && its_user.as_str() == Some(user);
     if !is_own || *expires <= time {
         return None;
     }
-    Doubt::WIDEST_FIRST.into_iter().find(|doubt| doubt.code() == *only_drops)
+    OffScope::WIDEST_FIRST.into_iter().find(|scope| scope.code() == *only_drops)
 }
 
 #[cfg(test)]
@@ -225,9 +225,9 @@ mod tests {
     /// When the sample's rows were written.
     const WRITTEN: i64 = 1_798_635_000;
 
-    fn doubts(connection: &rusqlite::Connection, user: &str, time: i64) -> Vec<Doubt> {
+    fn scopes(connection: &rusqlite::Connection, user: &str, time: i64) -> Vec<OffScope> {
         let rows: Vec<ForeignKeysRow> = query(connection, READ, Vec::new());
-        rows.iter().filter_map(|row| doubt_of(row, 7, user, time)).collect()
+        rows.iter().filter_map(|row| scope_of(row, 7, user, time)).collect()
     }
 
     /// A leader finds the rows that a leader of 0.16 has stored. They count for ten minutes, and
@@ -235,12 +235,12 @@ mod tests {
     #[test]
     fn the_stored_sample_counts_until_it_expires() {
         let connection = open_sample("foreign-keys-off-1.sql", &[FOREIGN_KEYS_OFF]);
-        let end = WRITTEN + DOUBT_MAX.as_secs().cast_signed();
+        let end = WRITTEN + OFF_VALID_FOR.as_secs().cast_signed();
 
-        assert_eq!(doubts(&connection, "deploy", end - 1), [Doubt::Writes]);
-        assert_eq!(doubts(&connection, "", end - 1), [Doubt::Drops]);
-        assert_eq!(doubts(&connection, "web", end - 1), []);
-        assert_eq!(doubts(&connection, "deploy", end), []);
+        assert_eq!(scopes(&connection, "deploy", end - 1), [OffScope::Writes]);
+        assert_eq!(scopes(&connection, "", end - 1), [OffScope::Drops]);
+        assert_eq!(scopes(&connection, "web", end - 1), []);
+        assert_eq!(scopes(&connection, "deploy", end), []);
 
         assert_eq!(connection.execute(EXPIRE, [end - 1]), Ok(0));
         assert_eq!(connection.execute(EXPIRE, [end]), Ok(3));
@@ -250,6 +250,6 @@ mod tests {
     #[test]
     fn the_second_sample_has_a_rebuild() {
         let connection = open_sample("foreign-keys-off-2.sql", &[FOREIGN_KEYS_OFF]);
-        assert_eq!(doubts(&connection, "deploy", WRITTEN), [Doubt::Rebuild]);
+        assert_eq!(scopes(&connection, "deploy", WRITTEN), [OffScope::Rebuild]);
     }
 }

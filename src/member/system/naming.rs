@@ -10,7 +10,7 @@ use crate::member::rows::{FromRow, params};
 use crate::member::{Failure, Member};
 use crate::raft::clusters::Fingerprint;
 use crate::sqlite::Value;
-use quire_backup::history::{Leader, Predecessor};
+use quire_backup::history::{LeaderRecord, Predecessor};
 use quire_backup::owner::cluster_name;
 use quire_base::millis;
 
@@ -56,7 +56,7 @@ pub(crate) async fn recovered_from(member: &Member) -> Result<Vec<String>, Failu
 }
 
 /// On the leader.
-pub(crate) async fn note_cluster(
+pub(crate) async fn record_cluster(
     member: &Arc<Member>,
     cluster: &str,
     now_ms: u64,
@@ -66,7 +66,7 @@ pub(crate) async fn note_cluster(
 }
 
 /// On the leader: records that this cluster was recovered from `cluster`.
-pub(crate) async fn note_replaced(member: &Arc<Member>, cluster: u64) -> Result<(), Failure> {
+pub(crate) async fn record_replaced(member: &Arc<Member>, cluster: u64) -> Result<(), Failure> {
     if ancestors(member).await?.contains(&Fingerprint::of(cluster)) {
         return Ok(());
     }
@@ -109,7 +109,7 @@ impl FromRow for Predecessor {
 
 /// On the leader. A repeated restore keeps the time of the first, since which this cluster has
 /// replaced that one.
-pub(crate) async fn note_predecessor(
+pub(crate) async fn record_predecessor(
     member: &Arc<Member>,
     Predecessor { cluster, commits, latest_ms, is_partial, .. }: &Predecessor,
 ) -> Result<(), Failure> {
@@ -123,21 +123,21 @@ pub(crate) async fn note_predecessor(
 }
 
 /// Returns the last leaders that have archived for `cluster`, with their terms, the oldest first.
-pub(crate) async fn leaders(member: &Member, cluster: &str) -> Result<Vec<(u64, Leader)>, Failure> {
+pub(crate) async fn leaders(member: &Member, cluster: &str) -> Result<Vec<(u64, LeaderRecord)>, Failure> {
     let sql = "SELECT term, token, first_index, since_ms FROM leaders WHERE cluster = ? \
         ORDER BY number";
     let rows: Vec<(u64, u64, u64, u64)> = tables::read(member, sql, params![cluster]).await?;
     let leader =
-        |(term, token, first_index, since_ms)| (term, Leader { token, first_index, since_ms });
+        |(term, token, first_index, since_ms)| (term, LeaderRecord { token, first_index, since_ms });
     Ok(rows.into_iter().map(leader).collect())
 }
 
 /// On the leader.
-pub(crate) async fn note_leader(
+pub(crate) async fn record_leader(
     member: &Arc<Member>,
     cluster: &str,
     term: u64,
-    leader: Leader,
+    leader: LeaderRecord,
 ) -> Result<(), Failure> {
     let replace = "REPLACE INTO leaders SELECT next % ?2, next, ?1, ?3, ?4, ?5, ?6 \
         FROM (SELECT coalesce(max(number), 0) + 1 AS next FROM leaders)";

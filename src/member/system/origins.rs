@@ -11,16 +11,16 @@ use std::sync::Arc;
 use super::tables::{self, ORIGINS};
 use crate::member::rows::params;
 use crate::member::{Failure, Member};
-use quire_backup::history::Origin;
+use quire_backup::history::DatabaseOrigin;
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseId;
-use quire_cli::api::answers::Import;
+use quire_cli::api::answers::ImportOrigin;
 
 /// These follow the name in a request to import. A restore adds `SOURCE,LINEAGE`.
 pub(crate) const COPY: &str = "?copy";
 pub(crate) const RESTORE: &str = "?restore=";
 
-const MARK_BYTES_MAX: usize = 256;
+const SUFFIX_BYTES_MAX: usize = 256;
 
 /// The rows of dropped databases are removed when there are this many more than of the others.
 const SURPLUS_MAX: usize = 100;
@@ -34,27 +34,27 @@ const FIND_COPY: &str =
 
 /// Splits the name in a request to import. What cannot be read stays in the name, which is then
 /// invalid.
-pub(crate) fn split_name(text: &str) -> (&str, Import) {
+pub(crate) fn split_name(text: &str) -> (&str, ImportOrigin) {
     if let Some(name) = text.strip_suffix(COPY) {
-        return (name, Import { is_copy: true, ..Import::default() });
+        return (name, ImportOrigin { is_copy: true, ..ImportOrigin::default() });
     }
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-@,".contains(&byte);
-    if let Some((name, mark)) = text.split_once(RESTORE)
-        && mark.len() <= MARK_BYTES_MAX
-        && mark.bytes().all(is_plain)
-        && let Some((source, lineage)) = mark.split_once(',')
+    if let Some((name, suffix)) = text.split_once(RESTORE)
+        && suffix.len() <= SUFFIX_BYTES_MAX
+        && suffix.bytes().all(is_plain)
+        && let Some((source, lineage)) = suffix.split_once(',')
     {
         let lineage = (!lineage.is_empty()).then(|| lineage.to_owned());
-        return (name, Import { is_copy: false, source: Some(source.to_owned()), lineage });
+        return (name, ImportOrigin { is_copy: false, source: Some(source.to_owned()), lineage });
     }
-    (text, Import::default())
+    (text, ImportOrigin::default())
 }
 
 /// On the leader: records what the import `id` is.
-pub(crate) async fn note(
+pub(crate) async fn record(
     member: &Arc<Member>,
     id: DatabaseId,
-    import: Import,
+    import: ImportOrigin,
 ) -> Result<(), Failure> {
     remove_surplus(member).await?;
     let row = params![id, import.is_copy, import.source, import.lineage];
@@ -78,7 +78,7 @@ async fn remove_surplus(member: &Arc<Member>) -> Result<(), Failure> {
 pub(crate) async fn from_id(
     member: &Member,
     first: DatabaseId,
-) -> Result<BTreeMap<DatabaseId, Import>, Failure> {
+) -> Result<BTreeMap<DatabaseId, ImportOrigin>, Failure> {
     let sql = "SELECT * FROM origins WHERE database >= ?";
     Ok(imports_in(tables::read(member, sql, params![first]).await?))
 }
@@ -87,15 +87,15 @@ pub(crate) async fn from_id(
 pub(crate) async fn of_ids(
     member: &Member,
     ids: &[DatabaseId],
-) -> Result<BTreeMap<DatabaseId, Import>, Failure> {
+) -> Result<BTreeMap<DatabaseId, ImportOrigin>, Failure> {
     let sql = "SELECT * FROM origins WHERE database IN (SELECT value FROM json_each(?))";
     Ok(imports_in(tables::read(member, sql, params![format!("{ids:?}")]).await?))
 }
 
 type Row = (DatabaseId, bool, Option<String>, Option<String>);
 
-fn imports_in(rows: Vec<Row>) -> BTreeMap<DatabaseId, Import> {
-    let import = |(id, is_copy, source, lineage)| (id, Import { is_copy, source, lineage });
+fn imports_in(rows: Vec<Row>) -> BTreeMap<DatabaseId, ImportOrigin> {
+    let import = |(id, is_copy, source, lineage)| (id, ImportOrigin { is_copy, source, lineage });
     rows.into_iter().map(import).collect()
 }
 
@@ -108,11 +108,11 @@ pub(crate) async fn lineage(member: &Member, id: DatabaseId) -> Result<String, F
 }
 
 /// Returns the origin of an import that an earlier release has made, if it is still known.
-pub(crate) async fn of_unnoted_import(member: &Member, id: DatabaseId) -> Option<Origin> {
+pub(crate) async fn of_unrecorded_import(member: &Member, id: DatabaseId) -> Option<DatabaseOrigin> {
     match tables::read_one(member, FIND_COPY, params![id, COPIES_MAX]).await.ok()? {
-        Some((Some(true), _)) => Some(Origin::Copied),
+        Some((Some(true), _)) => Some(DatabaseOrigin::Copied),
         Some((_, Some(true))) => None,
-        _ => Some(Origin::Imported),
+        _ => Some(DatabaseOrigin::Imported),
     }
 }
 
@@ -126,7 +126,7 @@ mod tests {
         let connection = open_sample("origins-1.sql", &[ORIGINS]);
         let (_, restore) = split_name("shop?restore=3af0bf3e3249e19a-9@41,3af0bf3e3249e19a-4");
         let (_, copy) = split_name("shop?copy");
-        let expected = [(7, Import::default()), (12, copy), (20, restore)];
+        let expected = [(7, ImportOrigin::default()), (12, copy), (20, restore)];
         assert_eq!(
             imports_in(query(&connection, "SELECT * FROM origins", Vec::new())),
             expected.into()
@@ -136,9 +136,9 @@ mod tests {
     #[test]
     fn only_a_plain_suffix_is_taken_from_a_name() {
         assert_eq!(split_name("a?restore=0f,").1.lineage, None);
-        let long = format!("a?restore={},", "0".repeat(MARK_BYTES_MAX));
+        let long = format!("a?restore={},", "0".repeat(SUFFIX_BYTES_MAX));
         for text in ["a", "a?restore=0f", "a?restore=0f,'", "a?other", &long] {
-            assert_eq!(split_name(text), (text, Import::default()));
+            assert_eq!(split_name(text), (text, ImportOrigin::default()));
         }
     }
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use super::events::restores;
 use super::gate_commits;
 use crate::member::databases::database::Database;
-use crate::member::databases::import::Recording;
-use crate::member::{Failure, ImportTarget, Member, Replace, Session};
+use crate::member::databases::import::ChangeRecording;
+use crate::member::{Failure, ImportTarget, Member, ReplacePolicy, Session};
 use crate::sqlite::{AllRows, BatchStatement, CHANGES_TABLES, Cancel};
 use quire_base::memory::Account;
 use quire_base::{DatabaseId, Permission};
@@ -31,7 +31,7 @@ impl Member {
             let (import, slot) =
                 self.databases.check_import(id, target, digest, account, cancel).await?;
             let replaced = self.find_database(&target.name);
-            let _slot = match replaced.filter(|_| target.replace == Replace::Any) {
+            let _slot = match replaced.filter(|_| target.replace == ReplacePolicy::Any) {
                 None => slot,
                 Some(replaced) => {
                     // The session that writes the recording needs the slot.
@@ -41,15 +41,15 @@ impl Member {
                 }
             };
             if self.config().schema.guards(target.name.as_str()) {
-                gate_commits::note_import(self, import.store()).await?;
+                gate_commits::record_import(self, import.store()).await?;
             }
 
-            let logs = restores::note_import(self, &import).await;
+            let logs = restores::record_heads(self, &import).await;
             match target.replace {
-                Replace::None => self.databases.name_import(id, target).await,
-                Replace::Unwritten => self.name_unless_written(id, target, cancel).await,
-                Replace::Any => {
-                    let _replaced_slot = restores::note_departure(self, &target.name, &logs).await;
+                ReplacePolicy::None => self.databases.name_import(id, target).await,
+                ReplacePolicy::Unwritten => self.name_unless_written(id, target, cancel).await,
+                ReplacePolicy::Any => {
+                    let _replaced_slot = restores::record_trails(self, &target.name, &logs).await;
                     self.databases.name_import(id, target).await
                 }
             }
@@ -65,7 +65,7 @@ impl Member {
         account: &Arc<Account>,
         cancel: &Cancel,
     ) -> Result<(), Failure> {
-        let Some(Recording { seconds, bytes, .. }) =
+        let Some(ChangeRecording { seconds, bytes, .. }) =
             self.databases.read_recording(replaced, account).await?
         else {
             return Ok(());

@@ -12,7 +12,7 @@ use quire_base::DatabaseName;
 use super::tables::{self, REPLICA_GENERATIONS, REPLICA_READERS};
 
 /// The generations that libSQL's replicas of one database may have.
-pub(crate) struct Issued {
+pub(crate) struct IssuedGenerations {
     pub first: u32,
     pub current: u32,
     /// Revision (a version with its digest and history) at which the current generation began.
@@ -44,18 +44,18 @@ pub(crate) async fn admit_readers(
 pub(crate) async fn issued(
     member: &Member,
     name: &DatabaseName,
-) -> Result<Option<Issued>, Failure> {
+) -> Result<Option<IssuedGenerations>, Failure> {
     let find =
         "SELECT first, current, start FROM replica_generations WHERE database = ? AND cluster = ?";
     let row = tables::read_one(member, find, params![name, member.network().cluster()]).await?;
-    Ok(row.map(|(first, current, start)| Issued { first, current, start }))
+    Ok(row.map(|(first, current, start)| IssuedGenerations { first, current, start }))
 }
 
 /// On the leader: stores a generation before any replica hears of it.
 pub(crate) async fn issue(
     member: &Arc<Member>,
     name: &DatabaseName,
-    issued: &Issued,
+    issued: &IssuedGenerations,
 ) -> Result<(), Failure> {
     let replace = "REPLACE INTO replica_generations VALUES(?, ?, ?, ?, ?)";
     let row = params![name, member.network().cluster(), issued.first, issued.current, issued.start];

@@ -77,7 +77,7 @@ pub(super) const EVENT_POSITIONS: Table = Table(
 pub(super) const GATE_COMMITS: Table =
     Table("gate_commits(database INTEGER PRIMARY KEY, version INTEGER)");
 
-// `keys_off`
+// `foreign_keys_off`
 pub(super) const FOREIGN_KEYS_OFF: Table = Table(
     "foreign_keys_off(database INTEGER, user TEXT, only_drops INTEGER, session INTEGER, \
      expires INTEGER, PRIMARY KEY(database, user, only_drops, session))",

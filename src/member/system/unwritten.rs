@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::gate_commits::Proof;
+use super::gate_commits::GateProof;
 use super::origins;
 use crate::member::write::SlotGuard;
 use crate::member::{Failure, ImportTarget, Member};
@@ -44,7 +44,7 @@ impl Member {
         let version = store.head().version;
         let began_empty = version == 0 || origins::of_ids(self, &[id]).await?.is_empty();
         let is_unwritten =
-            store.id() == id && began_empty && Proof::read(self).await?.covers(id, version);
+            store.id() == id && began_empty && GateProof::read(self).await?.covers(id, version);
         if is_unwritten { Ok(slot) } else { Err(target.name_is_taken()) }
     }
 }

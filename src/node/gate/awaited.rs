@@ -9,9 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 
-use super::notice::{Awaited, Notice};
-use super::{NodeGate, TELL_MAX};
-use crate::raft::messages::Question;
+use super::notice::{AwaitedNode, GateNotice};
+use super::{NodeGate, NOTIFY_TIMEOUT};
+use crate::raft::messages::PeerQuestion;
 use quire_base::NodeId;
 use quire_schema::nodes::{NodeRow, name_of_member};
 
@@ -19,14 +19,14 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 
 const ERROR_BYTES_MAX: usize = 2000;
 
-impl Notice {
+impl GateNotice {
     /// Sets the nodes that the gate waits for. Keeps what is known of those that it awaited before.
     pub(super) fn await_rows(&mut self, rows: Vec<NodeRow>) {
         let awaited = |NodeRow { id, name, address, .. }| {
             let member = (name == name_of_member(id)).then_some(id);
             let is_unreachable =
                 self.awaited.iter().any(|it| it.member == member && it.is_unreachable);
-            Awaited { member, name, address, is_unreachable }
+            AwaitedNode { member, name, address, is_unreachable }
         };
         self.awaited = rows.into_iter().map(awaited).collect();
         self.failed_elsewhere.retain(|id, _| self.awaited.iter().any(|it| it.member == Some(*id)));
@@ -44,7 +44,7 @@ impl NodeGate {
                         awaited.is_unreachable = said.is_none();
                     }
                     // A member that accepts clients runs its old build again.
-                    if said.is_some_and(|said| said.lets_in) {
+                    if said.is_some_and(|said| said.admits_clients) {
                         notice.failed_elsewhere.remove(&id);
                     }
                 });
@@ -53,20 +53,20 @@ impl NodeGate {
     }
 
     /// Tells the other members that the update has failed here.
-    pub(super) async fn tell_of_failure(&self, error: &str) {
+    pub(super) async fn broadcast_failure(&self, error: &str) {
         let error = Bytes::from(error[..error.floor_char_boundary(ERROR_BYTES_MAX)].to_owned());
         let network = self.member.network();
         let members = self.member.leadership().members;
         let others = members.iter().filter(|member| member.id != self.member.id());
         // A member that misses this still names the member that it waits for.
         let told = others.map(|to| {
-            network.call(to.id, &to.address, Question::UpdateFailed, error.clone(), TELL_MAX)
+            network.call(to.id, &to.address, PeerQuestion::UpdateFailed, error.clone(), NOTIFY_TIMEOUT)
         });
         join_all(told).await;
     }
 
-    /// Answers [`Question::UpdateFailed`].
-    pub(crate) fn note_failure_of(&self, member: NodeId, error: &[u8]) {
+    /// Answers [`PeerQuestion::UpdateFailed`].
+    pub(crate) fn record_failure_of(&self, member: NodeId, error: &[u8]) {
         self.announce(|notice| {
             if notice.awaited.iter().any(|it| it.member == Some(member)) {
                 notice.failed_elsewhere.insert(member, String::from_utf8_lossy(error).into_owned());

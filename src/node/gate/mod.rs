@@ -45,7 +45,7 @@ use tokio::time::Instant;
 use super::NodeError;
 use super::in_process::KnownServers;
 use crate::member::{Leadership, Member, gate_commits};
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
 use quire_base::{DatabaseId, DatabaseName, NodeId};
@@ -59,8 +59,8 @@ use quire_schema::{
 };
 use quire_store::pages::Store;
 
-use notice::{Notice, Verdict};
-pub(crate) use program::Program;
+use notice::{GateNotice, GateCheck};
+pub(crate) use program::BuildSchema;
 
 /// Pause after which a closed gate checks again, although no row has changed.
 const RECHECK: Duration = Duration::from_secs(30);
@@ -69,13 +69,13 @@ const RECHECK: Duration = Duration::from_secs(30);
 const PAUSE_PER_FAILURE: u32 = 100;
 
 /// Shortest pause between two reads of this replica's table of nodes.
-const LOOK_MIN: Duration = Duration::from_millis(250);
+const POLL_MIN: Duration = Duration::from_millis(250);
 
 /// Longest wait for a change before this replica's table of nodes is read again. Also the timeout
 /// of one read.
-const LOOK_MAX: Duration = Duration::from_secs(5);
+const POLL_MAX: Duration = Duration::from_secs(5);
 
-const TELL_MAX: Duration = Duration::from_secs(2);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct NodeGate {
     member: Arc<Member>,
@@ -85,11 +85,11 @@ pub(crate) struct NodeGate {
     module: Module,
     disk: Arc<dyn Disk>,
     /// Changes only through [`NodeGate::announce`].
-    notice: Mutex<Notice>,
+    notice: Mutex<GateNotice>,
     state: watch::Sender<Gate>,
     failures: watch::Sender<BTreeMap<NodeId, String>>,
     /// Wakes the waiting gate, so that it checks the schema levels again. `follow` and
-    /// `note_upgraded` send this signal.
+    /// `wake_for_upgrade` send this signal.
     signal: Arc<Signal>,
     /// True once the node has served, or has stayed up behind its closed gate.
     has_started: AtomicBool,
@@ -100,7 +100,7 @@ pub(crate) struct NodeGate {
 impl NodeGate {
     /// Builds the closed gate. From now on the member lets no clients in.
     pub(crate) fn new(
-        program: Program,
+        program: BuildSchema,
         member: &Arc<Member>,
         dial: Arc<dyn Dial>,
         disk: &Arc<dyn Disk>,
@@ -119,12 +119,12 @@ impl NodeGate {
         let cluster = Cluster::builder()
             .module(program.module.clone())
             .api_extensions(Arc::new(program.extensions))
-            .file_system(Arc::new(Here(disk.clone())))
+            .file_system(Arc::new(DataDirectory(disk.clone())))
             .database_name(&database)
             .database(Arc::new(Replicated::new(client.clone(), &database)))
             .registration(registration)
             .of_member()
-            .notify(Arc::new(Tell(member.network().clone())))
+            .notify(Arc::new(MigrationNotifier(member.network().clone())))
             .build();
         // `level` fails if a module has an invalid name. So the start reports that error before the
         // gate contacts any other node.
@@ -143,7 +143,7 @@ impl NodeGate {
             database,
             module: program.module,
             disk: disk.clone(),
-            notice: Mutex::new(Notice::starting()),
+            notice: Mutex::new(GateNotice::starting()),
             state: watch::Sender::new(Gate::Starting),
             failures: watch::Sender::default(),
             signal: Arc::default(),
@@ -156,7 +156,7 @@ impl NodeGate {
 
     /// Changes the notice, and passes it on to the member and to all watchers. The member refuses
     /// clients unless the notice says that the gate is open.
-    fn announce(&self, change: impl FnOnce(&mut Notice)) {
+    fn announce(&self, change: impl FnOnce(&mut GateNotice)) {
         let mut notice = self.notice.lock();
         change(&mut notice);
         let gate = notice.gate();
@@ -170,12 +170,12 @@ impl NodeGate {
     }
 
     fn close(&self) {
-        self.announce(|notice| *notice = Notice::starting());
+        self.announce(|notice| *notice = GateNotice::starting());
     }
 
     fn open(&self, checked_id: Option<DatabaseId>) {
         self.announce(|notice| {
-            *notice = Notice { verdict: Gate::Ready.into(), ..Notice::starting() };
+            *notice = GateNotice { verdict: Gate::Ready.into(), ..GateNotice::starting() };
             match DatabaseName::new(&self.database).ok().zip(checked_id) {
                 Some((name, id)) => self.member.admit_clients_to(name, id),
                 None => self.member.admit_clients(),
@@ -208,7 +208,7 @@ impl NodeGate {
     }
 
     /// Wakes the gate, because a peer says that the schema is up to date.
-    pub(crate) fn note_upgraded(&self) {
+    pub(crate) fn wake_for_upgrade(&self) {
         self.signal.notify();
     }
 
@@ -245,11 +245,11 @@ impl NodeGate {
 
     /// Creates the database if it is missing, and records its id in `checked_id` before the gate
     /// reads it. Otherwise a restore right after its creation would go unnoticed.
-    async fn note_database(&self, checked_id: &OnceLock<DatabaseId>) {
+    async fn record_database_id(&self, checked_id: &OnceLock<DatabaseId>) {
         const ANY: &str = "SELECT 1";
         if self.store().is_none() {
             // After an error, the gate's own requests fail too, or `wait_replaced` records the id.
-            let _ = self.client.database(&self.database).timeout(LOOK_MAX).query(ANY, ()).await;
+            let _ = self.client.database(&self.database).timeout(POLL_MAX).query(ANY, ()).await;
             self.read_here::<i64>(ReadLevel::Linearizable, ANY).await;
         }
         if let Some(store) = self.store() {
@@ -264,7 +264,7 @@ impl NodeGate {
             if id.is_some_and(|id| *checked_id.get_or_init(|| id) != id) {
                 return;
             }
-            tokio::time::sleep(LOOK_MIN).await;
+            tokio::time::sleep(POLL_MIN).await;
         }
     }
 
@@ -305,13 +305,13 @@ impl NodeGate {
                 // answer from the old leader.
                 () = self.wait_for_leadership(is_other) => {}
                 never = self.follow() => match never {},
-                never = self.tell_of_migration() => match never {},
+                never = self.announce_migration() => match never {},
             }
         }
     }
 
     async fn try_to_pass(&self, was_replaced: bool, checked_id: &OnceLock<DatabaseId>) {
-        self.note_database(checked_id).await;
+        self.record_database_id(checked_id).await;
 
         // An operator may put a patch file into the data directory: SQL that the gate runs once.
         let Config { address, data_dir, .. } = self.member.config();
@@ -335,7 +335,7 @@ impl NodeGate {
                     self.has_started.store(true, Ordering::Relaxed);
                     RECHECK
                 }
-                Some(error) if let Some(remark) = passing_trouble(error) => {
+                Some(error) if let Some(remark) = transient_remark(error) => {
                     if is_news {
                         tracing::warn!(node, %error, "{remark}");
                     }
@@ -343,7 +343,7 @@ impl NodeGate {
                 }
                 Some(error) => {
                     if self.cluster.has_update_failed() {
-                        self.tell_of_failure(&error.to_string()).await;
+                        self.broadcast_failure(&error.to_string()).await;
                     }
                     // A library cannot exit, so the gate goes on in either case.
                     if !was_replaced && self.exits_for(error).await {
@@ -360,7 +360,7 @@ impl NodeGate {
                     RECHECK.max(took.saturating_mul(PAUSE_PER_FAILURE))
                 }
             };
-            tokio::time::sleep(LOOK_MIN).await;
+            tokio::time::sleep(POLL_MIN).await;
             let _ = tokio::time::timeout(pause, self.signal.changed(seen)).await;
         }
         self.has_started.store(true, Ordering::Relaxed);
@@ -369,8 +369,8 @@ impl NodeGate {
 
     /// Announces the result of a check that has left the gate closed, and returns its text.
     fn announce_check(&self, error: Option<&Error>, was_replaced: bool) -> String {
-        let lasting = error.filter(|error| passing_trouble(error).is_none());
-        let verdict = Verdict {
+        let lasting = error.filter(|error| transient_remark(error).is_none());
+        let verdict = GateCheck {
             gate: self.cluster.gate().borrow().clone(),
             explanation: lasting.and_then(|error| explain(error, was_replaced)),
             waits_for_others: self.cluster.waits_for_others(),
@@ -387,7 +387,7 @@ impl NodeGate {
     /// Waits until this replica has applied all that the leader has committed.
     async fn catch_up(&self) {
         while self.version_here(ReadLevel::Linearizable).await.is_none() {
-            tokio::time::sleep(LOOK_MIN).await;
+            tokio::time::sleep(POLL_MIN).await;
         }
     }
 
@@ -413,7 +413,7 @@ impl NodeGate {
     /// Reads a table of the gate on this replica.
     async fn read_here<T: DeserializeOwned>(&self, level: ReadLevel, sql: &str) -> Option<Vec<T>> {
         let here = self.client.at(&self.member.config().address).ok()?;
-        let database = here.database(&self.database).read_level(level).timeout(LOOK_MAX);
+        let database = here.database(&self.database).read_level(level).timeout(POLL_MAX);
         let sql = with_present_names(&database, sql).await?;
         database.query_as(&sql, ()).await.ok()
     }
@@ -423,7 +423,7 @@ impl NodeGate {
     async fn wait_row_lost(&self) {
         let id = self.member.id().cast_signed();
         loop {
-            tokio::time::sleep(LOOK_MAX).await;
+            tokio::time::sleep(POLL_MAX).await;
             let rows = self.nodes_here().await;
             let is_lost = rows.is_some_and(|rows| rows.iter().all(|(node, ..)| *node != id));
             if is_lost && self.member.check_belongs().is_ok() {
@@ -438,7 +438,7 @@ impl NodeGate {
     }
 
     /// Tells refused clients when this node migrates.
-    async fn tell_of_migration(&self) -> Infallible {
+    async fn announce_migration(&self) -> Infallible {
         let mut state = self.cluster.gate();
         loop {
             let gate = state.borrow_and_update().clone();
@@ -467,7 +467,7 @@ impl NodeGate {
                     self.signal.notify();
                 }
             }
-            tokio::time::sleep(LOOK_MIN).await;
+            tokio::time::sleep(POLL_MIN).await;
             let next = async {
                 if let (Some(store), Some((version, epoch))) = (applied, seen) {
                     store.wait_applied(version + 1, epoch).resolved().await;
@@ -475,7 +475,7 @@ impl NodeGate {
             };
             // Waits for the database's next version, or for the timeout. In both cases the loop
             // reads the table again.
-            let _ = tokio::time::timeout(LOOK_MAX, next).await;
+            let _ = tokio::time::timeout(POLL_MAX, next).await;
         }
     }
 
@@ -492,7 +492,7 @@ async fn with_present_names(database: &quire_client::Database, sql: &str) -> Opt
 }
 
 /// Returns a remark for the log, if the cause of an error ends without an operator.
-fn passing_trouble(error: &Error) -> Option<&'static str> {
+fn transient_remark(error: &Error) -> Option<&'static str> {
     match error.root() {
         // That row may belong to a member that was removed or has a new address: see `keep_rows`.
         Error::AddressTaken(_) | Error::NameTaken(_) => {
@@ -522,23 +522,23 @@ fn explain(error: &Error, was_replaced: bool) -> Option<String> {
 }
 
 /// File system for the gate. It ignores the requested path and opens the node's data directory.
-struct Here(Arc<dyn Disk>);
+struct DataDirectory(Arc<dyn Disk>);
 
-impl FileSystem for Here {
+impl FileSystem for DataDirectory {
     fn open(&self, _: &Path) -> io::Result<Arc<dyn Disk>> {
         Ok(self.0.clone())
     }
 }
 
 /// Tells the other members about a migration.
-struct Tell(Network);
+struct MigrationNotifier(Network);
 
-impl Notify for Tell {
+impl Notify for MigrationNotifier {
     fn upgraded<'a>(&'a self, peer: &'a NodeRow) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
             let reply = self
                 .0
-                .call_address(peer.id, &peer.address, Question::Upgraded, Bytes::new(), TELL_MAX)
+                .call_address(peer.id, &peer.address, PeerQuestion::Upgraded, Bytes::new(), NOTIFY_TIMEOUT)
                 .await;
             reply.map(drop).map_err(|error| error.to_string())
         })

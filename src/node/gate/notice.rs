@@ -12,7 +12,7 @@ use quire_schema::Gate;
 const NOT_READY: &str = "Database is not ready yet";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum Rehearsal {
+pub(super) enum RehearsalState {
     /// It begins when the gate waits.
     #[default]
     Unfinished,
@@ -26,7 +26,7 @@ pub(super) enum Rehearsal {
 
 /// A node that the gate waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Awaited {
+pub(super) struct AwaitedNode {
     /// `None` for an instance of an application, which is no member.
     pub member: Option<NodeId>,
     pub name: String,
@@ -36,7 +36,7 @@ pub(super) struct Awaited {
 
 /// The result of the gate's last check.
 #[derive(Clone)]
-pub(super) struct Verdict {
+pub(super) struct GateCheck {
     pub gate: Gate,
     /// Replaces the text of `gate`.
     pub explanation: Option<String>,
@@ -44,25 +44,25 @@ pub(super) struct Verdict {
     pub has_update_failed: bool,
 }
 
-impl From<Gate> for Verdict {
-    fn from(gate: Gate) -> Verdict {
-        Verdict { gate, explanation: None, waits_for_others: false, has_update_failed: false }
+impl From<Gate> for GateCheck {
+    fn from(gate: Gate) -> GateCheck {
+        GateCheck { gate, explanation: None, waits_for_others: false, has_update_failed: false }
     }
 }
 
-pub(super) struct Notice {
-    pub verdict: Verdict,
-    pub rehearsal: Rehearsal,
-    pub awaited: Vec<Awaited>,
+pub(super) struct GateNotice {
+    pub verdict: GateCheck,
+    pub rehearsal: RehearsalState,
+    pub awaited: Vec<AwaitedNode>,
     /// The error of each awaited member on which the update has failed.
     pub failed_elsewhere: BTreeMap<NodeId, String>,
 }
 
-impl Notice {
-    pub(super) fn starting() -> Notice {
-        Notice {
+impl GateNotice {
+    pub(super) fn starting() -> GateNotice {
+        GateNotice {
             verdict: Gate::Starting.into(),
-            rehearsal: Rehearsal::Unfinished,
+            rehearsal: RehearsalState::Unfinished,
             awaited: Vec::new(),
             failed_elsewhere: BTreeMap::new(),
         }
@@ -83,7 +83,7 @@ impl Notice {
             (Some((id, error)), _) => {
                 Some(format!("the update has failed on member {id}: {error}"))
             }
-            (None, Rehearsal::Failed(error)) => Some(format!(
+            (None, RehearsalState::Failed(error)) => Some(format!(
                 "the update has failed in its rehearsal on this node's data: {error}; repair the \
                  data, or take this build back"
             )),
@@ -93,7 +93,7 @@ impl Notice {
 
     /// Returns the reason for which clients are refused.
     pub(super) fn text(&self) -> String {
-        let Verdict { gate, explanation, .. } = &self.verdict;
+        let GateCheck { gate, explanation, .. } = &self.verdict;
         if let Some(failure) = self.failure_while_waiting() {
             return format!("{NOT_READY}: {failure}");
         }
@@ -101,18 +101,18 @@ impl Notice {
             return explanation.clone().unwrap_or_else(|| gate.to_string());
         }
 
-        let awaited = Vec::from_iter(self.awaited.iter().map(Awaited::to_string)).join(", ");
+        let awaited = Vec::from_iter(self.awaited.iter().map(AwaitedNode::to_string)).join(", ");
         match &self.rehearsal {
-            Rehearsal::Unfinished => format!("{gate}: {awaited}; this node rehearses the update"),
-            Rehearsal::GivenUp(why) => {
+            RehearsalState::Unfinished => format!("{gate}: {awaited}; this node rehearses the update"),
+            RehearsalState::GivenUp(why) => {
                 format!("{gate}: {awaited}; this node could not rehearse the update: {why}")
             }
-            Rehearsal::Passed | Rehearsal::Failed(_) => format!("{gate}: {awaited}"),
+            RehearsalState::Passed | RehearsalState::Failed(_) => format!("{gate}: {awaited}"),
         }
     }
 
     pub(super) fn lets_rollout_go_on(&self) -> bool {
-        let is_rehearsed = matches!(self.rehearsal, Rehearsal::Passed | Rehearsal::GivenUp(_));
+        let is_rehearsed = matches!(self.rehearsal, RehearsalState::Passed | RehearsalState::GivenUp(_));
         self.verdict.waits_for_others && (is_rehearsed || !self.is_waiting())
     }
 
@@ -125,7 +125,7 @@ impl Notice {
             }
             (Gate::Waiting(_), rehearsal) => {
                 all.clone_from(&self.failed_elsewhere);
-                if let Rehearsal::Failed(error) = rehearsal {
+                if let RehearsalState::Failed(error) = rehearsal {
                     all.insert(own, format!("in a rehearsal: {error}"));
                 }
             }
@@ -135,9 +135,9 @@ impl Notice {
     }
 }
 
-impl std::fmt::Display for Awaited {
+impl std::fmt::Display for AwaitedNode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Awaited { member, name, address, is_unreachable } = self;
+        let AwaitedNode { member, name, address, is_unreachable } = self;
         match member {
             None => write!(f, "the instance {name} ({address})"),
             Some(id) if !is_unreachable => write!(f, "member {id} ({address})"),
@@ -156,13 +156,13 @@ mod tests {
 
     #[test]
     fn only_a_finished_rehearsal_lets_a_rollout_go_on() {
-        let mut notice = Notice::starting();
-        notice.verdict = Verdict { waits_for_others: true, ..Gate::Waiting(1).into() };
+        let mut notice = GateNotice::starting();
+        notice.verdict = GateCheck { waits_for_others: true, ..Gate::Waiting(1).into() };
         for (rehearsal, goes_on, has_failed) in [
-            (Rehearsal::Unfinished, false, false),
-            (Rehearsal::Passed, true, false),
-            (Rehearsal::GivenUp("no room".into()), true, false),
-            (Rehearsal::Failed("UNIQUE".into()), false, true),
+            (RehearsalState::Unfinished, false, false),
+            (RehearsalState::Passed, true, false),
+            (RehearsalState::GivenUp("no room".into()), true, false),
+            (RehearsalState::Failed("UNIQUE".into()), false, true),
         ] {
             notice.rehearsal = rehearsal;
             assert_eq!(notice.lets_rollout_go_on(), goes_on, "{}", notice.text());

@@ -9,15 +9,15 @@ use quire_schema::{
     stray_extensions,
 };
 
-pub(crate) struct Program {
+pub(crate) struct BuildSchema {
     pub(super) module: Module,
     pub(super) extensions: Extensions,
 }
 
-impl Program {
+impl BuildSchema {
     /// Takes the module that an application has `given`, or else reads `schema.dir`. `None` if the
     /// node has no gate.
-    pub(crate) fn of(config: &Config, given: Option<Module>) -> Result<Option<Program>, NodeError> {
+    pub(crate) fn of(config: &Config, given: Option<Module>) -> Result<Option<BuildSchema>, NodeError> {
         let dir = config.schema.dir.as_ref();
         let source = dir.map_or("the schema".into(), |dir| format!("schema.dir {}", dir.display()));
         let wrong = |why: &dyn Display| NodeError::Configuration(format!("{source}: {why}"));
@@ -42,6 +42,6 @@ impl Program {
         if module.is_empty() && extensions.count() == 0 {
             tracing::warn!("{source} has no updates, so the gate makes no tables: check the path");
         }
-        Ok(Some(Program { module, extensions }))
+        Ok(Some(BuildSchema { module, extensions }))
     }
 }

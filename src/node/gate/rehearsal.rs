@@ -12,12 +12,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::NodeGate;
-use super::notice::Rehearsal;
+use super::notice::RehearsalState;
 use crate::member::session::PrivateCopy;
-use crate::sqlite::{ConnectionOptions, TempSpace, TimeLimit, View};
+use crate::sqlite::{ConnectionOptions, TempSpace, TimeLimit, DatabaseView};
 use quire_base::limits;
 use quire_base::planted::{Bug, planted};
-use quire_schema::{Gate, Rehearsed};
+use quire_schema::{Gate, RehearsalReport};
 use quire_store::pages::Store;
 
 /// The changed pages may take this part of the free space, and so may SQLite's temporary files.
@@ -37,7 +37,7 @@ impl NodeGate {
         let mut gate = self.cluster.gate();
         loop {
             // These waits cannot fail: `self.cluster` owns the channel's sender.
-            self.announce(|notice| notice.rehearsal = Rehearsal::Unfinished);
+            self.announce(|notice| notice.rehearsal = RehearsalState::Unfinished);
             let _ = gate.wait_for(is_waiting).await;
             tokio::select! {
                 biased;
@@ -56,15 +56,15 @@ impl NodeGate {
             let is_news = self.notice.lock().rehearsal != outcome;
             self.announce(|notice| notice.rehearsal = outcome.clone());
             match outcome {
-                Rehearsal::Failed(error) if is_news => {
+                RehearsalState::Failed(error) if is_news => {
                     tracing::error!(node, error, "the update has failed in its rehearsal");
                 }
-                Rehearsal::Failed(_) => {}
-                Rehearsal::GivenUp(why) => {
+                RehearsalState::Failed(_) => {}
+                RehearsalState::GivenUp(why) => {
                     tracing::warn!(node, why, "the rollout goes on without this node's rehearsal");
                     break;
                 }
-                Rehearsal::Passed | Rehearsal::Unfinished => break,
+                RehearsalState::Passed | RehearsalState::Unfinished => break,
             }
             let pause = began.elapsed().saturating_mul(PAUSE_PER_FAILURE);
             sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
@@ -72,13 +72,13 @@ impl NodeGate {
         std::future::pending().await
     }
 
-    async fn rehearse(&self) -> Rehearsal {
+    async fn rehearse(&self) -> RehearsalState {
         if !self.member.config().schema.rehearse {
-            return Rehearsal::Passed;
+            return RehearsalState::Passed;
         }
         self.catch_up().await;
         let (Some(store), Some(room)) = (self.store(), self.measure_room().await) else {
-            return Rehearsal::GivenUp("its copy of the database is not available".to_owned());
+            return RehearsalState::GivenUp("its copy of the database is not available".to_owned());
         };
 
         let copy = self.private_copy(store, room / ROOM_PART);
@@ -86,17 +86,17 @@ impl NodeGate {
             biased;
             rehearsed = quire_schema::rehearse(self.module.clone(), &copy) => rehearsed,
             () = self.wait_for_room_below(room / 2) => {
-                return Rehearsal::GivenUp("half of the disk's free space is gone".to_owned());
+                return RehearsalState::GivenUp("half of the disk's free space is gone".to_owned());
             }
         };
         match rehearsed {
             Ok(rehearsed) => {
                 self.log_passed(&rehearsed);
-                Rehearsal::Passed
+                RehearsalState::Passed
             }
-            Err(error) if error.is_transient() => Rehearsal::GivenUp(error.to_string()),
-            Err(_) if planted(Bug::RehearsalIgnored) => Rehearsal::Passed,
-            Err(error) => Rehearsal::Failed(error.to_string()),
+            Err(error) if error.is_transient() => RehearsalState::GivenUp(error.to_string()),
+            Err(_) if planted(Bug::RehearsalIgnored) => RehearsalState::Passed,
+            Err(error) => RehearsalState::Failed(error.to_string()),
         }
     }
 
@@ -109,7 +109,7 @@ impl NodeGate {
         // Writers share the node's limit for pages in files.
         let room_bytes = bytes_max.min(pages.bytes_max() / 2);
         let options = ConnectionOptions {
-            view: View::Copy,
+            view: DatabaseView::Copy,
             shared: false,
             transaction_bytes_max: config.limits.transaction_bytes,
             cache_kib: limits::CACHE_KIB.min(account.cache_kib_max()),
@@ -136,7 +136,7 @@ impl NodeGate {
         }
     }
 
-    fn log_passed(&self, rehearsed: &Rehearsed) {
+    fn log_passed(&self, rehearsed: &RehearsalReport) {
         let (node, updates) = (self.member.id(), rehearsed.updates.len());
         let took = format!("{:.1?}", rehearsed.took());
         match &rehearsed.ended_before {

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{LOOK_MAX, NodeGate, with_present_names};
+use super::{POLL_MAX, NodeGate, with_present_names};
 use quire_base::{MemberInfo, NodeId, address};
 use quire_client::ReadLevel;
 use quire_schema::nodes::{self, BACKGROUND_UPDATE, HEARTBEAT_EVERY, NodeRow, name_of_member};
 use quire_schema::{Error, Gate};
 
 /// A member gets a heartbeat only if it answered the leader within this time.
-const SILENCE_MAX: Duration = Duration::from_secs(4);
+const ANSWER_AGE_MAX: Duration = Duration::from_secs(4);
 
 impl NodeGate {
     /// Writes heartbeats and removes the rows of removed members, while this node leads.
@@ -56,7 +56,7 @@ impl NodeGate {
              WHERE id IN ({ids})"
         );
 
-        let database = self.client.database(&self.database).timeout(LOOK_MAX);
+        let database = self.client.database(&self.database).timeout(POLL_MAX);
         let Some(sql) = with_present_names(&database, &sql).await else { return };
         if let Err(error) = database.execute(&sql, ()).await {
             tracing::debug!(%error, "the heartbeats of the nodes were not written");
@@ -88,10 +88,10 @@ impl NodeGate {
     /// Returns the members that answered recently, and all members with their addresses.
     fn alive(&self) -> (BTreeSet<NodeId>, BTreeMap<NodeId, String>) {
         let own = self.member.id();
-        let last_answers = self.member.core().silences();
+        let last_answers = self.member.core().answer_ages();
         let heard = |id: &NodeId| {
             let ago = last_answers.get(id).copied().flatten();
-            *id == own || ago.is_some_and(|ago| ago <= SILENCE_MAX)
+            *id == own || ago.is_some_and(|ago| ago <= ANSWER_AGE_MAX)
         };
         let members = self.member.leadership().members;
         let listed = |of: &MemberInfo| (of.id, address::for_members(&of.address).to_owned());

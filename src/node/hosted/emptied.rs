@@ -13,27 +13,27 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use crate::member::Member;
-use crate::node::startup::founding::{ANSWER_MAX, FoundingState, NodeStatus};
-use crate::raft::messages::Question;
+use crate::node::startup::founding::{ANSWER_MAX, FoundingState, FoundingStatus};
+use crate::raft::messages::PeerQuestion;
 
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) async fn invite(member: Arc<Member>) {
     let network = member.network();
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let leadership = member.leadership();
         let Some((_, address)) = leadership.leader.filter(|(id, _)| *id == member.id()) else {
             continue;
         };
 
         let standing = FoundingState::Belongs;
-        let status = NodeStatus { standing, cluster: 0, id: 0, address, list: Vec::new() }.encode();
+        let status = FoundingStatus { state: standing, cluster: 0, id: 0, address, list: Vec::new() }.encode();
         let refusing =
             leadership.members.iter().filter(|it| network.identity().is_refused_by(it.id));
         // An emptied voter refuses each call that has its id, so these have none.
         let calls = refusing.map(|other| {
-            network.call_address(0, &other.address, Question::Found, status.clone(), ANSWER_MAX)
+            network.call_address(0, &other.address, PeerQuestion::Found, status.clone(), ANSWER_MAX)
         });
         // A call that fails is repeated in the next round.
         join_all(calls).await;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::guard;
 use crate::member::Member;
 use crate::node::calls::Hooks;
-use crate::raft::messages::Question;
+use crate::raft::messages::PeerQuestion;
 use quire_base::{NodeId, limits};
 
 /// A node with one of these ids founds a cluster, as in dqlite.
@@ -34,7 +34,7 @@ pub(crate) const LISTEN_MAX: Duration = Duration::from_secs(3);
 pub(super) const ELECTION_MAX: Duration = Duration::from_secs(3);
 
 /// Interval at which a listening node checks if it was called.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Time limit for consensus to report the members that the log has.
 const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -92,7 +92,7 @@ impl Founder {
         let is_listed = || identity.other_clusters().listed_ago().is_some();
         let began = Instant::now();
         while !is_listed() && began.elapsed() < self.listen {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
 
         // Calls arrive on this thread, so none comes between the check and the choice of an id.
@@ -136,7 +136,7 @@ pub(crate) async fn call(member: &Member) {
         let limit = limits::PEER_CONNECT_TIMEOUT;
         // The call has its effect there, so the answer does not matter.
         let _ =
-            network.call(founder.id, &founder.address, Question::Ping, Bytes::new(), limit).await;
+            network.call(founder.id, &founder.address, PeerQuestion::Ping, Bytes::new(), limit).await;
     }
 }
 

@@ -16,9 +16,9 @@ use tokio::time::timeout;
 
 use crate::member::Member;
 use crate::raft::calls::{CallClient, CallError};
-use crate::raft::connection::{ConnectError, Identity, connect};
+use crate::raft::connection::{ConnectError, LocalIdentity, connect};
 use crate::raft::frames::Channel;
-use crate::raft::messages::{PeerRequest, Question};
+use crate::raft::messages::{PeerRequest, PeerQuestion};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{NodeId, limits};
 
@@ -31,13 +31,13 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// Message that cluster `old` has ended, and that cluster `new` replaces it at `address`.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct End {
+pub(crate) struct ClusterEndNotice {
     pub old: u64,
     pub new: u64,
     pub address: String,
 }
 
-impl End {
+impl ClusterEndNotice {
     fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u64_le(self.old);
@@ -46,16 +46,16 @@ impl End {
         out.freeze()
     }
 
-    pub(crate) fn decode(body: &[u8]) -> Result<End, Malformed> {
+    pub(crate) fn decode(body: &[u8]) -> Result<ClusterEndNotice, Malformed> {
         let mut reader = Reader::new(body);
         let (old, new) = (reader.u64()?, reader.u64()?);
         let address = String::from_utf8_lossy(reader.rest()).into_owned();
-        Ok(End { old, new, address })
+        Ok(ClusterEndNotice { old, new, address })
     }
 }
 
 /// Explains why a member of an ended cluster does not run. `goes_on` is the new cluster's address.
-pub(crate) fn why(goes_on: &str) -> String {
+pub(crate) fn ended_message(goes_on: &str) -> String {
     format!(
         "the cluster of this data directory has ended: it was recovered without this node, and the \
          new cluster runs at {goes_on}. Move the directory away, and start with an empty one and \
@@ -71,7 +71,7 @@ pub(crate) fn old_member(cluster: u64, address: &str) -> String {
 
 /// Connects to `addresses`, so that a recovered node among them can say that this cluster has
 /// ended. Waits only a moment, because members may be starting too. A later answer still counts.
-pub(crate) async fn ask(addresses: &[String], identity: &Arc<Identity>, dialer: &Arc<dyn Dial>) {
+pub(crate) async fn ask(addresses: &[String], identity: &Arc<LocalIdentity>, dialer: &Arc<dyn Dial>) {
     let ask = |address: &String| {
         let connecting = connect(dialer, identity, 0, address, Channel::Requests);
         tokio::spawn(async move { drop(connecting.await) })
@@ -84,14 +84,14 @@ pub(crate) async fn ask(addresses: &[String], identity: &Arc<Identity>, dialer: 
 pub(crate) async fn listen(hooks: Arc<Hooks>, member: Arc<Member>) {
     let identity = member.network().identity();
     let address = identity.other_clusters().wait_for_successor().await.to_owned();
-    if let Err(error) = hooks.give_way(&member, address).await {
+    if let Err(error) = hooks.stop_as_replaced(&member, address).await {
         tracing::warn!(%error, "cannot store in node.toml that this cluster has ended");
     }
 }
 
-/// Sends [`End`] to each member of the old cluster. Retries until the member answers, or until the
+/// Sends [`ClusterEndNotice`] to each member of the old cluster. Retries until the member answers, or until the
 /// node at its address belongs to another cluster.
-pub(crate) async fn tell(
+pub(crate) async fn notify_old_members(
     hooks: Arc<Hooks>,
     id: NodeId,
     dialer: Arc<dyn Dial>,
@@ -103,7 +103,7 @@ pub(crate) async fn tell(
             return;
         }
         for member in left {
-            if tell_one(&hooks, id, &dialer, &member).await
+            if notify_old_member(&hooks, id, &dialer, &member).await
                 && let Err(error) = hooks.forget_old_member(&member).await
             {
                 tracing::warn!(%error, "cannot store in node.toml that a member of the old cluster \
@@ -116,14 +116,14 @@ pub(crate) async fn tell(
     }
 }
 
-/// Sends [`End`] to `member`, an entry of `old_members`. Returns true when no retry is needed.
-async fn tell_one(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dial>, member: &str) -> bool {
+/// Sends [`ClusterEndNotice`] to `member`, an entry of `old_members`. Returns true when no retry is needed.
+async fn notify_old_member(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dial>, member: &str) -> bool {
     let Some((cluster, address)) = member.split_once(' ') else { return true };
     let Ok(old) = u64::from_str_radix(cluster, 16) else { return true };
     let (new, own) = hooks.cluster_and_address();
-    let client = CallClient::new(dialer.clone(), Identity::new(id, old), 0, address.to_owned());
-    let end = End { old, new, address: own };
-    match client.ask(PeerRequest::of(Question::Ended, end.encode()), ANSWER_MAX).await {
+    let client = CallClient::new(dialer.clone(), LocalIdentity::new(id, old), 0, address.to_owned());
+    let end = ClusterEndNotice { old, new, address: own };
+    match client.ask(PeerRequest::of(PeerQuestion::Ended, end.encode()), ANSWER_MAX).await {
         Ok(_) => {
             tracing::warn!(
                 address,

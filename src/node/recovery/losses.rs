@@ -10,9 +10,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::{Concern, Member, losses};
-use crate::raft::divergence::{History, Suspect};
-use crate::raft::messages::Question;
+use crate::member::{Alarm, Member, losses};
+use crate::raft::divergence::{TermHistory, Suspect};
+use crate::raft::messages::PeerQuestion;
 use quire_base::{DatabaseName, Executor, NodeId};
 use quire_disk::{self, Disk};
 use quire_store::log::{Log, LogId};
@@ -25,11 +25,11 @@ const TERMS: &str = "terms";
 /// Empty file that marks the directory of a stopped member.
 pub(crate) const MARK: &str = "lost-writes";
 
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-pub(crate) const HOLDS: &str = "this data directory holds acknowledged writes that its cluster \
+pub(crate) const HOLDS_LOST_WRITES: &str = "this data directory holds acknowledged writes that its cluster \
     lacks, because the other members went on from an older copy. Do not empty it: `quire salvage \
     DIR` saves its databases. Then move it away, and start the node with an empty one";
 
@@ -48,7 +48,7 @@ pub(crate) fn advice_for_host(data: &Path) -> String {
     )
 }
 
-/// Body of [`Question::Stop`]: the member's last committed entry.
+/// Body of [`PeerQuestion::Stop`]: the member's last committed entry.
 pub(crate) fn encode_stop(committed: LogId) -> Vec<u8> {
     [committed.term, committed.index].map(u64::to_le_bytes).concat()
 }
@@ -64,17 +64,17 @@ pub(super) fn unmark(disk: &dyn Disk) -> io::Result<()> {
 
 pub(crate) fn refuse_marked(disk: &dyn Disk) -> Result<(), NodeError> {
     if disk.exists(MARK).map_err(failed(MARK))? {
-        return Err(NodeError::Configuration(HOLDS.to_owned()));
+        return Err(NodeError::Configuration(HOLDS_LOST_WRITES.to_owned()));
     }
     Ok(())
 }
 
 /// Reads the stored spans. A damaged file is ignored.
-pub(crate) fn recall(disk: &dyn Disk, log: &Log, executor: Executor) -> io::Result<Arc<History>> {
+pub(crate) fn load_history(disk: &dyn Disk, log: &Log, executor: Executor) -> io::Result<Arc<TermHistory>> {
     let content = if disk.exists(TERMS)? { quire_disk::read_all(disk, TERMS)? } else { Vec::new() };
     let (spans, sum) = content.split_at(content.len().saturating_sub(4));
     let spans = if sum == crc32c::crc32c(spans).to_le_bytes() { spans } else { &[] };
-    let history = History::open(log.clone(), executor, spans);
+    let history = TermHistory::open(log.clone(), executor, spans);
     // Spans that the log has lost must not return at a later start.
     if history.encode() != spans && store(disk, &history).is_err() {
         disk.remove(TERMS)?;
@@ -82,7 +82,7 @@ pub(crate) fn recall(disk: &dyn Disk, log: &Log, executor: Executor) -> io::Resu
     Ok(Arc::new(history))
 }
 
-fn store(disk: &dyn Disk, history: &History) -> io::Result<()> {
+fn store(disk: &dyn Disk, history: &TermHistory) -> io::Result<()> {
     let mut content = history.encode();
     content.extend(crc32c::crc32c(&content).to_le_bytes());
     quire_disk::replace(disk, TERMS, &content)
@@ -90,7 +90,7 @@ fn store(disk: &dyn Disk, history: &History) -> io::Result<()> {
 
 pub(crate) struct LossWatch {
     pub member: Arc<Member>,
-    pub history: Arc<History>,
+    pub history: Arc<TermHistory>,
     pub disk: Arc<dyn Disk>,
     /// True if `bootstrap` is set, so that this node may have founded its cluster by mistake.
     pub may_have_founded: bool,
@@ -127,10 +127,10 @@ impl LossWatch {
             let alarm = self.alarm(&recorded);
             if alarm != said {
                 alarm.iter().for_each(|alarm| tracing::error!("{alarm}"));
-                self.member.concerns().report(Concern::LostWrites, alarm.clone());
+                self.member.alarms().report(Alarm::LostWrites, alarm.clone());
                 said = alarm;
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -168,7 +168,7 @@ impl LossWatch {
         let address = member.network().address_of(holder).ok_or("it is no member")?;
         let body = encode_stop(suspect.committed).into();
         let told =
-            member.network().call_address(holder, &address, Question::Stop, body, ANSWER_MAX);
+            member.network().call_address(holder, &address, PeerQuestion::Stop, body, ANSWER_MAX);
         told.await.map(drop).map_err(|error| error.to_string())
     }
 

@@ -1,26 +1,26 @@
 //! Reads a data directory while its node does not run, and recovers a cluster after a permanent
-//! quorum loss. [`Offline::take_over`] makes the node the only member of a cluster with a new id,
+//! quorum loss. [`OfflineNode::take_over`] makes the node the only member of a cluster with a new id,
 //! so that the members of the old cluster cannot connect to the node. The whole log is kept, even
 //! entries that this node does not know to be committed: the old leader may have acknowledged them.
 //!
-//! *Invariant*: [`Offline::open`] changes no data. `take_over` first makes a durable copy of the
+//! *Invariant*: [`OfflineNode::open`] changes no data. `take_over` first makes a durable copy of the
 //! log, `node.toml` and the checkpoint record. After a power cut `take_over` can be called again.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 
-use crate::raft::command::{Decoded, decode};
+use crate::raft::command::{DecodedCommand, decode};
 use crate::raft::core::members_of;
-use crate::raft::membership::{Members, decode_membership, read_stored_membership};
+use crate::raft::membership::{MemberSet, decode_membership, read_stored_membership};
 use crate::raft::types::Membership;
 use quire_base::codec::Reader;
 use quire_base::{DatabaseId, DatabaseName, Executor, MemberInfo, NodeId, Randomness};
 use quire_disk::{self, Disk, RealDisk};
 use quire_store::log::{
-    self, Done, Entry, EntryKind, Log, LogError, LogId, LogOptions, LogState, ReadOnlyLog, Vote,
+    self, LogCallback, Entry, EntryKind, Log, LogError, LogId, LogOptions, LogState, ReadOnlyLog, Vote,
 };
-use quire_store::pages::{Catalog, Change, DeltaHeader};
+use quire_store::pages::{Catalog, CatalogChange, DeltaHeader};
 
 use super::ended::old_member;
 use super::{losses, silence};
@@ -31,12 +31,12 @@ use crate::node::{NodeError, check_log_reaches, finish_install};
 /// Name prefix of the directories that keep the files from before a recovery.
 const KEPT: &str = "before-recovery";
 
-pub struct Offline {
+pub struct OfflineNode {
     disk: Arc<dyn Disk>,
     stored: StoredIdentity,
     state: LogState,
     /// Last known membership.
-    pub members: Members,
+    pub members: MemberSet,
     /// The same with roles.
     pub(crate) listed: Vec<MemberInfo>,
     /// Databases and their versions, after all entries of the log.
@@ -53,16 +53,16 @@ fn advice_on_damage(disk: &dyn Disk) -> &'static str {
     }
 }
 
-impl Offline {
+impl OfflineNode {
     /// Reads the data directory at `path`. Fails if its node runs or never belonged to a cluster,
     /// or if its log or checkpoint record cannot be read.
-    pub fn open(path: &Path) -> Result<Offline, NodeError> {
+    pub fn open(path: &Path) -> Result<OfflineNode, NodeError> {
         let disk = open_at_rest(path)?;
-        Offline::look_at(disk).map_err(|error| wrong(path, &error))
+        OfflineNode::look_at(disk).map_err(|error| wrong(path, &error))
     }
 
     /// Reads the data directory on `disk`.
-    pub fn look_at(disk: Arc<dyn Disk>) -> Result<Offline, NodeError> {
+    pub fn look_at(disk: Arc<dyn Disk>) -> Result<OfflineNode, NodeError> {
         let stored = StoredIdentity::load(&*disk)?.unwrap_or_default();
         if stored.cluster_id() == 0 {
             return Err(failed("it has never been a member of a cluster"));
@@ -80,11 +80,11 @@ impl Offline {
             let stored = read_stored_membership(&mut Reader::shared(recorded.membership.into()));
             membership = stored.map_err(failed)?.membership().clone();
         }
-        let mut versions = Versions::default();
+        let mut versions = LoggedVersions::default();
         versions.known.extend(
             described
                 .into_iter()
-                .map(|it| (it.id, (it.name.as_str().to_owned(), it.folded.point.version))),
+                .map(|it| (it.id, (it.name.as_str().to_owned(), it.position.point.version))),
         );
         let (first, last) = look.indices().unwrap_or((1, 0));
         for index in first..=last {
@@ -94,13 +94,13 @@ impl Offline {
                 EntryKind::Blank => {}
                 EntryKind::Membership => membership = decode_membership(payload).map_err(failed)?,
                 EntryKind::Command if Some(id) <= recorded.last => {}
-                EntryKind::Command => versions.note(index, &payload),
+                EntryKind::Command => versions.record(index, &payload),
             }
         }
         let visible = |(name, _): &(String, u64)| DatabaseName::new(name).is_ok();
         let databases = versions.known.into_values().filter(visible).collect();
-        let (members, listed) = (Members::of(&membership), members_of(&membership));
-        Ok(Offline { disk, stored, state: look.state(), members, listed, databases })
+        let (members, listed) = (MemberSet::of(&membership), members_of(&membership));
+        Ok(OfflineNode { disk, stored, state: look.state(), members, listed, databases })
     }
 
     pub fn node(&self) -> NodeId {
@@ -127,7 +127,7 @@ impl Offline {
     /// Makes the node the only member of a new cluster. Returns the name of the subdirectory that
     /// keeps a copy of the files from before the recovery.
     pub fn take_over(self, random: &dyn Randomness) -> Result<String, NodeError> {
-        let alone = Members::alone(self.stored.id, &self.stored.address);
+        let alone = MemberSet::alone(self.stored.id, &self.stored.address);
         let payload = alone.encode().ok_or_else(|| failed("a membership without an address"))?;
         let kept = self.keep_a_copy().map_err(failed)?;
         let (disk, id, address) = (self.disk.clone(), self.stored.id, self.stored.address.clone());
@@ -157,12 +157,12 @@ impl Offline {
         address: String,
         stays: impl Fn(NodeId) -> bool,
     ) -> Result<Log, NodeError> {
-        let Offline { disk, mut stored, members, .. } = self;
+        let OfflineNode { disk, mut stored, members, .. } = self;
         let old = stored.cluster_id();
         let gone = members.addresses.iter().filter(|(id, _)| old != cluster && !stays(**id));
         stored.old_members.extend(gone.map(|(_, address)| old_member(old, address)));
         log::forget_end(&*disk).map_err(failed)?;
-        silence::forget_others(&*disk).map_err(failed)?;
+        silence::forget_high_water_marks(&*disk).map_err(failed)?;
         let (recorded, _) = Catalog::recorded_on(&*disk).map_err(failed)?;
         let options = LogOptions { covered: recorded.last, ..LogOptions::default() };
         let log = Log::open(disk.clone(), Executor::Inline, options).map_err(failed)?;
@@ -227,23 +227,23 @@ pub fn open_at_rest(path: &Path) -> Result<Arc<dyn Disk>, NodeError> {
 
 /// Databases and their versions, according to the log.
 #[derive(Default)]
-struct Versions {
+struct LoggedVersions {
     known: BTreeMap<DatabaseId, (String, u64)>,
     /// A large delta is split into parts, one in each log entry. For each database with such a
     /// delta in progress, this is the version that the database has after the last part.
     staged: BTreeMap<DatabaseId, u64>,
 }
 
-impl Versions {
-    fn note(&mut self, index: u64, command: &[u8]) {
+impl LoggedVersions {
+    fn record(&mut self, index: u64, command: &[u8]) {
         let header = |bytes| DeltaHeader::decode(&mut Reader::new(bytes)).ok();
         match decode(command) {
-            Ok(Decoded::Deltas(deltas)) => {
+            Ok(DecodedCommand::Deltas(deltas)) => {
                 for header in deltas.into_iter().filter_map(header) {
                     self.made(header.database, header.base_version + 1);
                 }
             }
-            Ok(Decoded::Part(part)) => {
+            Ok(DecodedCommand::Part(part)) => {
                 if part.number == 0
                     && let Some(header) = header(part.bytes)
                 {
@@ -255,20 +255,20 @@ impl Versions {
                     self.made(part.database, version);
                 }
             }
-            Ok(Decoded::Create { name, .. }) => {
+            Ok(DecodedCommand::Create { name, .. }) => {
                 let name = name.as_str().to_owned();
                 if self.known.values().all(|(other, _)| *other != name) {
                     self.known.insert(index, (name, 0));
                 }
             }
-            Ok(Decoded::Change(Change::Create { .. })) => {
+            Ok(DecodedCommand::Change(CatalogChange::Create { .. })) => {
                 self.known.entry(index).or_insert((DatabaseName::hidden(index).to_string(), 0));
             }
-            Ok(Decoded::Change(
-                Change::Drop { id, name } | Change::Rename { id, from: name, .. },
+            Ok(DecodedCommand::Change(
+                CatalogChange::Drop { id, name } | CatalogChange::Rename { id, from: name, .. },
             )) if self.known.get(&id).is_none_or(|(has, _)| has != name.as_str()) => {}
-            Ok(Decoded::Change(Change::Drop { id, .. })) => drop(self.known.remove(&id)),
-            Ok(Decoded::Change(Change::Rename { id, name, replaces, .. })) => {
+            Ok(DecodedCommand::Change(CatalogChange::Drop { id, .. })) => drop(self.known.remove(&id)),
+            Ok(DecodedCommand::Change(CatalogChange::Rename { id, name, replaces, .. })) => {
                 let other = self.known.iter().find(|(_, (other, _))| other == name.as_str());
                 if other.is_none_or(|(other, _)| Some(*other) == replaces)
                     && let Some(known) = self.known.get_mut(&id)
@@ -277,7 +277,7 @@ impl Versions {
                     self.known.remove(&replaces.unwrap_or(0));
                 }
             }
-            Ok(Decoded::Discard { .. }) | Err(_) => {}
+            Ok(DecodedCommand::Discard { .. }) | Err(_) => {}
         }
     }
 
@@ -288,7 +288,7 @@ impl Versions {
     }
 }
 
-pub(super) fn durable(call: impl FnOnce(Done)) -> Result<(), NodeError> {
+pub(super) fn durable(call: impl FnOnce(LogCallback)) -> Result<(), NodeError> {
     let (tell, receiver) = mpsc::sync_channel(1);
     call(Box::new(move |result| drop(tell.send(result))));
     receiver.recv().map_err(failed)?.map_err(failed)
@@ -316,7 +316,7 @@ pub(super) mod tests {
         let log = Log::open(Arc::new(disk.clone()), Executor::Inline, options).unwrap();
         let addresses = [(1, "a:1"), (2, "b:2"), (3, "c:3")];
         let addresses = addresses.map(|(id, address)| (id, address.to_owned())).into();
-        let members = Members { addresses, voters: vec![[1, 2, 3].into()] };
+        let members = MemberSet { addresses, voters: vec![[1, 2, 3].into()] };
         let name = DatabaseName::new("shop").unwrap();
         let entry = |index, kind, payload| Entry { id: LogId { term: 4, index }, kind, payload };
         let entries = vec![
@@ -329,8 +329,8 @@ pub(super) mod tests {
         disk
     }
 
-    pub(crate) fn look(disk: &FakeDisk) -> Offline {
-        Offline::look_at(Arc::new(disk.clone())).unwrap()
+    pub(crate) fn look(disk: &FakeDisk) -> OfflineNode {
+        OfflineNode::look_at(Arc::new(disk.clone())).unwrap()
     }
 
     #[test]
@@ -346,7 +346,7 @@ pub(super) mod tests {
         assert_eq!(disk.list("before-recovery-1/log").unwrap(), log);
         let after = look(&disk);
         assert_eq!(after.stored.old_members, ["000000000000004d a:1", "000000000000004d c:3"]);
-        assert_eq!(after.members, Members::alone(2, "b:2"));
+        assert_eq!(after.members, MemberSet::alone(2, "b:2"));
         assert_eq!(after.last(), Some(LogId { term: 10, index: 3 }), "above every vote");
         assert_eq!(after.state.vote, Some(Vote { term: 10, node: 2, committed: true }));
         assert!(after.cluster() != 77 && after.cluster() != 0);
@@ -358,7 +358,7 @@ pub(super) mod tests {
     #[test]
     #[ignore = "long"]
     fn a_power_cut_on_the_way_leaves_a_directory_to_be_asked_again() {
-        let disk = survivor().cut(quire_fake_disk::Cut::Keep);
+        let disk = survivor().cut(quire_fake_disk::PowerCut::Keep);
         look(&disk).take_over(&SplitMix::new(5)).unwrap();
         let calls = disk.calls();
         for n in 0..=calls {
@@ -366,12 +366,12 @@ pub(super) mod tests {
                 let disk = disk.after_cut(n, seed);
                 let found = look(&disk);
                 assert!(found.last() >= Some(LogId { term: 4, index: 2 }), "cut after {n}");
-                if found.members != Members::alone(2, "b:2") {
+                if found.members != MemberSet::alone(2, "b:2") {
                     assert!(found.members.voters == [[1, 2, 3].into()], "cut after {n}");
                 }
                 found.take_over(&SplitMix::new(6)).unwrap();
                 let done = look(&disk);
-                assert_eq!(done.members, Members::alone(2, "b:2"), "cut after {n}, seed {seed}");
+                assert_eq!(done.members, MemberSet::alone(2, "b:2"), "cut after {n}, seed {seed}");
                 assert_eq!(done.databases, [("shop".to_owned(), 0)].into());
             }
         }

@@ -20,7 +20,7 @@ use quire_disk::Disk;
 use quire_store::log::{Entry, EntryKind, LogId, LogState, Vote};
 
 use super::losses;
-use super::offline::{Offline, durable, failed};
+use super::offline::{OfflineNode, durable, failed};
 use crate::node::NodeError;
 use crate::node::startup::stamp;
 
@@ -35,7 +35,7 @@ const TERMS_SKIPPED: u64 = 2_000_000_000;
 
 /// Content of the file `recovery`.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Pending {
+pub(crate) struct PendingRecovery {
     /// Id that the cluster gets.
     pub cluster: u64,
     /// Term of the list's entry.
@@ -43,33 +43,33 @@ pub(crate) struct Pending {
     membership: Bytes,
 }
 
-impl Pending {
+impl PendingRecovery {
     fn encode(&self) -> Vec<u8> {
-        let Pending { cluster, term, membership } = self;
+        let PendingRecovery { cluster, term, membership } = self;
         let body =
             [&[FORMAT][..], &cluster.to_le_bytes(), &term.to_le_bytes(), membership].concat();
         [&body[..], &crc32c::crc32c(&body).to_le_bytes()].concat()
     }
 
-    fn decode(bytes: &[u8]) -> Option<Pending> {
+    fn decode(bytes: &[u8]) -> Option<PendingRecovery> {
         let (body, sum) = bytes.split_last_chunk()?;
         let mut reader = Reader::new(body);
         (crc32c::crc32c(body).to_le_bytes() == *sum && reader.u8().ok()? == FORMAT).then_some(())?;
         let (cluster, term) = (reader.u64().ok()?, reader.u64().ok()?);
-        Some(Pending { cluster, term, membership: Bytes::copy_from_slice(reader.rest()) })
+        Some(PendingRecovery { cluster, term, membership: Bytes::copy_from_slice(reader.rest()) })
     }
 }
 
 /// Returns the recovery that waits for the next start, if any, with its members.
-pub(crate) fn pending(disk: &dyn Disk) -> Result<Option<(Pending, Vec<MemberInfo>)>, NodeError> {
+pub(crate) fn pending(disk: &dyn Disk) -> Result<Option<(PendingRecovery, Vec<MemberInfo>)>, NodeError> {
     if !disk.exists(PATH).map_err(failed)? {
         return Ok(None);
     }
-    let with_members = |it: Pending| {
+    let with_members = |it: PendingRecovery| {
         let members = members_of(&decode_membership(it.membership.clone()).ok()?);
         Some((it, members))
     };
-    let read = Pending::decode(&quire_disk::read_all(disk, PATH).map_err(failed)?);
+    let read = PendingRecovery::decode(&quire_disk::read_all(disk, PATH).map_err(failed)?);
     let why = "the file `recovery` is damaged, or of a newer version: repeat the recovery";
     read.and_then(with_members).map(Some).ok_or(NodeError::Configuration(why.to_owned()))
 }
@@ -89,17 +89,17 @@ pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), No
     }
     addresses.iter().try_for_each(|it| address::check_opaque(it)).map_err(|why| wrong(&why))?;
     let membership = encode_listed(members).ok_or_else(|| wrong("it has no voter"))?;
-    let offline = Offline::look_at(disk.clone())?;
+    let offline = OfflineNode::look_at(disk.clone())?;
     // Each member arrives at the same new id, and the members of other clusters do not.
     let cluster = xxhash_rust::xxh3::xxh3_64_with_seed(&membership, offline.cluster()).max(1);
     let term = offline.last().map_or(0, |last| last.term) + TERMS_SKIPPED;
-    quire_disk::replace(&**disk, PATH, &Pending { cluster, term, membership }.encode())
+    quire_disk::replace(&**disk, PATH, &PendingRecovery { cluster, term, membership }.encode())
         .map_err(failed)
 }
 
 /// Appends a waiting list to the log. After a power cut, the next start goes on with that.
 pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), NodeError> {
-    let Some((Pending { cluster, term, membership }, members)) = pending(&**disk)? else {
+    let Some((PendingRecovery { cluster, term, membership }, members)) = pending(&**disk)? else {
         return Ok(());
     };
 
@@ -117,7 +117,7 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), Nod
 
     // An entry of this term is already there if an earlier start was interrupted.
     let stays = |id| members.iter().any(|it| it.id == id);
-    let offline = Offline::look_at(disk.clone())?;
+    let offline = OfflineNode::look_at(disk.clone())?;
     let log = offline.enter_cluster(cluster, own.id, config.address.clone(), stays)?;
     let LogState { vote, last, .. } = log.state();
     if last.is_none_or(|last| last.term < term) {
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
     use crate::node::recovery::offline::tests::{look, survivor};
     use quire_base::Role;
-    use quire_fake_disk::{Cut, FakeDisk};
+    use quire_fake_disk::{PowerCut, FakeDisk};
 
     fn list() -> Vec<MemberInfo> {
         let member = |id, address: &str, role| MemberInfo { id, address: address.into(), role };
@@ -172,7 +172,7 @@ mod tests {
         for at in 0..STORED.len() {
             let mut damaged = STORED.to_vec();
             damaged[at] ^= 1;
-            assert_eq!((Pending::decode(&damaged), Pending::decode(&STORED[..at])), (None, None));
+            assert_eq!((PendingRecovery::decode(&damaged), PendingRecovery::decode(&STORED[..at])), (None, None));
         }
     }
 
@@ -193,7 +193,7 @@ mod tests {
     fn the_list_is_appended_once_whenever_the_power_fails() {
         let disk = survivor();
         ask(&shared(&disk), &list()).unwrap();
-        let disk = disk.cut(Cut::Keep);
+        let disk = disk.cut(PowerCut::Keep);
         start(&disk, u64::MAX).unwrap();
         let cluster = look(&disk).cluster();
         for calls in 0..=disk.calls() {

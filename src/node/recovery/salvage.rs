@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::raft::machine::replay;
 use crate::sqlite::{
-    AllRows, Budget, Cancel, Connection, ConnectionOptions, Invocation, Surplus, TempSpace, View,
+    AllRows, StepBudget, Cancel, Connection, ConnectionOptions, Invocation, ExtraParams, TempSpace, DatabaseView,
 };
 use quire_base::{DatabaseName, limits};
 use quire_disk::Disk;
@@ -21,7 +21,7 @@ use super::offline::{failed, open_at_rest};
 use crate::node::NodeError;
 
 /// Readable part of a database.
-pub(crate) struct Salvaged {
+pub(crate) struct SalvagedDatabase {
     pub name: String,
     pub pages: PageNo,
     pub page_size: usize,
@@ -30,7 +30,7 @@ pub(crate) struct Salvaged {
     snapshot: Snapshot,
 }
 
-impl Salvaged {
+impl SalvagedDatabase {
     /// Reads a page; `false` if it is damaged or does not exist.
     pub(crate) fn read(&self, page: PageNo, out: &mut [u8]) -> Result<bool, NodeError> {
         match self.snapshot.read(page, 0, out) {
@@ -42,7 +42,7 @@ impl Salvaged {
 }
 
 /// Opens the databases of the data directory at `path`.
-pub(crate) fn open(path: &Path) -> Result<Vec<Salvaged>, NodeError> {
+pub(crate) fn open(path: &Path) -> Result<Vec<SalvagedDatabase>, NodeError> {
     let disk = open_at_rest(path)?;
     let catalog = Catalog::open(disk.clone()).map_err(failed)?;
     catalog.all().iter().for_each(|store| store.serve_undamaged_pages());
@@ -55,7 +55,7 @@ pub(crate) fn open(path: &Path) -> Result<Vec<Salvaged>, NodeError> {
         store.finish_catching_up();
         let snapshot = store.snapshot_applied().map_err(failed)?;
         let (name, page_size) = (store.name().to_string(), store.page_size());
-        Ok(Salvaged { name, pages: snapshot.point().page_count, page_size, lost, snapshot })
+        Ok(SalvagedDatabase { name, pages: snapshot.point().page_count, page_size, lost, snapshot })
     });
     salvaged.collect()
 }
@@ -69,7 +69,7 @@ pub(crate) fn finds_in_system(disk: &Arc<dyn Disk>, queries: &[&str]) -> Result<
     store.finish_catching_up();
 
     let options = ConnectionOptions {
-        view: View::Applied,
+        view: DatabaseView::Applied,
         shared: false,
         transaction_bytes_max: 0,
         cache_kib: limits::CACHE_KIB,
@@ -81,8 +81,8 @@ pub(crate) fn finds_in_system(disk: &Arc<dyn Disk>, queries: &[&str]) -> Result<
     let mut rows = AllRows::default();
     for sql in queries {
         match connection.execute(
-            Invocation::new(sql, &[], Surplus::Refused),
-            Budget::Unlimited,
+            Invocation::new(sql, &[], ExtraParams::Refused),
+            StepBudget::Unlimited,
             &Cancel::default(),
             &mut rows,
         ) {

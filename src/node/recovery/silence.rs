@@ -1,5 +1,5 @@
 //! A node that may have forgotten votes or acknowledged entries is *recovering*: it neither votes
-//! nor acknowledges until a leader has removed its vote ([`crate::raft::promises`]). This module
+//! nor acknowledges until a leader has removed its vote ([`crate::raft::high_water_marks`]). This module
 //! stores that state. It also stores the other voters' *high-water marks*: the term and the log
 //! length that each has acknowledged.
 //!
@@ -13,8 +13,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::raft::connection::Identity;
-use crate::raft::membership::Members;
+use crate::raft::connection::LocalIdentity;
+use crate::raft::membership::MemberSet;
 use quire_base::{Executor, NodeId, limits};
 use quire_disk::{self, Disk};
 use quire_store::log::repair;
@@ -29,13 +29,13 @@ use quire_config::Config;
 const PATH: &str = "promises";
 
 /// Reads the membership from the checkpoint record, or from a newer readable entry of the log.
-pub(crate) fn members(disk: &dyn Disk) -> Result<Members, NodeError> {
+pub(crate) fn members(disk: &dyn Disk) -> Result<MemberSet, NodeError> {
     let newest = repair::newest_membership(disk).map_err(failed)?;
     let (recorded, _) = Catalog::recorded_on(disk).map_err(cannot_open)?;
-    let record = Members::of_record(recorded.membership.into());
+    let record = MemberSet::of_record(recorded.membership.into());
     let (recorded, members) = record.map_err(failed)?;
     match newest.filter(|newest| Some(newest.id) > recorded) {
-        Some(newest) => Members::of_entry(newest.payload).map_err(failed),
+        Some(newest) => MemberSet::of_entry(newest.payload).map_err(failed),
         None => Ok(members),
     }
 }
@@ -66,7 +66,7 @@ pub(crate) fn accept_loss(
 /// Returns a configuration error instead in two cases. Either the node knows no other node that
 /// could remove its vote, or the node was the only voter and `--accept-loss` is set. The caller
 /// then decides if the node starts without the lost entries.
-pub(crate) fn fall_silent(
+pub(crate) fn begin(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,
     config: &Config,
@@ -75,7 +75,7 @@ pub(crate) fn fall_silent(
     if stored.recovering {
         return Ok(());
     }
-    let Members { addresses, voters } = members(disk)?;
+    let MemberSet { addresses, voters } = members(disk)?;
     // Every other member counts here, not only the known voters. A lost log entry may have made any
     // member a voter.
     let others = addresses.keys().any(|id| *id != stored.id);
@@ -102,32 +102,32 @@ pub(crate) fn fall_silent(
 
 /// Reads the high-water marks that this node remembered before this start. A damaged file is
 /// ignored.
-pub(crate) fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
+pub(crate) fn load_high_water_marks(disk: &dyn Disk, identity: &LocalIdentity) -> io::Result<()> {
     if !disk.exists(PATH)? {
         return Ok(());
     }
     let content = quire_disk::read_all(disk, PATH)?;
     let (marks, sum) = content.split_at(content.len().saturating_sub(4));
     match sum == crc32c::crc32c(marks).to_le_bytes() {
-        true => identity.promises().take_in(identity.node(), marks),
+        true => identity.high_water_marks().merge_encoded(identity.node(), marks),
         false => tracing::warn!("the file {PATH:?} is damaged and ignored"),
     }
     Ok(())
 }
 
 /// Keeps the file of high-water marks up to date until the node stops.
-pub(crate) async fn remember(
+pub(crate) async fn keep_high_water_marks(
     disk: Arc<dyn Disk>,
-    identity: Arc<Identity>,
+    identity: Arc<LocalIdentity>,
     executor: Executor,
     mut stopping: watch::Receiver<bool>,
 ) {
     let mut written = None;
     loop {
-        if timeout(limits::PROMISES_EVERY, stopping.wait_for(|stop| *stop)).await.is_ok() {
+        if timeout(limits::HIGH_WATER_MARKS_EVERY, stopping.wait_for(|stop| *stop)).await.is_ok() {
             return;
         }
-        let marks = identity.promises().encode(identity.node());
+        let marks = identity.high_water_marks().encode(identity.node());
         if marks.is_empty() || written.as_ref() == Some(&marks) {
             continue;
         }
@@ -143,7 +143,7 @@ pub(crate) async fn remember(
 
 /// Removes the file of high-water marks. Called when a recovery makes this node the only member of
 /// a new cluster.
-pub(crate) fn forget_others(disk: &dyn Disk) -> io::Result<()> {
+pub(crate) fn forget_high_water_marks(disk: &dyn Disk) -> io::Result<()> {
     quire_disk::discard(disk, PATH)
 }
 
@@ -163,13 +163,13 @@ mod tests {
             let log = Log::open(Arc::new(disk.clone()), Executor::Inline, LogOptions::default());
             let ids = others.iter().chain(&[1]);
             let addresses = ids.map(|id| (*id, format!("n:{id}"))).collect();
-            let members = Members { addresses, voters: vec![[1].into()] };
+            let members = MemberSet { addresses, voters: vec![[1].into()] };
             let (id, kind) = (LogId { term: 1, index: 0 }, EntryKind::Membership);
             let entry = Entry { id, kind, payload: members.encode().unwrap() };
             log.unwrap().append(vec![entry], Box::new(|written| written.unwrap()));
             let mut stored = StoredIdentity::new(1, "n:1").in_cluster(5);
             let config = Config { accept_loss, join, ..Config::default() };
-            fall_silent(&disk, &mut stored, &config, "its end is lost").map(|()| stored.recovering)
+            begin(&disk, &mut stored, &config, "its end is lost").map(|()| stored.recovering)
         };
         assert!(begin(&[2, 3], false, vec![]).unwrap());
         assert!(begin(&[], false, vec![]).unwrap_err().is_configuration());

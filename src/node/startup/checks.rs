@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::raft::connection::Identity;
+use crate::raft::connection::LocalIdentity;
 use crate::raft::machine::purge as purge_log;
-use crate::raft::names::{LOOKUP_MAX, Names};
+use crate::raft::names::{LOOKUP_MAX, HostNames};
 use crate::server::Listener;
 use quire_base::address::{has_host_name, is_local};
 use quire_base::{Env, limits, threads};
@@ -31,13 +31,13 @@ use quire_config::Config;
 
 /// Pause between attempts to bind the address and lock the directory, while another node of this
 /// process is ending.
-const RELEASE_LOOK: Duration = Duration::from_millis(5);
+const CLAIM_PAUSE: Duration = Duration::from_millis(5);
 
 /// Binds the address and locks the directory. Retries for a limited time while another node of this
 /// process is ending, because that node may still hold both.
 pub(crate) async fn claim(
     config: &Config,
-    names: &Names,
+    names: &HostNames,
 ) -> Result<(Listener, Arc<dyn Disk>), NodeError> {
     let deadline = Instant::now() + limits::PREVIOUS_NODE_END_MAX;
     loop {
@@ -45,7 +45,7 @@ pub(crate) async fn claim(
         let claimed =
             bind(config, names).await.and_then(|bound| Ok((bound, open_directory(config)?)));
         match claimed {
-            Err(_) if wait => tokio::time::sleep(RELEASE_LOOK).await,
+            Err(_) if wait => tokio::time::sleep(CLAIM_PAUSE).await,
             Err(error) => return Err(error),
             Ok((listener, disk)) => {
                 if let Listener::Tcp(tcp) = &listener
@@ -61,7 +61,7 @@ pub(crate) async fn claim(
 
 /// Binds the address. A transient error is no error of the configuration, so a service manager
 /// starts the node again.
-async fn bind(config: &Config, names: &Names) -> Result<Listener, NodeError> {
+async fn bind(config: &Config, names: &HostNames) -> Result<Listener, NodeError> {
     let key = if config.listen.is_some() { "listen" } else { "address" };
     let at = widened_address(config).unwrap_or(config.listens_at());
     let passing = |error| {
@@ -100,7 +100,7 @@ async fn bind(config: &Config, names: &Names) -> Result<Listener, NodeError> {
 /// Logs where the node listens, if its address does not show that. Warns if other members cannot
 /// connect there. The node does not choose a wider address, because the operator may rely on
 /// loopback.
-async fn log_bound_address(config: &Config, bound: SocketAddr, names: &Names) {
+async fn log_bound_address(config: &Config, bound: SocketAddr, names: &HostNames) {
     let at = config.listens_at();
     if has_host_name(at) || config.listen.is_some() || bound.ip().is_unspecified() {
         tracing::info!(%bound, "listening");
@@ -124,7 +124,7 @@ async fn log_bound_address(config: &Config, bound: SocketAddr, names: &Names) {
 }
 
 /// Returns false also if the name server is too slow to tell.
-async fn are_on_this_machine(addresses: &[String], names: &Names) -> bool {
+async fn are_on_this_machine(addresses: &[String], names: &HostNames) -> bool {
     let are_all_here = async {
         for address in addresses {
             if founding::addresses_here(address, names).await.unwrap_or_default().is_empty() {
@@ -151,7 +151,7 @@ fn has_purpose(config: &Config) -> bool {
 }
 
 /// If `address` has its default value and `cluster` is set, takes the address from `cluster`.
-pub(crate) async fn at_own_address(config: Config, names: &Names) -> Result<Config, NodeError> {
+pub(crate) async fn at_own_address(config: Config, names: &HostNames) -> Result<Config, NodeError> {
     // All lookups of a start run at once, so a slow name server delays it only once.
     names.begin(config.listens_at());
     for address in config.known_addresses() {
@@ -276,12 +276,12 @@ pub(crate) fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeErr
 pub(crate) fn check_not_ended(
     disk: &dyn Disk,
     stored: &StoredIdentity,
-    identity: &Identity,
+    identity: &LocalIdentity,
 ) -> Result<(), NodeError> {
     let Some(address) = identity.other_clusters().successor() else { return Ok(()) };
     let ended = StoredIdentity { recovered_at: Some(address.to_owned()), ..stored.clone() };
     ended.store(disk).map_err(failed("node.toml"))?;
-    Err(NodeError::Configuration(ended::why(address)))
+    Err(NodeError::Configuration(ended::ended_message(address)))
 }
 
 /// Checks that the log fits the checkpoint record. The log must not end before the last entry that

@@ -29,9 +29,9 @@ use futures::future::join_all;
 
 use crate::member::{Member, trouble_of_call};
 use crate::raft::calls::CallError;
-use crate::raft::connection::{ConnectError, Identity};
-use crate::raft::messages::Question;
-use crate::raft::names::Names;
+use crate::raft::connection::{ConnectError, LocalIdentity};
+use crate::raft::messages::PeerQuestion;
+use crate::raft::names::HostNames;
 use crate::raft::peers::PeerHooks as _;
 use quire_base::NodeId;
 use quire_base::address::has_host_name;
@@ -57,10 +57,10 @@ pub(crate) enum FoundingState {
     Belongs = 2,
 }
 
-/// Status of the sending node. It is the body of [`Question::Found`], and also of the answer.
+/// Status of the sending node. It is the body of [`PeerQuestion::Found`], and also of the answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NodeStatus {
-    pub standing: FoundingState,
+pub(crate) struct FoundingStatus {
+    pub state: FoundingState,
     /// Id of the sender's cluster, or 0 if the sender has none. An answer has the id only if the
     /// sender is in the state `Founds` and has the same `list` as the asking node. In the state
     /// `Belongs`, an answer has the id's fingerprint instead.
@@ -73,10 +73,10 @@ pub(crate) struct NodeStatus {
     pub list: Vec<String>,
 }
 
-impl NodeStatus {
+impl FoundingStatus {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
-        out.put_u8(self.standing as u8);
+        out.put_u8(self.state as u8);
         out.put_u64_le(self.cluster);
         out.put_u64_le(self.id);
         out.put_slice(self.address.as_bytes());
@@ -87,7 +87,7 @@ impl NodeStatus {
         out.freeze()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<NodeStatus, Malformed> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<FoundingStatus, Malformed> {
         let malformed = Malformed::expected("a founder's status");
         let mut reader = Reader::new(bytes);
         let standing = match reader.u8()? {
@@ -100,7 +100,7 @@ impl NodeStatus {
         let text = std::str::from_utf8(reader.rest()).map_err(|_| malformed)?;
         let mut lines = text.split('\n').map(ToOwned::to_owned);
         let address = lines.next().unwrap_or_default();
-        Ok(NodeStatus { standing, cluster, id, address, list: lines.collect() })
+        Ok(FoundingStatus { state: standing, cluster, id, address, list: lines.collect() })
     }
 }
 
@@ -122,8 +122,8 @@ impl Founding {
     pub(crate) async fn attempt(&self) -> Result<(), String> {
         let Config { address: here, cluster: list, .. } = self.member.config();
         let own = self.hooks.status_for(here);
-        let has_begun = own.standing == FoundingState::Founds && self.hooks.has_history();
-        if list.is_empty() || own.standing == FoundingState::Belongs || has_begun {
+        let has_begun = own.state == FoundingState::Founds && self.hooks.has_history();
+        if list.is_empty() || own.state == FoundingState::Belongs || has_begun {
             return Ok(());
         }
 
@@ -131,16 +131,16 @@ impl Founding {
         let others = list.iter().filter(|address| *address != here);
         // The question always has the state `Empty`. `Founds` would make the receiver write its
         // first log entry, which must not happen before all nodes have answered.
-        let question = NodeStatus { standing: FoundingState::Empty, ..own.clone() }.encode();
+        let question = FoundingStatus { state: FoundingState::Empty, ..own.clone() }.encode();
         let ask = |address: &String| {
             let (address, body) = (address.clone(), question.clone());
             async move {
-                let call = network.call_address(0, &address, Question::Found, body, ANSWER_MAX);
+                let call = network.call_address(0, &address, PeerQuestion::Found, body, ANSWER_MAX);
                 let answer = call.await;
                 let obstacle = answer.as_ref().err().and_then(obstacle);
-                let reply = answer.as_ref().ok().and_then(|answer| NodeStatus::decode(answer).ok());
+                let reply = answer.as_ref().ok().and_then(|answer| FoundingStatus::decode(answer).ok());
                 let reachability = trouble_of_call(answer.err())
-                    .map_or(Reachability::Answers, Reachability::Silent);
+                    .map_or(Reachability::Answers, Reachability::Unreachable);
                 ((address.clone(), reply), (obstacle, (address, reachability)))
             }
         };
@@ -149,8 +149,8 @@ impl Founding {
 
         // If a cluster exists, this node joins it instead.
         let reply = || answers.iter().filter_map(|(_, reply)| reply.as_ref());
-        let has_cluster = reply().any(|reply| reply.standing == FoundingState::Belongs);
-        self.member.note_founders(if has_cluster { Vec::new() } else { reachabilities });
+        let has_cluster = reply().any(|reply| reply.state == FoundingState::Belongs);
+        self.member.set_founders(if has_cluster { Vec::new() } else { reachabilities });
         if has_cluster {
             return Ok(());
         }
@@ -191,9 +191,9 @@ impl Founding {
         let cluster =
             if founded == 0 { self.member.env().random.next_u64().max(1) } else { founded };
         self.enter(cluster).await?;
-        let status = NodeStatus { standing: FoundingState::Founds, cluster, ..own }.encode();
+        let status = FoundingStatus { state: FoundingState::Founds, cluster, ..own }.encode();
         let tell = answers.iter().map(|(address, _)| {
-            network.call_address(0, address, Question::Found, status.clone(), ANSWER_MAX)
+            network.call_address(0, address, PeerQuestion::Found, status.clone(), ANSWER_MAX)
         });
         // A node that misses this message learns the cluster id in its own next attempt.
         join_all(tell).await;
@@ -241,7 +241,7 @@ pub(crate) fn founds_alone(config: &Config) -> bool {
 pub(crate) async fn check_not_called(
     time: Duration,
     hooks: &Arc<Hooks>,
-    identity: &Identity,
+    identity: &LocalIdentity,
 ) -> Result<(), NodeError> {
     if identity.cluster() != 0 || time.is_zero() {
         return Ok(());
@@ -253,7 +253,7 @@ pub(crate) async fn check_not_called(
     }
     if identity.other_clusters().listed_ago().is_some() {
         // The next start must refuse too, even if the other members are down then.
-        let noted = hooks.remember_joined(ENTRIES_NEEDED_UNKNOWN).await;
+        let noted = hooks.record_joined(ENTRIES_NEEDED_UNKNOWN).await;
         noted.map_err(failed("node.toml"))?;
     }
     Err(NodeError::Configuration(SECOND_CLUSTER.to_owned()))
@@ -276,7 +276,7 @@ pub(super) fn may_resolve_later(error: &io::Error) -> bool {
 }
 
 /// Resolves `address`, and returns the results that belong to this machine.
-pub(super) async fn addresses_here(address: &str, names: &Names) -> io::Result<Vec<SocketAddr>> {
+pub(super) async fn addresses_here(address: &str, names: &HostNames) -> io::Result<Vec<SocketAddr>> {
     let mut found = names.addresses(address).await?;
     found.retain(|at| TcpListener::bind((at.ip(), 0)).is_ok());
     Ok(found)
@@ -288,7 +288,7 @@ pub(super) async fn addresses_here(address: &str, names: &Names) -> io::Result<V
 pub(crate) async fn own_address(
     config: &Config,
     before: Option<String>,
-    names: &Names,
+    names: &HostNames,
 ) -> Result<String, NodeError> {
     let default = Config::default().address;
     if config.cluster.is_empty() || config.address != default {
@@ -327,22 +327,22 @@ pub(crate) async fn own_address(
 mod tests {
     use super::*;
 
-    /// Checks the encoding of `NodeStatus` against docs/format.md.
+    /// Checks the encoding of `FoundingStatus` against docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let list = vec!["a:1".to_owned(), "b:2".to_owned()];
         let address = "a:1".to_owned();
         let reply =
-            NodeStatus { standing: FoundingState::Founds, cluster: 7, id: 1, address, list };
+            FoundingStatus { state: FoundingState::Founds, cluster: 7, id: 1, address, list };
         let bytes = reply.encode();
         assert_eq!(bytes, &b"\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0a:1\na:1\nb:2"[..]);
-        assert_eq!(NodeStatus::decode(&bytes), Ok(reply));
-        assert!(NodeStatus::decode(&[3; 20]).is_err() && NodeStatus::decode(&[]).is_err());
+        assert_eq!(FoundingStatus::decode(&bytes), Ok(reply));
+        assert!(FoundingStatus::decode(&[3; 20]).is_err() && FoundingStatus::decode(&[]).is_err());
     }
 
     #[tokio::test]
     async fn a_node_finds_itself_in_the_list() {
-        let names = Names::of_system();
+        let names = HostNames::of_system();
         let holds = TcpListener::bind("127.0.0.1:0").unwrap();
         let taken = holds.local_addr().unwrap().to_string();
         let free = TcpListener::bind("127.0.0.1:0").unwrap();

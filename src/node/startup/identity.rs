@@ -184,7 +184,7 @@ mod tests {
             disk.flip(PATH, at / 8, &[1 << (at % 8)]).unwrap();
         }
         for len in 1..bytes.len() as u64 {
-            let disk = disk.cut(quire_fake_disk::Cut::Keep);
+            let disk = disk.cut(quire_fake_disk::PowerCut::Keep);
             disk.truncate(PATH, len).unwrap();
             assert!(StoredIdentity::load(&disk).is_err(), "{len} bytes");
         }

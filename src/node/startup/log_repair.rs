@@ -17,20 +17,20 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use crate::member::membership::{JoinAnswer, Past};
+use crate::member::membership::{JoinAnswer, JoinerHistory};
 use crate::raft::calls::{CallClient, CallError};
-use crate::raft::connection::Identity;
-use crate::raft::messages::{PeerRequest, Question, decode_entries, encode_entries_wanted};
+use crate::raft::connection::LocalIdentity;
+use crate::raft::messages::{PeerRequest, PeerQuestion, decode_entries, encode_entries_wanted};
 use crate::server::{Callers, Listener};
 use crate::tls::Tls;
 use quire_base::{Env, NodeId, limits};
 use quire_disk::Disk;
-use quire_store::log::repair::{self, Examined, Gap, Repaired};
+use quire_store::log::repair::{self, RepairVerdict, Gap, RepairReport};
 use quire_store::log::{self, Entry, Log, LogError, LogOptions};
 use quire_store::pages::Catalog;
 
 use super::identity::StoredIdentity;
-use crate::node::calls::{self, Joined};
+use crate::node::calls::{self, JoinResponse};
 use crate::node::recovery::offline::failed;
 use crate::node::recovery::silence;
 use crate::node::{NodeError, REJOIN_ADVICE, memory_limit};
@@ -69,9 +69,9 @@ pub(crate) async fn open_log(
                 (segment, offset, first_index, last_index)
             }
             Err(error @ (LogError::EndLost { .. } | LogError::EndDamaged { .. })) => {
-                let marked = silence::fall_silent(&**disk, stored, config, &error.to_string());
+                let marked = silence::begin(&**disk, stored, config, &error.to_string());
                 match marked {
-                    // `fall_silent` returns a configuration error only if this node knows no other
+                    // `begin` returns a configuration error only if this node knows no other
                     // voter. Only then can `--accept-loss` start the node without the lost entries.
                     Err(alone) if alone.is_configuration() && !config.accept_loss => {
                         return Err(NodeError::Configuration(format!(
@@ -98,14 +98,14 @@ pub(crate) async fn open_log(
         let damage = format!("segment {segment:016x} of the Raft log is damaged at byte {offset}");
         tracing::warn!(first_index, last_index, "{damage}");
         let repaired = match repair::examine(&**disk, segment, offset).map_err(failed)? {
-            Examined::Done(repaired) => Ok(repaired),
-            Examined::Needs(gap) => {
+            RepairVerdict::Done(repaired) => Ok(repaired),
+            RepairVerdict::Needs(gap) => {
                 let peers = peers(&**disk, config, stored)?;
                 let repair = LogRepair { disk, gap: &gap, damage, peers };
-                lending(listener, tls, disk, config, stored, env, repair.run(stored, dialer))
+                while_serving_entries(listener, tls, disk, config, stored, env, repair.run(stored, dialer))
                     .await?
             }
-            Examined::Unprovable => {
+            RepairVerdict::Unprovable => {
                 Err(format!("{damage}, and the lost entries cannot be reconstructed"))
             }
         };
@@ -113,12 +113,12 @@ pub(crate) async fn open_log(
         let repaired = match repaired {
             Ok(repaired) => repaired,
             Err(why) => {
-                silence::fall_silent(&**disk, stored, config, &why)?;
+                silence::begin(&**disk, stored, config, &why)?;
                 // The damaged log may have an acknowledged entry that other members still need. So
                 // the node keeps the log, and sends its entries to peers that ask, until a leader
                 // has removed this node's vote.
                 let giving_up = give_vote_up(&**disk, config, stored, dialer);
-                lending(listener, tls, disk, config, stored, env, giving_up).await?;
+                while_serving_entries(listener, tls, disk, config, stored, env, giving_up).await?;
                 // `set_aside` moves the log away, and the members' addresses may be stored only in
                 // the log. So the addresses are saved in `node.toml` first.
                 stored.others = peers(&**disk, config, stored)?.into_keys().collect();
@@ -129,7 +129,7 @@ pub(crate) async fn open_log(
                 continue;
             }
         };
-        let Repaired { what, kept } = repaired;
+        let RepairReport { what, kept } = repaired;
         tracing::warn!(segment, offset, what, kept, "the Raft log is repaired");
     }
     let what =
@@ -138,7 +138,7 @@ pub(crate) async fn open_log(
 }
 
 /// Runs `work`. Meanwhile sends log entries to peers that ask.
-async fn lending<T>(
+async fn while_serving_entries<T>(
     listener: &mut Listener,
     tls: Option<&Tls>,
     disk: &Arc<dyn Disk>,
@@ -147,7 +147,7 @@ async fn lending<T>(
     env: &Env,
     work: impl Future<Output = T>,
 ) -> T {
-    let identity = Identity::new(stored.id, stored.cluster_id());
+    let identity = LocalIdentity::new(stored.id, stored.cluster_id());
     let (disk, executor) = (disk.clone(), env.executor);
     let lend = move |body| -> BoxFuture<'static, _> {
         let disk = disk.clone();
@@ -169,23 +169,23 @@ async fn give_vote_up(
     stored: &StoredIdentity,
     dialer: &Arc<dyn Dial>,
 ) -> Result<(), NodeError> {
-    let identity = Identity::new(stored.id, stored.cluster_id());
+    let identity = LocalIdentity::new(stored.id, stored.cluster_id());
     let peers = peers(disk, config, stored)?;
     let mut said = String::new();
     loop {
         let mut what = "this node knows no other member: name one with --join".to_owned();
         for address in peers.keys() {
             let client = CallClient::new(dialer.clone(), identity.clone(), 0, address.clone());
-            let body = calls::encode_join(stored.id, Past::Forgot, &config.listed_address());
-            let request = PeerRequest::of(Question::Join, body);
+            let body = calls::encode_join(stored.id, JoinerHistory::Forgot, &config.listed_address());
+            let request = PeerRequest::of(PeerQuestion::Join, body);
             what = match client.ask_patiently(request, limits::JOIN_TIMEOUT).await {
-                Ok(answer) => match calls::decode_joined(&answer) {
-                    Ok(Joined::Answered(JoinAnswer::Member { .. })) => {
+                Ok(answer) => match calls::decode_join_response(&answer) {
+                    Ok(JoinResponse::Answered(JoinAnswer::Member { .. })) => {
                         tracing::info!("this node's vote was removed until it has caught up");
                         return Ok(());
                     }
-                    Ok(Joined::Answered(answer)) => format!("{address}: {answer:?}"),
-                    Ok(Joined::AskLeader(_)) => format!("{address} is not the leader"),
+                    Ok(JoinResponse::Answered(answer)) => format!("{address}: {answer:?}"),
+                    Ok(JoinResponse::AskLeader(_)) => format!("{address} is not the leader"),
                     Err(error) => error.to_string(),
                 },
                 Err(error) => format!("{address}: {error}"),
@@ -215,7 +215,7 @@ fn peers(
 }
 
 enum RepairAttempt {
-    Repaired(Repaired),
+    Repaired(RepairReport),
     /// The peer answered, but has no suitable entries.
     CannotHelp,
     NoAnswer(CallError),
@@ -236,8 +236,8 @@ impl LogRepair<'_> {
         &self,
         stored: &StoredIdentity,
         dialer: &Arc<dyn Dial>,
-    ) -> Result<Result<Repaired, String>, NodeError> {
-        let identity = Identity::new(stored.id, stored.cluster_id());
+    ) -> Result<Result<RepairReport, String>, NodeError> {
+        let identity = LocalIdentity::new(stored.id, stored.cluster_id());
         let mut clients = Vec::new();
         for (address, id) in &self.peers {
             let client = CallClient::new(dialer.clone(), identity.clone(), *id, address.clone());
@@ -291,7 +291,7 @@ impl LogRepair<'_> {
         let (mut wanted, mut bytes) = (self.gap.needs(), 0);
         while !wanted.is_empty() && bytes < self.gap.bytes_lost() {
             let body = encode_entries_wanted(&wanted);
-            let asked = client.ask(PeerRequest::of(Question::Entries, body), ANSWER_MAX).await;
+            let asked = client.ask(PeerRequest::of(PeerQuestion::Entries, body), ANSWER_MAX).await;
             let some = match asked {
                 Ok(answer) => decode_entries(answer).unwrap_or_default(),
                 Err(error) => return Ok(RepairAttempt::NoAnswer(error)),

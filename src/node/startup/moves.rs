@@ -16,9 +16,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::raft::connection::{Identity, NodeDial, connect};
+use crate::raft::connection::{LocalIdentity, NodeDial, connect};
 use crate::raft::frames::Channel;
-use crate::raft::names::Names;
+use crate::raft::names::HostNames;
 use crate::server::Listener;
 use crate::tls::Tls;
 use quire_base::limits;
@@ -31,7 +31,7 @@ use super::identity::StoredIdentity;
 use super::stamp;
 use crate::member::copies::DESTINATIONS;
 use crate::node::error::{NodeError, failed};
-use crate::node::offline::Offline;
+use crate::node::offline::OfflineNode;
 use crate::node::salvage;
 
 /// Empty file that marks a directory from its recovery until its next start.
@@ -82,7 +82,7 @@ pub(crate) fn check_address(
 
 /// True if the directory certainly knows no other member, no archive and no schedule.
 fn touches_nothing(disk: &Arc<dyn Disk>) -> bool {
-    let is_alone = Offline::look_at(disk.clone()).is_ok_and(|it| it.members.addresses.len() <= 1);
+    let is_alone = OfflineNode::look_at(disk.clone()).is_ok_and(|it| it.members.addresses.len() <= 1);
     is_alone && salvage::finds_in_system(disk, &DESTINATIONS).is_ok_and(|is_found| !is_found)
 }
 
@@ -106,7 +106,7 @@ pub(crate) async fn check_no_twin(
     disk: &dyn Disk,
     stored: &StoredIdentity,
     listener: &Listener,
-    names: &Names,
+    names: &HostNames,
     tls: Option<&Arc<Tls>>,
 ) -> Result<(), NodeError> {
     let bound = match listener {
@@ -145,7 +145,7 @@ pub(crate) async fn check_copy_has_address(
     config: &Config,
     stored: &StoredIdentity,
     listener: &Listener,
-    names: &Names,
+    names: &HostNames,
 ) -> Result<(), NodeError> {
     let StoredIdentity { id, address, .. } = stored;
     let Listener::Tcp(tcp) = listener else { return Ok(()) };
@@ -216,7 +216,7 @@ impl Dial for DialAt {
 
 async fn runs_at(address: &str, stored: &StoredIdentity, dialer: &Arc<dyn Dial>) -> bool {
     // Connect under another id, because a node refuses a peer that has the node's own id.
-    let asker = Identity::new(stored.id ^ 1 << 63, stored.cluster_id());
+    let asker = LocalIdentity::new(stored.id ^ 1 << 63, stored.cluster_id());
     connect(dialer, &asker, stored.id, address, Channel::Requests).await.is_ok()
 }
 

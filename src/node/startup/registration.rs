@@ -17,18 +17,18 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::member::Member;
-use crate::member::membership::{JoinAnswer, Past};
-use crate::raft::clusters::Sought;
-use crate::raft::messages::Question;
+use crate::member::membership::{JoinAnswer, JoinerHistory};
+use crate::raft::clusters::SoughtCluster;
+use crate::raft::messages::PeerQuestion;
 use quire_base::{NodeId, limits};
 
 use super::founding::{ANSWER_MAX, Founding, founds_alone};
 use super::search;
-use crate::node::calls::{self, Hooks, Joined};
+use crate::node::calls::{self, Hooks, JoinResponse};
 use crate::node::{NodeError, failed};
 
 /// Interval at which a listed member checks that the leader still lists it.
-const LOOK: Duration = Duration::from_secs(10);
+const RECHECK_EVERY: Duration = Duration::from_secs(10);
 
 /// Founds a cluster of this node alone, if `bootstrap` is set, `join` is empty, and the node was
 /// never a member.
@@ -51,7 +51,7 @@ pub(crate) async fn found(member: &Member, hooks: &Hooks) -> Result<(), NodeErro
 }
 
 /// State of the task that keeps this node listed in its cluster.
-pub(crate) struct Registration {
+pub(crate) struct MembershipTask {
     pub id: NodeId,
     /// This node's address for the membership.
     pub address: String,
@@ -66,17 +66,17 @@ pub(crate) struct Registration {
     pub hooks: Arc<Hooks>,
 }
 
-impl Registration {
+impl MembershipTask {
     pub(crate) async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
         let network = self.member.network().clone();
-        let promises = network.promises();
+        let promises = network.high_water_marks();
         let mut said = String::new();
-        let mut listed = self.past().await == Past::Member;
+        let mut listed = self.past().await == JoinerHistory::Member;
         let mut leadership = self.member.watch_leadership();
         loop {
-            let is_recovering = promises.is_silent();
+            let is_recovering = promises.is_recovering();
             leadership.mark_unchanged();
-            if is_recovering && let Err(error) = self.hooks.remember_silence(true).await {
+            if is_recovering && let Err(error) = self.hooks.record_recovering(true).await {
                 tracing::warn!(%error, "cannot store in node.toml that this node is recovering");
             }
             let pause = match self.attempt().await {
@@ -86,7 +86,7 @@ impl Registration {
                     }
                     self.warn_of_bootstrap();
                     (listed, said) = (true, String::new());
-                    LOOK
+                    RECHECK_EVERY
                 }
                 Err(what) => {
                     if said != what {
@@ -97,13 +97,13 @@ impl Registration {
                         }
                         said = what;
                     }
-                    if self.member.is_removed() { LOOK } else { limits::JOIN_PAUSE }
+                    if self.member.is_removed() { RECHECK_EVERY } else { limits::JOIN_PAUSE }
                 }
             };
             tokio::select! {
                 biased;
                 _ = stopping.wait_for(|stopping| *stopping) => return,
-                () = promises.wait_until_silent(), if !is_recovering => {}
+                () = promises.wait_until_recovering(), if !is_recovering => {}
                 () = self.catch_up(), if self.hooks.entries_needed().is_some() => {}
                 // A node that was just added may get a vote at once, and cannot campaign with it
                 // before the leader has answered.
@@ -129,16 +129,16 @@ impl Registration {
     async fn catch_up(&self) {
         while let Some(entries) = self.hooks.entries_needed() {
             let last = entries.saturating_sub(1);
-            if !self.member.core().wait_applied(last, LOOK).await {
+            if !self.member.core().wait_applied(last, RECHECK_EVERY).await {
                 continue;
             }
-            match self.hooks.note_caught_up().await {
+            match self.hooks.record_caught_up().await {
                 Ok(()) => return,
                 Err(error) => {
                     tracing::warn!(%error, "cannot store in node.toml that this node has caught up")
                 }
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(RECHECK_EVERY).await;
         }
     }
 
@@ -146,7 +146,7 @@ impl Registration {
     /// why the node is not listed yet.
     async fn attempt(&self) -> Result<(), String> {
         if self.member.leading_term().is_ok() {
-            return match self.member.network().promises().is_silent() {
+            return match self.member.network().high_water_marks().is_recovering() {
                 true => self.stop_leading(),
                 false => self.list_self().await,
             };
@@ -156,7 +156,7 @@ impl Registration {
                 self.founding.attempt().await?
             }
             found => {
-                self.member.note_founders(Vec::new());
+                self.member.set_founders(Vec::new());
                 found?;
             }
         }
@@ -172,9 +172,9 @@ impl Registration {
             let body = calls::encode_join(self.id, past, &self.address);
             let network = self.member.network();
             let answer =
-                network.call_patiently(&next, Question::Join, body, limits::JOIN_TIMEOUT).await;
-            what = match answer.as_deref().map(calls::decode_joined) {
-                Ok(Ok(Joined::AskLeader(leader))) if leader != next && redirects > 0 => {
+                network.call_patiently(&next, PeerQuestion::Join, body, limits::JOIN_TIMEOUT).await;
+            what = match answer.as_deref().map(calls::decode_join_response) {
+                Ok(Ok(JoinResponse::AskLeader(leader))) if leader != next && redirects > 0 => {
                     redirects -= 1;
                     if !leader.is_empty() {
                         ask.push(leader);
@@ -182,8 +182,8 @@ impl Registration {
                     }
                     format!("{next} knows no leader")
                 }
-                Ok(Ok(Joined::AskLeader(_))) => format!("{next} knows no leader"),
-                Ok(Ok(Joined::Answered(answer))) => return self.handle_answer(past, answer).await,
+                Ok(Ok(JoinResponse::AskLeader(_))) => format!("{next} knows no leader"),
+                Ok(Ok(JoinResponse::Answered(answer))) => return self.handle_answer(past, answer).await,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) if next == self.address => {
                     "the others have not elected a new leader yet".to_owned()
@@ -207,7 +207,7 @@ impl Registration {
         let network = self.member.network();
         let found = search::find(self.member.config(), network.dialer(), ANSWER_MAX).await;
         let cluster = found.clone().ok().flatten().map(|found| found.cluster);
-        network.identity().other_clusters().seek(cluster.map_or(Sought::NotFound, Sought::Found));
+        network.identity().other_clusters().seek(cluster.map_or(SoughtCluster::NotFound, SoughtCluster::Found));
         found.map(|found| found.is_some())
     }
 
@@ -226,30 +226,30 @@ impl Registration {
     }
 
     /// Handles the leader's answer. `past` is what this node said in its question.
-    async fn handle_answer(&self, past: Past, answer: JoinAnswer) -> Result<(), String> {
+    async fn handle_answer(&self, past: JoinerHistory, answer: JoinAnswer) -> Result<(), String> {
         match answer {
             JoinAnswer::Member { entries } => {
-                self.member.note_removed(false);
+                self.member.set_removed(false);
                 // A recovering node may take part again only after the leader has removed its vote.
                 // The leader does that if `past` is `Forgot`, `Fresh` or `Told`. With another
                 // `past`, the node began to recover after it had asked, so it must ask again.
-                let has_no_vote = matches!(past, Past::Forgot | Past::Fresh | Past::Told);
-                if self.member.network().promises().is_silent() && has_no_vote {
-                    let noted = self.hooks.remember_silence(false).await;
+                let has_no_vote = matches!(past, JoinerHistory::Forgot | JoinerHistory::Fresh | JoinerHistory::Told);
+                if self.member.network().high_water_marks().is_recovering() && has_no_vote {
+                    let noted = self.hooks.record_recovering(false).await;
                     noted.map_err(|error| format!("cannot write node.toml: {error}"))?;
-                    self.member.network().promises().end_silence();
+                    self.member.network().high_water_marks().end_recovering();
                     tracing::info!("this node's vote was removed until it has caught up");
                 }
-                let kept = self.hooks.remember_joined(entries).await;
+                let kept = self.hooks.record_joined(entries).await;
                 kept.map_err(|error| format!("cannot write node.toml: {error}"))
             }
             JoinAnswer::Removed => {
-                self.member.note_removed(true);
+                self.member.set_removed(true);
                 Err("this node was removed from the cluster".to_owned())
             }
             JoinAnswer::Refused(why) => Err(why),
             JoinAnswer::Runs(at) => {
-                self.member.network().promises().fall_silent();
+                self.member.network().high_water_marks().begin_recovering();
                 let why = format!(
                     "node {} already runs at {at}, and this is a copy of its data directory: stop \
                      one of them; for a new member, empty the directory and choose another --id",
@@ -288,7 +288,7 @@ impl Registration {
             moved.map_err(|failure| failure.to_string())?;
             tracing::info!(address = self.address, "this node is listed at its new address");
         }
-        let kept = self.hooks.remember_joined(0).await;
+        let kept = self.hooks.record_joined(0).await;
         kept.map_err(|error| format!("cannot write node.toml: {error}"))
     }
 
@@ -312,18 +312,18 @@ impl Registration {
         all
     }
 
-    async fn past(&self) -> Past {
+    async fn past(&self) -> JoinerHistory {
         let seen = self.member.has_applied(self.id).await;
         let empty = self.member.log().state().is_empty();
-        let is_recovering = self.member.network().promises().is_silent();
+        let is_recovering = self.member.network().high_water_marks().is_recovering();
         match (seen, self.hooks.has_joined(), empty) {
-            (false, false, true) => Past::Fresh,
-            _ if is_recovering => Past::Forgot,
-            (false, false, false) => Past::Unknown,
+            (false, false, true) => JoinerHistory::Fresh,
+            _ if is_recovering => JoinerHistory::Forgot,
+            (false, false, false) => JoinerHistory::Unknown,
             // A leader has said that this node is a member, but the log is empty. This can happen
             // while the node receives its first snapshot.
-            (false, true, true) => Past::Told,
-            (true, _, _) | (false, true, false) => Past::Member,
+            (false, true, true) => JoinerHistory::Told,
+            (true, _, _) | (false, true, false) => JoinerHistory::Member,
         }
     }
 }

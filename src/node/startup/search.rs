@@ -11,20 +11,20 @@ use futures::future::join_all;
 
 use crate::raft::calls::CallClient;
 use crate::raft::clusters::Fingerprint;
-use crate::raft::connection::Identity;
-use crate::raft::messages::{PeerRequest, Question};
+use crate::raft::connection::LocalIdentity;
+use crate::raft::messages::{PeerRequest, PeerQuestion};
 use quire_base::NodeId;
 use quire_client::Dial;
 use quire_config::Config;
 
-use super::founding::{FoundingState, NodeStatus};
+use super::founding::{FoundingState, FoundingStatus};
 
 /// No member has this id.
 const ASKER: NodeId = u64::MAX;
 
 /// A cluster that an empty node has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct FoundCluster {
     pub cluster: Fingerprint,
     /// Id under which the cluster lists the node's address.
     pub id: Option<NodeId>,
@@ -35,7 +35,7 @@ pub(crate) async fn find(
     config: &Config,
     dialer: &Arc<dyn Dial>,
     limit: Duration,
-) -> Result<Option<Found>, String> {
+) -> Result<Option<FoundCluster>, String> {
     let listed = config.known_addresses();
     let answers = join_all(listed.iter().map(|at| ask(config, dialer, at, limit))).await;
     choose(listed.into_iter().zip(answers).filter_map(|(at, it)| Some((at, it.ok()?))).collect())
@@ -47,31 +47,31 @@ pub(crate) async fn ask(
     dialer: &Arc<dyn Dial>,
     address: &str,
     limit: Duration,
-) -> Result<Found, String> {
-    let own = NodeStatus {
-        standing: FoundingState::Empty,
+) -> Result<FoundCluster, String> {
+    let own = FoundingStatus {
+        state: FoundingState::Empty,
         cluster: 0,
         id: 0,
         address: config.address.clone(),
         list: config.cluster.clone(),
     };
-    let client = CallClient::new(dialer.clone(), Identity::new(ASKER, 0), 0, address.to_owned());
-    let answer = client.ask(PeerRequest::of(Question::Found, own.encode()), limit).await;
+    let client = CallClient::new(dialer.clone(), LocalIdentity::new(ASKER, 0), 0, address.to_owned());
+    let answer = client.ask(PeerRequest::of(PeerQuestion::Found, own.encode()), limit).await;
     let answer = answer.map_err(|error| error.to_string())?;
-    match NodeStatus::decode(&answer).map_err(|error| error.to_string())? {
-        NodeStatus { standing: FoundingState::Belongs, cluster, id, .. } => {
-            Ok(Found { cluster: Fingerprint(cluster), id: (id != 0).then_some(id) })
+    match FoundingStatus::decode(&answer).map_err(|error| error.to_string())? {
+        FoundingStatus { state: FoundingState::Belongs, cluster, id, .. } => {
+            Ok(FoundCluster { cluster: Fingerprint(cluster), id: (id != 0).then_some(id) })
         }
         _ => Err(format!("{address} belongs to no cluster yet")),
     }
 }
 
-fn choose(mut answers: Vec<(String, Found)>) -> Result<Option<Found>, String> {
+fn choose(mut answers: Vec<(String, FoundCluster)>) -> Result<Option<FoundCluster>, String> {
     if answers.iter().any(|(_, it)| it.id.is_some()) {
         answers.retain(|(_, it)| it.id.is_some());
     }
     let mut seen = BTreeSet::new();
-    let mut told = answers.iter().filter(|(_, it)| it.cluster.is_told() && seen.insert(it.cluster));
+    let mut told = answers.iter().filter(|(_, it)| it.cluster.is_known() && seen.insert(it.cluster));
     match (told.next(), told.next()) {
         (Some((one, _)), Some((other, _))) => Err(format!(
             "{one} and {other} belong to different clusters, so this empty node joins neither: \
@@ -88,7 +88,7 @@ mod tests {
     /// Each answer is a fingerprint and an id, where 0 means none.
     fn chosen(answers: &[(u64, NodeId)]) -> Result<Option<(u64, NodeId)>, String> {
         let answer = |&(cluster, id): &(u64, NodeId)| {
-            let found = Found { cluster: Fingerprint(cluster), id: (id != 0).then_some(id) };
+            let found = FoundCluster { cluster: Fingerprint(cluster), id: (id != 0).then_some(id) };
             (format!("c{cluster}:1"), found)
         };
         let found = choose(answers.iter().map(answer).collect())?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
-use crate::raft::connection::{ConnectError, Identity, connect};
+use crate::raft::connection::{ConnectError, LocalIdentity, connect};
 use crate::raft::frames::Channel;
 use quire_base::address::for_members;
 use quire_base::limits;
@@ -19,15 +19,15 @@ use quire_disk::Disk;
 use super::checks::check_not_ended;
 use super::identity::StoredIdentity;
 use crate::node::NodeError;
-use crate::node::offline::Offline;
+use crate::node::offline::OfflineNode;
 
 /// A node that has answered.
-struct Answer {
+struct ClusterProbe {
     address: String,
     is_foreign: bool,
     /// The identity that has asked. It has recorded what a node of another cluster said about this
     /// one.
-    asker: Arc<Identity>,
+    asker: Arc<LocalIdentity>,
 }
 
 pub(crate) async fn check(
@@ -44,11 +44,11 @@ pub(crate) async fn check(
         return Ok(());
     }
     let answers = ask(&known, stored, dialer).await;
-    let foreign: Vec<&Answer> = answers.iter().filter(|it| it.is_foreign).collect();
+    let foreign: Vec<&ClusterProbe> = answers.iter().filter(|it| it.is_foreign).collect();
     let Some(first) = foreign.first() else { return Ok(()) };
 
     foreign.iter().try_for_each(|it| check_not_ended(&**disk, stored, &it.asker))?;
-    if let Some(successor) = foreign.iter().find(|it| it.asker.other_clusters().has_met_heir()) {
+    if let Some(successor) = foreign.iter().find(|it| it.asker.other_clusters().has_met_descendant()) {
         return Err(NodeError::Configuration(format!(
             "the data directory belongs to another cluster than {}, which was recovered or restored \
              from this one. If that cluster is the one to go on, move the directory away, and start \
@@ -63,7 +63,7 @@ pub(crate) async fn check(
             first.address
         )));
     }
-    for Answer { address, .. } in foreign {
+    for ClusterProbe { address, .. } in foreign {
         tracing::warn!("{address} belongs to another cluster: this node goes on without it");
     }
     Ok(())
@@ -77,7 +77,7 @@ async fn is_misplaced(
     dialer: &Arc<dyn Dial>,
 ) -> bool {
     // A damaged log is repaired later, from the members.
-    let Ok(Offline { listed, .. }) = Offline::look_at(disk.clone()) else { return false };
+    let Ok(OfflineNode { listed, .. }) = OfflineNode::look_at(disk.clone()) else { return false };
     let others = listed.iter().filter(|member| member.id != stored.id);
     let others: Vec<String> = others.map(|it| for_members(&it.address).to_owned()).collect();
     !listed.is_empty()
@@ -86,16 +86,16 @@ async fn is_misplaced(
 }
 
 /// Waits only a moment for answers, because members may be starting too.
-async fn ask(addresses: &[String], stored: &StoredIdentity, dialer: &Arc<dyn Dial>) -> Vec<Answer> {
+async fn ask(addresses: &[String], stored: &StoredIdentity, dialer: &Arc<dyn Dial>) -> Vec<ClusterProbe> {
     let ask = |address: &String| {
-        let (address, asker) = (address.clone(), Identity::new(stored.id, stored.cluster_id()));
+        let (address, asker) = (address.clone(), LocalIdentity::new(stored.id, stored.cluster_id()));
         async move {
             let is_foreign = match connect(dialer, &asker, 0, &address, Channel::Requests).await {
                 Ok(_) => false,
                 Err(ConnectError::WrongCluster { .. }) => true,
                 Err(_) => return None,
             };
-            Some(Answer { address, is_foreign, asker })
+            Some(ClusterProbe { address, is_foreign, asker })
         }
     };
     let asked: FuturesUnordered<_> = addresses.iter().map(ask).collect();

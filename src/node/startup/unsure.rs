@@ -20,10 +20,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::member::{Member, wait_durable};
-use crate::raft::membership::Members;
-use crate::raft::messages::Question;
-use crate::raft::promises::{Promise, Promises};
-use crate::raft::trust::{Certainty, Floor, Progress};
+use crate::raft::membership::MemberSet;
+use crate::raft::messages::PeerQuestion;
+use crate::raft::promises::{HighWaterMark, HighWaterMarks};
+use crate::raft::trust::{Certainty, Floor, LogProgress};
 use quire_base::NodeId;
 use quire_disk::Disk;
 use quire_store::log::Log;
@@ -58,7 +58,7 @@ pub(crate) fn examine(
     disk: &dyn Disk,
     config: &Config,
     log: &Log,
-    promises: &Promises,
+    promises: &HighWaterMarks,
 ) -> io::Result<Option<&'static str>> {
     let is_copy = stamp::is_copy(disk)?;
     promises.trust().set_settled(!is_copy || stamp::is_recovered(disk) || log.state().is_empty());
@@ -95,7 +95,7 @@ pub(crate) fn renew_stamp(disk: &dyn Disk) -> bool {
     })
 }
 
-pub(crate) struct Verification {
+pub(crate) struct CopyVerification {
     /// Result of [`examine`].
     pub cause: Option<&'static str>,
     /// Time that the only voter waits for calls. Its cluster may have grown since the copy.
@@ -105,23 +105,23 @@ pub(crate) struct Verification {
     pub disk: Arc<dyn Disk>,
 }
 
-impl Verification {
+impl CopyVerification {
     pub(crate) async fn keep(self, mut stopping: watch::Receiver<bool>) {
-        let mut stamped = Some(Promise::of(&self.member.log().state()));
+        let mut stamped = Some(HighWaterMark::of(&self.member.log().state()));
         if let Some(cause) = self.cause {
             // Until then, other members may be unable to call a node in libdqlite.
             self.member.network().identity().other_clusters().listening().wait_for_client().await;
             if let Some(floor) = self.find_floor(cause).await {
                 self.reach(floor, cause).await;
             }
-            self.member.core().set_unsure(false);
+            self.member.core().set_unverified(false);
         }
         if self.cause.is_some() || self.member.config().member.trust_copy {
-            self.promises().trust().wait_until_settled().await;
+            self.high_water_marks().trust().wait_until_settled().await;
             stamped = None;
         }
         loop {
-            let now = Some(Promise::of(&self.member.log().state()));
+            let now = Some(HighWaterMark::of(&self.member.log().state()));
             if stamped != now {
                 let (disk, log, is_first) =
                     (self.disk.clone(), self.member.log().clone(), stamped.is_none());
@@ -146,16 +146,16 @@ impl Verification {
         }
     }
 
-    fn promises(&self) -> &Promises {
-        self.member.network().promises()
+    fn high_water_marks(&self) -> &HighWaterMarks {
+        self.member.network().high_water_marks()
     }
 
     /// Asks until all voters answer in one round. `None` if this node's vote was removed instead.
     async fn find_floor(&self, cause: &str) -> Option<Floor> {
-        let (began, trust) = (Instant::now(), self.promises().trust());
+        let (began, trust) = (Instant::now(), self.high_water_marks().trust());
         let mut addresses = BTreeSet::from_iter(self.member.config().known_addresses());
         let mut said = String::new();
-        while !trust.is_sure() {
+        while !trust.is_verified() {
             let own = self.member.progress().await?;
             self.add_addresses(&mut addresses, &own.members);
             // A node in libdqlite has no `--join`, and its copy may be older than all other
@@ -163,7 +163,7 @@ impl Verification {
             if addresses.len() < ADDRESSES_MAX {
                 addresses.extend(self.hooks.inviter());
             }
-            if self.promises().is_silent() {
+            if self.high_water_marks().is_recovering() {
                 self.end_if_alone(&addresses);
                 sleep(ASK_PAUSE).await;
                 continue;
@@ -172,7 +172,7 @@ impl Verification {
             answers.iter().for_each(|answer| self.add_addresses(&mut addresses, &answer.members));
             answers.push(own);
             let missing = match Floor::of(&answers) {
-                _ if self.promises().is_silent() => continue,
+                _ if self.high_water_marks().is_recovering() => continue,
                 Ok(_) if answers.len() == 1 && began.elapsed() < self.listen => None,
                 Ok(floor) => return Some(floor),
                 Err(missing) => Some(missing),
@@ -185,7 +185,7 @@ impl Verification {
                 }
                 trust.advance(Certainty::Unsure, Some(waits));
                 if began.elapsed() > VOTER_WAIT_MAX && self.has_leader(&addresses).await {
-                    self.fall_silent().await;
+                    self.begin_recovering().await;
                 }
             }
             sleep(ASK_PAUSE).await;
@@ -193,7 +193,7 @@ impl Verification {
         None
     }
 
-    fn add_addresses(&self, addresses: &mut BTreeSet<String>, members: &Members) {
+    fn add_addresses(&self, addresses: &mut BTreeSet<String>, members: &MemberSet) {
         for (id, listed) in members.addresses.iter().filter(|(id, _)| **id != self.member.id()) {
             if addresses.len() < ADDRESSES_MAX {
                 addresses.insert(listed.clone());
@@ -203,15 +203,15 @@ impl Verification {
     }
 
     /// Returns the answers, and for each other address the reason why there is none.
-    async fn ask(&self, addresses: &BTreeSet<String>) -> (Vec<Progress>, BTreeMap<String, String>) {
+    async fn ask(&self, addresses: &BTreeSet<String>) -> (Vec<LogProgress>, BTreeMap<String, String>) {
         let network = self.member.network();
         let asked = addresses
             .iter()
-            .map(|at| network.call_address(0, at, Question::Progress, Bytes::new(), ANSWER_MAX));
+            .map(|at| network.call_address(0, at, PeerQuestion::Progress, Bytes::new(), ANSWER_MAX));
         let (mut answers, mut troubles) = (Vec::new(), BTreeMap::new());
         for (address, answer) in addresses.iter().zip(join_all(asked).await) {
             let answer = answer.map_err(|error| error.to_string());
-            match answer.and_then(|it| Progress::decode(it).map_err(|error| error.to_string())) {
+            match answer.and_then(|it| LogProgress::decode(it).map_err(|error| error.to_string())) {
                 Ok(progress) => answers.push(progress),
                 Err(trouble) => drop(troubles.insert(address.clone(), trouble)),
             }
@@ -224,13 +224,13 @@ impl Verification {
         let network = self.member.network();
         let asked = addresses
             .iter()
-            .map(|at| network.call_address(0, at, Question::ReadIndex, Bytes::new(), ANSWER_MAX));
+            .map(|at| network.call_address(0, at, PeerQuestion::ReadIndex, Bytes::new(), ANSWER_MAX));
         join_all(asked).await.iter().any(Result::is_ok)
     }
 
-    async fn fall_silent(&self) {
-        match self.hooks.remember_silence(true).await {
-            Ok(()) => self.promises().fall_silent(),
+    async fn begin_recovering(&self) {
+        match self.hooks.record_recovering(true).await {
+            Ok(()) => self.high_water_marks().begin_recovering(),
             Err(error) => {
                 tracing::warn!(%error, "cannot store in node.toml that this node is recovering")
             }
@@ -249,7 +249,7 @@ impl Verification {
 
     /// Votes and acknowledges as if the own log ended at the floor, until it really does.
     async fn reach(&self, floor: Floor, cause: &str) {
-        let trust = self.promises().trust();
+        let trust = self.high_water_marks().trust();
         let last = floor.last.map(|last| last.index);
         match cause {
             COPY => tracing::warn!(
@@ -259,16 +259,16 @@ impl Verification {
             ),
             _ => tracing::info!(last, "all voters have answered, so this node takes part"),
         }
-        while !trust.is_sure() {
+        while !trust.is_verified() {
             let state = self.member.log().state();
             if floor.is_reached(&state) {
-                return trust.set(Certainty::Sure, None);
+                return trust.set(Certainty::Verified, None);
             }
             let is_behind = state.last < floor.last;
             let waits = "another member has newer log entries than its data directory: it waits \
                          for a leader that has them. If none is elected, see `quire cluster recover`";
             trust.advance(Certainty::Above(floor), is_behind.then(|| waits.to_owned()));
-            self.member.core().set_unsure(is_behind);
+            self.member.core().set_unverified(is_behind);
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -276,7 +276,7 @@ impl Verification {
 
 fn waits_for(
     cause: &str,
-    missing: &Members,
+    missing: &MemberSet,
     troubles: &BTreeMap<String, String>,
     config: &Config,
 ) -> String {

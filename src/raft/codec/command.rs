@@ -7,7 +7,7 @@ use bytes::{BufMut as _, Bytes};
 
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName, DeltaId};
-use quire_store::pages::{Change, Part, put_bytes, put_len, put_name, read_name, read_page_size};
+use quire_store::pages::{CatalogChange, DeltaPart, put_bytes, put_len, put_name, read_name, read_page_size};
 
 use crate::raft::types::Command;
 
@@ -30,7 +30,7 @@ pub(crate) const STAMP: DatabaseId = 0;
 pub(crate) const DELTA_OVERHEAD_BYTES: usize = 4;
 
 #[derive(Debug)]
-pub enum Decoded<'a> {
+pub enum DecodedCommand<'a> {
     /// Deltas of any databases, to apply in this order.
     Deltas(Vec<&'a [u8]>),
     Create {
@@ -38,13 +38,13 @@ pub enum Decoded<'a> {
         page_size: usize,
     },
     /// A part of a delta that is too large for one entry.
-    Part(Part<'a>),
+    Part(DeltaPart<'a>),
     /// Discards the stored parts of this delta, because the remaining parts will not come.
     Discard {
         database: DatabaseId,
         id: DeltaId,
     },
-    Change(Change),
+    Change(CatalogChange),
 }
 
 pub fn deltas(deltas: &[Bytes]) -> Command {
@@ -65,7 +65,7 @@ pub fn create(name: &DatabaseName, page_size: usize) -> Command {
     Command(out.into())
 }
 
-pub fn part(part: &Part<'_>) -> Command {
+pub fn part(part: &DeltaPart<'_>) -> Command {
     let mut out = Vec::with_capacity(part.bytes.len() + 34);
     out.push(PART);
     put_delta(part.database, part.id, &mut out);
@@ -86,15 +86,15 @@ pub(crate) fn stamp(ms: u64) -> Command {
     discard(STAMP, DeltaId { term: 0, sequence: ms })
 }
 
-pub fn change(change: &Change) -> Command {
+pub fn change(change: &CatalogChange) -> Command {
     let mut out = vec![CHANGE];
     match change {
-        Change::Create { name, page_size } => {
+        CatalogChange::Create { name, page_size } => {
             out.push(CHANGE_CREATE);
             put_len(&mut out, *page_size);
             name.iter().for_each(|name| put_name(&mut out, name));
         }
-        Change::Rename { id, from, name, replaces } => {
+        CatalogChange::Rename { id, from, name, replaces } => {
             out.push(CHANGE_RENAME);
             out.put_u64_le(*id);
             // No database has the id 0, because the log's first entry is a membership.
@@ -102,7 +102,7 @@ pub fn change(change: &Change) -> Command {
             put_name(&mut out, from);
             put_name(&mut out, name);
         }
-        Change::Drop { id, name } => {
+        CatalogChange::Drop { id, name } => {
             out.push(CHANGE_DROP);
             out.put_u64_le(*id);
             put_name(&mut out, name);
@@ -111,18 +111,18 @@ pub fn change(change: &Change) -> Command {
     Command(out.into())
 }
 
-fn read_change(reader: &mut Reader<&[u8]>) -> Result<Change, Malformed> {
+fn read_change(reader: &mut Reader<&[u8]>) -> Result<CatalogChange, Malformed> {
     Ok(match reader.u8()? {
         CHANGE_CREATE => {
             let page_size = read_page_size(reader)?;
             let name = if reader.rest().is_empty() { None } else { Some(read_name(reader)?) };
-            Change::Create { name, page_size }
+            CatalogChange::Create { name, page_size }
         }
         CHANGE_RENAME => {
             let (id, replaces) = (reader.u64()?, Some(reader.u64()?).filter(|id| *id != 0));
-            Change::Rename { id, from: read_name(reader)?, name: read_name(reader)?, replaces }
+            CatalogChange::Rename { id, from: read_name(reader)?, name: read_name(reader)?, replaces }
         }
-        CHANGE_DROP => Change::Drop { id: reader.u64()?, name: read_name(reader)? },
+        CHANGE_DROP => CatalogChange::Drop { id: reader.u64()?, name: read_name(reader)? },
         _ => return Err(Malformed::expected("a change of a known kind")),
     })
 }
@@ -142,7 +142,7 @@ pub fn is_known(bytes: &[u8]) -> bool {
     matches!(bytes.first(), Some(&(DELTAS | CREATE | PART | DISCARD | CHANGE)))
 }
 
-pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Malformed> {
+pub fn decode(bytes: &[u8]) -> Result<DecodedCommand<'_>, Malformed> {
     let mut reader = Reader::new(bytes);
     let decoded = match reader.u8()? {
         DELTAS => {
@@ -151,21 +151,21 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Malformed> {
             for _ in 0..count {
                 deltas.push(reader.bytes_u32()?);
             }
-            Decoded::Deltas(deltas)
+            DecodedCommand::Deltas(deltas)
         }
         CREATE => {
             let name = read_name(&mut reader)?;
-            Decoded::Create { name, page_size: read_page_size(&mut reader)? }
+            DecodedCommand::Create { name, page_size: read_page_size(&mut reader)? }
         }
-        CHANGE => Decoded::Change(read_change(&mut reader)?),
+        CHANGE => DecodedCommand::Change(read_change(&mut reader)?),
         PART => {
             let (database, id) = read_delta(&mut reader)?;
             let (number, last) = (reader.u32()?, reader.u8()? != 0);
-            Decoded::Part(Part { database, id, number, last, bytes: reader.bytes_u32()? })
+            DecodedCommand::Part(DeltaPart { database, id, number, last, bytes: reader.bytes_u32()? })
         }
         DISCARD => {
             let (database, id) = read_delta(&mut reader)?;
-            Decoded::Discard { database, id }
+            DecodedCommand::Discard { database, id }
         }
         _ => {
             return Err(Malformed::expected("a command of a known kind"));
@@ -185,18 +185,18 @@ mod tests {
     fn a_command_comes_back() {
         let Command(bytes) = deltas(&[Bytes::from_static(b"one"), Bytes::from_static(b"two")]);
         assert!(is_known(&bytes) && !is_known(b"") && !is_known(&[CHANGE + 1]));
-        let Ok(Decoded::Deltas(all)) = decode(&bytes) else { panic!("deltas") };
+        let Ok(DecodedCommand::Deltas(all)) = decode(&bytes) else { panic!("deltas") };
         assert_eq!(all, [b"one", b"two"]);
         let Command(bytes) = create(&DatabaseName::new("shop").unwrap(), 4096);
-        let Ok(Decoded::Create { name, page_size }) = decode(&bytes) else { panic!("create") };
+        let Ok(DecodedCommand::Create { name, page_size }) = decode(&bytes) else { panic!("create") };
         assert_eq!((name.as_str(), page_size), ("shop", 4096));
         let id = DeltaId { term: 3, sequence: 9 };
-        let sent = Part { database: 7, id, number: 2, last: true, bytes: b"pages" };
+        let sent = DeltaPart { database: 7, id, number: 2, last: true, bytes: b"pages" };
         let Command(bytes) = part(&sent);
-        let Ok(Decoded::Part(got)) = decode(&bytes) else { panic!("part") };
+        let Ok(DecodedCommand::Part(got)) = decode(&bytes) else { panic!("part") };
         assert_eq!(got, sent);
         let Command(bytes) = discard(7, id);
-        assert!(matches!(decode(&bytes), Ok(Decoded::Discard { database: 7, id: of }) if of == id));
+        assert!(matches!(decode(&bytes), Ok(DecodedCommand::Discard { database: 7, id: of }) if of == id));
     }
 
     /// The expected bytes are those of docs/format.md.
@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(bytes, &b"\x02\x04\0\0\0shop\0\x10\0\0"[..]);
         let id = DeltaId { term: 3, sequence: 9 };
         let drawn_id = b"\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0";
-        let Command(bytes) = part(&Part { database: 7, id, number: 2, last: true, bytes: b"page" });
+        let Command(bytes) = part(&DeltaPart { database: 7, id, number: 2, last: true, bytes: b"page" });
         let drawn = [&b"\x03"[..], drawn_id, b"\x02\0\0\0\x01\x04\0\0\0page"].concat();
         assert_eq!(bytes, drawn);
         let Command(bytes) = discard(7, id);
@@ -217,16 +217,16 @@ mod tests {
         let rename = b"\x05\x02\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0b\x01\0\0\0a";
         let system = Some(DatabaseName::system());
         for (drawn, sent) in [
-            (&b"\x05\x01\0\x02\0\0"[..], Change::Create { name: None, page_size: 512 }),
+            (&b"\x05\x01\0\x02\0\0"[..], CatalogChange::Create { name: None, page_size: 512 }),
             (
                 b"\x05\x01\0\x02\0\0\x06\0\0\0_quire",
-                Change::Create { name: system, page_size: 512 },
+                CatalogChange::Create { name: system, page_size: 512 },
             ),
-            (rename, Change::Rename { id: 7, from, name: name.clone(), replaces: Some(3) }),
-            (b"\x05\x03\x07\0\0\0\0\0\0\0\x01\0\0\0a", Change::Drop { id: 7, name }),
+            (rename, CatalogChange::Rename { id: 7, from, name: name.clone(), replaces: Some(3) }),
+            (b"\x05\x03\x07\0\0\0\0\0\0\0\x01\0\0\0a", CatalogChange::Drop { id: 7, name }),
         ] {
             assert_eq!(change(&sent).0, drawn);
-            assert!(matches!(decode(drawn), Ok(Decoded::Change(got)) if got == sent));
+            assert!(matches!(decode(drawn), Ok(DecodedCommand::Change(got)) if got == sent));
         }
     }
 

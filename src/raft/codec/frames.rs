@@ -15,7 +15,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::fields::ReadFields as _;
 use super::fields::put_text;
-use crate::raft::promises::Promise;
+use crate::raft::promises::HighWaterMark;
 use quire_base::codec::{Malformed, Reader};
 use quire_base::limits;
 
@@ -154,7 +154,7 @@ impl FrameBuilder {
         parts + shared - HEADER_BYTES
     }
 
-    pub fn finish(mut self) -> Frame {
+    pub fn finish(mut self) -> PeerFrame {
         let body_bytes = self.body_bytes();
         debug_assert!(body_bytes <= limits::PEER_FRAME_BYTES_MAX);
         let mut crc = crc32c::crc32c(&[self.kind]);
@@ -176,16 +176,16 @@ impl FrameBuilder {
             slices.push(part.freeze());
             slices.extend(shared.next());
         }
-        Frame { slices }
+        PeerFrame { slices }
     }
 }
 
 #[derive(Clone, Debug)]
-pub struct Frame {
+pub struct PeerFrame {
     slices: Vec<Bytes>,
 }
 
-impl Frame {
+impl PeerFrame {
     /// Length, including the header.
     pub fn bytes(&self) -> usize {
         self.slices.iter().map(Bytes::len).sum()
@@ -205,7 +205,7 @@ pub struct FrameQueue {
 }
 
 impl FrameQueue {
-    pub fn push(&mut self, frame: Frame) {
+    pub fn push(&mut self, frame: PeerFrame) {
         for slice in frame.slices {
             if !slice.is_empty() {
                 self.bytes += slice.len();
@@ -251,7 +251,7 @@ impl Buf for FrameQueue {
 /// Role of the receiver of a hello, in the sender's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Standing {
+pub enum ListedRole {
     /// The sender does not know the receiver, or does not say.
     Unknown = 0,
     Votes = 1,
@@ -271,23 +271,23 @@ pub struct Hello {
     /// Purpose of the connection, as a [`Channel`].
     pub channel: u8,
     /// Role of the receiver, as the sender knows it.
-    pub standing: Standing,
+    pub listed_role: ListedRole,
     /// Term and log length of the receiver, as the sender remembers them.
-    pub promise: Promise,
+    pub mark: HighWaterMark,
 }
 
-impl Standing {
-    fn of(byte: u8) -> Standing {
+impl ListedRole {
+    fn of(byte: u8) -> ListedRole {
         match byte {
-            1 => Standing::Votes,
-            2 => Standing::DoesNotVote,
-            _ => Standing::Unknown,
+            1 => ListedRole::Votes,
+            2 => ListedRole::DoesNotVote,
+            _ => ListedRole::Unknown,
         }
     }
 }
 
 impl Hello {
-    pub fn encode(&self) -> Frame {
+    pub fn encode(&self) -> PeerFrame {
         let mut frame = FrameBuilder::new(kind::HELLO, 64);
         let fields = frame.fields();
         fields.put_u32_le(self.version);
@@ -295,8 +295,8 @@ impl Hello {
         fields.put_u64_le(self.from);
         fields.put_u64_le(self.to);
         fields.put_u8(self.channel);
-        fields.put_u8(self.standing as u8);
-        self.promise.put(fields);
+        fields.put_u8(self.listed_role as u8);
+        self.mark.put(fields);
         frame.finish()
     }
 
@@ -310,8 +310,8 @@ impl Hello {
             from: reader.u64()?,
             to: reader.u64()?,
             channel: reader.u8()?,
-            standing: Standing::of(reader.u8()?),
-            promise: Promise::read(&mut reader)?,
+            listed_role: ListedRole::of(reader.u8()?),
+            mark: HighWaterMark::read(&mut reader)?,
         })
     }
 
@@ -329,34 +329,34 @@ impl Hello {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Admission {
+pub enum HelloAnswer {
     Admitted {
         /// Cluster id of the answering node; 0 until that node joins a cluster.
         cluster: u64,
         node: u64,
         /// Term and log length of the connecting node, as the answering node remembers them.
-        promise: Promise,
+        mark: HighWaterMark,
         /// Lease that the answering node grants a leader, in milliseconds; 0 if not known.
         lease_ms: u32,
         /// If a leader connects: a summary of the answering node's committed entries
         /// (`divergence.rs`). Otherwise empty.
         claim: Bytes,
     },
-    Refused(Rejection),
+    Refused(HelloRejection),
 }
 
 /// Refusal of a hello.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rejection {
-    pub cause: Cause,
+pub struct HelloRejection {
+    pub cause: RejectionCause,
     /// Text for the operator.
     pub reason: String,
 }
 
-/// Code of a [`Rejection`]. The numbers must never change.
+/// Code of a [`HelloRejection`]. The numbers must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Cause {
+pub enum RejectionCause {
     Other = 0,
     WrongCluster = 1,
     /// The receiver is still joining or founding its cluster, or waits for the voters' answers.
@@ -364,25 +364,25 @@ pub enum Cause {
     NotListedYet = 2,
 }
 
-impl From<String> for Rejection {
-    fn from(reason: String) -> Rejection {
-        Rejection { cause: Cause::Other, reason }
+impl From<String> for HelloRejection {
+    fn from(reason: String) -> HelloRejection {
+        HelloRejection { cause: RejectionCause::Other, reason }
     }
 }
 
-impl Admission {
-    pub fn encode(&self) -> Frame {
+impl HelloAnswer {
+    pub fn encode(&self) -> PeerFrame {
         match self {
-            Admission::Admitted { cluster, node, promise, lease_ms, claim } => {
+            HelloAnswer::Admitted { cluster, node, mark, lease_ms, claim } => {
                 let mut frame = FrameBuilder::new(kind::ADMITTED, 32);
                 frame.fields().put_u64_le(*cluster);
                 frame.fields().put_u64_le(*node);
-                promise.put(frame.fields());
+                mark.put(frame.fields());
                 frame.fields().put_u32_le(*lease_ms);
                 frame.fields().put_slice(claim);
                 frame.finish()
             }
-            Admission::Refused(Rejection { cause, reason }) => {
+            HelloAnswer::Refused(HelloRejection { cause, reason }) => {
                 let mut frame = FrameBuilder::new(kind::REFUSED, reason.len() + 3);
                 put_text(frame.fields(), reason);
                 frame.fields().put_u8(*cause as u8);
@@ -391,24 +391,24 @@ impl Admission {
         }
     }
 
-    pub fn decode(frame_kind: u8, body: Bytes) -> Result<Admission, Malformed> {
+    pub fn decode(frame_kind: u8, body: Bytes) -> Result<HelloAnswer, Malformed> {
         let mut reader = Reader::shared(body);
         match frame_kind {
-            kind::ADMITTED => Ok(Admission::Admitted {
+            kind::ADMITTED => Ok(HelloAnswer::Admitted {
                 cluster: reader.u64()?,
                 node: reader.u64()?,
-                promise: Promise::read(&mut reader)?,
+                mark: HighWaterMark::read(&mut reader)?,
                 lease_ms: reader.u32()?,
                 claim: reader.rest(),
             }),
             kind::REFUSED => {
                 let reason = reader.text()?;
                 let cause = match reader.u8()? {
-                    1 => Cause::WrongCluster,
-                    2 => Cause::NotListedYet,
-                    _ => Cause::Other,
+                    1 => RejectionCause::WrongCluster,
+                    2 => RejectionCause::NotListedYet,
+                    _ => RejectionCause::Other,
                 };
-                Ok(Admission::Refused(Rejection { cause, reason }))
+                Ok(HelloAnswer::Refused(HelloRejection { cause, reason }))
             }
             _ => Err(Malformed::expected("a valid answer to a hello")),
         }
@@ -432,16 +432,16 @@ mod tests {
 
     #[test]
     fn a_hello_and_its_answers_go_over() {
-        let promise = Promise { term: 5, entries: 6 };
-        for standing in [Standing::Unknown, Standing::Votes, Standing::DoesNotVote] {
+        let mark = HighWaterMark { term: 5, entries: 6 };
+        for listed_role in [ListedRole::Unknown, ListedRole::Votes, ListedRole::DoesNotVote] {
             let hello = Hello {
                 version: VERSION,
                 cluster: 7,
                 from: 2,
                 to: 3,
                 channel: 1,
-                standing,
-                promise,
+                listed_role,
+                mark,
             };
             let (frame_kind, body) = parse(&hello.encode().to_bytes()).unwrap();
             assert_eq!(frame_kind, kind::HELLO);
@@ -449,18 +449,18 @@ mod tests {
             assert_eq!(hello.channel(), Some(Channel::Append));
         }
         for answer in [
-            Admission::Admitted {
+            HelloAnswer::Admitted {
                 cluster: 9,
                 node: 3,
-                promise,
+                mark,
                 lease_ms: 450,
                 claim: "log".into(),
             },
-            Admission::Refused(Rejection { cause: Cause::WrongCluster, reason: "no".to_owned() }),
-            Admission::Refused("wrong cluster".to_owned().into()),
+            HelloAnswer::Refused(HelloRejection { cause: RejectionCause::WrongCluster, reason: "no".to_owned() }),
+            HelloAnswer::Refused("wrong cluster".to_owned().into()),
         ] {
             let (frame_kind, body) = parse(&answer.encode().to_bytes()).unwrap();
-            assert_eq!(Admission::decode(frame_kind, body).unwrap(), answer);
+            assert_eq!(HelloAnswer::decode(frame_kind, body).unwrap(), answer);
         }
     }
 
@@ -473,8 +473,8 @@ mod tests {
             from: 2,
             to: 3,
             channel: 2,
-            standing: Standing::Votes,
-            promise: Promise { term: 4, entries: 5 },
+            listed_role: ListedRole::Votes,
+            mark: HighWaterMark { term: 4, entries: 5 },
         };
         let mut expected = vec![46, 0, 0, 0, kind::HELLO];
         let mut body = vec![1, 0, 0, 0];
@@ -528,14 +528,14 @@ mod tests {
         fn arbitrary_bytes_never_panic(bytes: Vec<u8>, frame_kind: u8) {
             let _ = parse(&bytes);
             let _ = Hello::decode(bytes.clone().into());
-            let _ = Admission::decode(frame_kind, bytes.into());
+            let _ = HelloAnswer::decode(frame_kind, bytes.into());
         }
 
         #[test]
         fn a_flipped_bit_is_noticed(at in 0usize..55, bit in 0u8..8) {
-            let (standing, promise) = (Standing::Votes, Promise::default());
+            let (listed_role, mark) = (ListedRole::Votes, HighWaterMark::default());
             let hello =
-                Hello { version: VERSION, cluster: 7, from: 2, to: 3, channel: 1, standing, promise };
+                Hello { version: VERSION, cluster: 7, from: 2, to: 3, channel: 1, listed_role, mark };
             let mut bytes = hello.encode().to_bytes();
             bytes[at] ^= 1 << bit;
             prop_assert!(parse(&bytes).is_err());

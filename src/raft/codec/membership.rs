@@ -63,32 +63,32 @@ pub(crate) fn read_stored_membership(
 
 /// Addresses and voters, for code that runs without consensus.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Members {
+pub struct MemberSet {
     pub addresses: BTreeMap<NodeId, String>,
     /// Sets of voters, which Raft calls *configurations*. There is one set, or the old and the new
     /// set while the voters change.
     pub voters: Vec<BTreeSet<NodeId>>,
 }
 
-impl Members {
-    pub fn of_entry(payload: Bytes) -> Result<Members, Malformed> {
-        decode_membership(payload).map(|membership| Members::of(&membership))
+impl MemberSet {
+    pub fn of_entry(payload: Bytes) -> Result<MemberSet, Malformed> {
+        decode_membership(payload).map(|membership| MemberSet::of(&membership))
     }
 
     /// Reads the output of [`put_stored_membership`]. Returns the log id of the entry too. Empty
     /// bytes mean a node without a log.
-    pub fn of_record(bytes: Bytes) -> Result<(Option<LogId>, Members), Malformed> {
+    pub fn of_record(bytes: Bytes) -> Result<(Option<LogId>, MemberSet), Malformed> {
         if bytes.is_empty() {
-            return Ok((None, Members::default()));
+            return Ok((None, MemberSet::default()));
         }
         let stored = read_stored_membership(&mut Reader::shared(bytes))?;
-        Ok((stored.log_id().as_ref().map(log_id), Members::of(stored.membership())))
+        Ok((stored.log_id().as_ref().map(log_id), MemberSet::of(stored.membership())))
     }
 
     /// Creates a membership with one member, which votes.
-    pub fn alone(id: NodeId, address: &str) -> Members {
+    pub fn alone(id: NodeId, address: &str) -> MemberSet {
         let addresses = BTreeMap::from([(id, address.to_owned())]);
-        Members { addresses, voters: vec![BTreeSet::from([id])] }
+        MemberSet { addresses, voters: vec![BTreeSet::from([id])] }
     }
 
     /// Encodes the payload of a membership entry. `None` if a voter has no address.
@@ -106,10 +106,10 @@ impl Members {
         !self.voters.is_empty() && self.voters.iter().all(majority)
     }
 
-    pub(crate) fn of(membership: &Membership) -> Members {
+    pub(crate) fn of(membership: &Membership) -> MemberSet {
         let address = |(id, peer): (&NodeId, &Peer)| (*id, peer.address.clone());
         let addresses = membership.nodes().map(address).collect();
-        Members { addresses, voters: membership.get_joint_config().clone() }
+        MemberSet { addresses, voters: membership.get_joint_config().clone() }
     }
 }
 
@@ -238,17 +238,17 @@ mod tests {
 
     #[test]
     fn a_quorum_is_a_majority_of_each_configuration() {
-        let members = Members::of(&sample());
-        assert_eq!(Members::of_entry(members.encode().unwrap()), Ok(members.clone()));
+        let members = MemberSet::of(&sample());
+        assert_eq!(MemberSet::of_entry(members.encode().unwrap()), Ok(members.clone()));
         assert!(members.is_quorum(&BTreeSet::from([1, 2])));
         assert!(!members.is_quorum(&BTreeSet::from([1, 9])), "9 does not vote");
         let joint = vec![BTreeSet::from([1]), BTreeSet::from([1, 2, 3])];
-        let joint = Members { voters: joint, ..members };
+        let joint = MemberSet { voters: joint, ..members };
         assert!(!joint.is_quorum(&BTreeSet::from([1])) && joint.is_quorum(&BTreeSet::from([1, 3])));
-        assert!(!Members::default().is_quorum(&BTreeSet::new()));
-        let alone = Members::alone(4, "d:4");
-        assert_eq!(Members::of_entry(alone.encode().unwrap()), Ok(alone));
-        assert_eq!(Members::of_record(Bytes::new()), Ok((None, Members::default())));
+        assert!(!MemberSet::default().is_quorum(&BTreeSet::new()));
+        let alone = MemberSet::alone(4, "d:4");
+        assert_eq!(MemberSet::of_entry(alone.encode().unwrap()), Ok(alone));
+        assert_eq!(MemberSet::of_record(Bytes::new()), Ok((None, MemberSet::default())));
     }
 
     proptest! {

@@ -11,7 +11,7 @@ use openraft::EntryPayload;
 
 use super::fields::ReadFields as _;
 use super::fields::{put_log_id, put_log_id_option, put_text, put_vote};
-use super::frames::{Frame, FrameBuilder, SHARE_BYTES_MIN, kind};
+use super::frames::{PeerFrame, FrameBuilder, SHARE_BYTES_MIN, kind};
 use crate::raft::types::{
     AppendAnswer, AppendRequest, RaftEntry, RaftVote, TransferAnswer, TransferRequest, VoteAnswer,
     VoteRequest, log_entry, log_id, log_vote, raft_entry, raft_log_id, raft_vote,
@@ -27,7 +27,7 @@ const ENTRY_FIELD_BYTES: usize = 21;
 const ENTRIES_RESERVED_MAX: usize = 4096;
 
 /// Encodes an append request. `sequence` numbers the requests of one connection.
-pub fn encode_append(sequence: u64, request: AppendRequest) -> Frame {
+pub fn encode_append(sequence: u64, request: AppendRequest) -> PeerFrame {
     let copied = |entry: &RaftEntry| match &entry.payload {
         EntryPayload::Normal(command) if command.0.len() < SHARE_BYTES_MIN => command.0.len(),
         _ => 0,
@@ -89,7 +89,7 @@ pub fn decode_append(body: Bytes) -> Result<(u64, AppendRequest), Malformed> {
 }
 
 /// Encodes the answer to append `sequence`. `room_bytes`: free disk space of the answering node.
-pub fn encode_appended(sequence: u64, room_bytes: u64, answer: &AppendAnswer) -> Frame {
+pub fn encode_appended(sequence: u64, room_bytes: u64, answer: &AppendAnswer) -> PeerFrame {
     let mut frame = FrameBuilder::new(kind::APPENDED, 40);
     let fields = frame.fields();
     fields.put_u64_le(sequence);
@@ -130,16 +130,16 @@ pub enum PeerRequest {
     /// Asks if the receiver would grant a vote. Changes no state.
     PreVote(VoteRequest),
     Transfer(TransferRequest),
-    /// Request that is not part of Raft: a [`Question`] with its body.
+    /// Request that is not part of Raft: a [`PeerQuestion`] with its body.
     Call {
-        /// Number of the [`Question`].
+        /// Number of the [`PeerQuestion`].
         kind: u8,
         body: Bytes,
     },
 }
 
 impl PeerRequest {
-    pub fn of(question: Question, body: Bytes) -> PeerRequest {
+    pub fn of(question: PeerQuestion, body: Bytes) -> PeerRequest {
         PeerRequest::Call { kind: question as u8, body }
     }
 }
@@ -147,7 +147,7 @@ impl PeerRequest {
 /// Requests between nodes besides consensus. The numbers must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Question {
+pub enum PeerQuestion {
     /// Asks the leader to admit the sender as a member, or to store its new address.
     Join = 1,
     /// Asks the leader for the log index that the sender must apply before a linearizable read. The
@@ -211,10 +211,10 @@ pub enum Question {
     UpdateFailed = 65,
 }
 
-impl Question {
+impl PeerQuestion {
     /// Question with that number; `None` if this build does not know it.
-    pub fn numbered(number: u8) -> Option<Question> {
-        use Question::*;
+    pub fn numbered(number: u8) -> Option<PeerQuestion> {
+        use PeerQuestion::*;
         let all = [
             Join,
             ReadIndex,
@@ -247,7 +247,7 @@ impl Question {
     }
 }
 
-/// Encodes the body of [`Question::Entries`]: the first wanted index, and the index after the last.
+/// Encodes the body of [`PeerQuestion::Entries`]: the first wanted index, and the index after the last.
 pub(crate) fn encode_entries_wanted(wanted: &std::ops::Range<u64>) -> Bytes {
     let mut out = Vec::new();
     out.put_u64_le(wanted.start);
@@ -255,7 +255,7 @@ pub(crate) fn encode_entries_wanted(wanted: &std::ops::Range<u64>) -> Bytes {
     out.into()
 }
 
-/// Encodes the answer to [`Question::Entries`]: consecutive entries, at least one if possible.
+/// Encodes the answer to [`PeerQuestion::Entries`]: consecutive entries, at least one if possible.
 pub(crate) fn encode_entries(entries: &[Entry]) -> Bytes {
     let mut out = Vec::new();
     entries.iter().for_each(|entry| put_entry(&mut out, entry));
@@ -291,7 +291,7 @@ impl PeerRefusal {
 const FATES: [Fate; 5] =
     [Fate::Reject, Fate::RetryHere, Fate::RetryElsewhere, Fate::OutcomeUnknown, Fate::Fatal];
 
-pub fn encode_request(id: u64, request: &PeerRequest) -> Frame {
+pub fn encode_request(id: u64, request: &PeerRequest) -> PeerFrame {
     let mut frame = FrameBuilder::new(kind::REQUEST, 64);
     let fields = frame.fields();
     fields.put_u64_le(id);
@@ -351,7 +351,7 @@ pub fn decode_request(body: Bytes) -> Result<(u64, PeerRequest), Malformed> {
 }
 
 /// Encodes the answer to request `id`. The request determines the meaning of the bytes.
-pub fn encode_answer(id: u64, answer: &Result<Bytes, PeerRefusal>) -> Frame {
+pub fn encode_answer(id: u64, answer: &Result<Bytes, PeerRefusal>) -> PeerFrame {
     let mut frame = FrameBuilder::new(kind::ANSWER, 64);
     let fields = frame.fields();
     fields.put_u64_le(id);
@@ -449,7 +449,7 @@ mod tests {
     use crate::raft::types::{Command, RaftLogId};
     use quire_store::log::LogId;
 
-    fn body(frame: &Frame) -> Bytes {
+    fn body(frame: &PeerFrame) -> Bytes {
         let bytes = frame.to_bytes();
         let header = Header::parse(bytes.first_chunk().unwrap(), usize::MAX).unwrap();
         let body = Bytes::from(bytes).slice(HEADER_BYTES..);

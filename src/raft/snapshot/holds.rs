@@ -19,11 +19,11 @@ use quire_base::{Clock, limits};
 #[derive(Clone)]
 pub struct PurgeHolds {
     clock: Arc<dyn Clock>,
-    held: Arc<Mutex<Held>>,
+    held: Arc<Mutex<HoldTable>>,
 }
 
 #[derive(Default)]
-struct Held {
+struct HoldTable {
     count: u64,
     /// Holds by number: the held index, and the expiry time if the hold was dropped.
     holds: BTreeMap<u64, (u64, Option<Duration>)>,

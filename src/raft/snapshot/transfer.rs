@@ -23,7 +23,7 @@ use super::{
 };
 use crate::raft::codec::fields::ReadFields as _;
 use crate::raft::codec::fields::{put_log_id_option, put_text, put_vote};
-use crate::raft::codec::frames::{Frame, FrameBuilder, kind};
+use crate::raft::codec::frames::{PeerFrame, FrameBuilder, kind};
 use crate::raft::codec::membership::{put_stored_membership, read_stored_membership};
 use crate::raft::transport::connection::PeerConnection;
 use crate::raft::types::{RaftVote, SnapshotMeta, log_id, log_vote, raft_log_id, raft_vote};
@@ -64,7 +64,7 @@ async fn local<T: Send + 'static>(
 
 /// Waits for a read or write of the connection, unless the peer is unresponsive.
 async fn in_time<T>(io: impl Future<Output = io::Result<T>>) -> Result<T, TransferError> {
-    let done = tokio::time::timeout(limits::SNAPSHOT_SILENCE_MAX, io).await;
+    let done = tokio::time::timeout(limits::SNAPSHOT_IDLE_MAX, io).await;
     Ok(done.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?)
 }
 
@@ -75,20 +75,20 @@ async fn next(connection: &mut PeerConnection) -> Result<(u8, Reader<Bytes>), Tr
 
 /// Consecutive pages of one database. Their hashes are sent in one frame.
 #[derive(Clone, Copy, Debug)]
-struct Block {
+struct PageBlock {
     database: DatabaseId,
     page_bytes: u32,
     pages: PageRange,
 }
 
-fn blocks(databases: &[DatabaseOffer]) -> impl Iterator<Item = Block> {
+fn blocks(databases: &[DatabaseOffer]) -> impl Iterator<Item = PageBlock> {
     databases.iter().flat_map(|database| {
         let step = limits::SNAPSHOT_HASHES_MAX;
         (0..database.page_count.div_ceil(step)).map(move |block| {
             let before = block * step;
             let count = (database.page_count - before).min(step);
             let pages = PageRange { first: before + 1, count };
-            Block { database: database.id, page_bytes: database.page_bytes, pages }
+            PageBlock { database: database.id, page_bytes: database.page_bytes, pages }
         })
     })
 }
@@ -145,7 +145,7 @@ pub(crate) async fn send(
 }
 
 impl Sender<'_> {
-    async fn ask(&mut self, block: Block) -> Result<(), TransferError> {
+    async fn ask(&mut self, block: PageBlock) -> Result<(), TransferError> {
         let source = self.source.clone();
         let hashes =
             local(self.executor, move || source.hashes(block.database, block.pages)).await?;
@@ -165,7 +165,7 @@ impl Sender<'_> {
     }
 
     /// Waits until the receiver lists its missing pages of `block`, and sends these pages.
-    async fn send_missing(&mut self, block: Block) -> Result<(), TransferError> {
+    async fn send_missing(&mut self, block: PageBlock) -> Result<(), TransferError> {
         let missing = loop {
             match self.answers.pop_front() {
                 Some(missing) => break missing,
@@ -187,7 +187,7 @@ impl Sender<'_> {
         Ok(())
     }
 
-    async fn send_chunk(&mut self, block: Block, pages: PageRange) -> Result<(), TransferError> {
+    async fn send_chunk(&mut self, block: PageBlock, pages: PageRange) -> Result<(), TransferError> {
         let source = self.source.clone();
         let bytes = pages.count as usize * block.page_bytes as usize;
         let compressed = local(self.executor, move || {
@@ -212,7 +212,7 @@ impl Sender<'_> {
 
     /// Writes a frame, and handles arriving frames meanwhile. The receiver reads nothing while it
     /// writes. So if the sender did not read here, both sides could block on full socket buffers.
-    async fn put(&mut self, frame: Frame) -> Result<(), TransferError> {
+    async fn put(&mut self, frame: PeerFrame) -> Result<(), TransferError> {
         self.connection.writer.push(frame);
         while self.connection.writer.pending() {
             let PeerConnection { reader, writer } = &mut *self.connection;
@@ -223,7 +223,7 @@ impl Sender<'_> {
                     continue;
                 }
                 frame = reader.next() => frame?,
-                () = tokio::time::sleep(limits::SNAPSHOT_SILENCE_MAX) => {
+                () = tokio::time::sleep(limits::SNAPSHOT_IDLE_MAX) => {
                     return Err(io::Error::from(io::ErrorKind::TimedOut).into());
                 }
             };
@@ -487,7 +487,7 @@ async fn alive<T>(
         tokio::select! {
             biased;
             result = work.as_mut() => return result,
-            () = tokio::time::sleep(limits::SNAPSHOT_SILENCE_MAX / 10) => {
+            () = tokio::time::sleep(limits::SNAPSHOT_IDLE_MAX / 10) => {
                 in_time(connection.send(FrameBuilder::new(kind::ALIVE, 0).finish())).await?;
             }
         }

@@ -19,17 +19,17 @@ use quire_base::DatabaseId;
 use quire_base::codec::Reader;
 use quire_store::log::LogId;
 use quire_store::pages::{
-    Catalog, DatabaseDescription, Incoming, PagesError, Scope, View, ViewedDatabase,
+    Catalog, DatabaseDescription, IncomingTransfer, PagesError, TransferScope, CatalogView, ViewedDatabase,
 };
 
 pub(crate) struct ViewSource {
-    view: View,
+    view: CatalogView,
     _log_behind: PurgeHold,
 }
 
 impl ViewSource {
     /// Creates a source that sends `view`. `log_behind` keeps the log entries after the view.
-    pub(crate) fn new(view: View, log_behind: PurgeHold) -> ViewSource {
+    pub(crate) fn new(view: CatalogView, log_behind: PurgeHold) -> ViewSource {
         ViewSource { view, _log_behind: log_behind }
     }
 
@@ -42,35 +42,35 @@ impl ViewSource {
 /// Describes a database for a receiver. A snapshot of all databases adds `last_change`, the log
 /// entry of the last change of the catalog.
 pub(crate) fn offer_of(
-    described: &DatabaseDescription,
+    description: &DatabaseDescription,
     last_change: Option<LogId>,
 ) -> DatabaseOffer {
-    let mut about = described.encode_name_and_position();
+    let mut about = description.encode_name_and_position();
     about.extend(last_change.iter().flat_map(|it| [it.term, it.index]).flat_map(u64::to_le_bytes));
     DatabaseOffer {
-        id: described.id,
-        page_bytes: u32::try_from(described.page_size).expect("a page has at most 64 KiB"),
-        page_count: described.folded.point.page_count,
+        id: description.id,
+        page_bytes: u32::try_from(description.page_size).expect("a page has at most 64 KiB"),
+        page_count: description.position.point.page_count,
         about: Bytes::from(about),
     }
 }
 
 /// Decodes the arguments of [`offer_of`]. Fails if the page count in the description differs from
 /// `offer.page_count`.
-pub(crate) fn described_of(
+pub(crate) fn description_of(
     offer: &DatabaseOffer,
 ) -> io::Result<(DatabaseDescription, Option<LogId>)> {
     let page_size = offer.page_bytes as usize;
     let mut reader = Reader::new(&offer.about);
-    let described = DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
+    let description = DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
     let last_change = if reader.rest().is_empty() {
         None
     } else {
         Some(LogId { term: reader.u64()?, index: reader.u64()? })
     };
     reader.finish()?;
-    if described.folded.point.page_count == offer.page_count {
-        Ok((described, last_change))
+    if description.position.point.page_count == offer.page_count {
+        Ok((description, last_change))
     } else {
         Err(io::Error::other("the snapshot offer has two different page counts for a database"))
     }
@@ -78,7 +78,7 @@ pub(crate) fn described_of(
 
 impl SnapshotSource for ViewSource {
     fn databases(&self) -> Vec<DatabaseOffer> {
-        let offer = |viewed: &ViewedDatabase| offer_of(viewed.described(), self.view.last_change());
+        let offer = |viewed: &ViewedDatabase| offer_of(viewed.description(), self.view.last_change());
         self.view.databases().iter().map(offer).collect()
     }
 
@@ -94,7 +94,7 @@ impl SnapshotSource for ViewSource {
 /// Sink that receives a snapshot of all databases into this node's page store.
 pub(crate) struct IncomingSink {
     catalog: Arc<Catalog>,
-    incoming: Option<Incoming>,
+    incoming: Option<IncomingTransfer>,
 }
 
 impl IncomingSink {
@@ -102,7 +102,7 @@ impl IncomingSink {
         IncomingSink { catalog, incoming: None }
     }
 
-    fn incoming(&mut self) -> io::Result<&mut Incoming> {
+    fn incoming(&mut self) -> io::Result<&mut IncomingTransfer> {
         let none = || io::Error::other("received pages before the offer of a snapshot");
         self.incoming.as_mut().ok_or_else(none)
     }
@@ -111,7 +111,7 @@ impl IncomingSink {
     fn refusal(&self, error: PagesError) -> io::Error {
         let error = io_error(error);
         tracing::warn!(%error, "cannot receive a snapshot; the sender will try again");
-        self.catalog.note_incoming_failure(error.to_string());
+        self.catalog.record_incoming_failure(error.to_string());
         error
     }
 }
@@ -130,8 +130,8 @@ pub(crate) fn ranges(pages: &[u32]) -> Vec<PageRange> {
 
 impl SnapshotSink for IncomingSink {
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()> {
-        let described = offer.databases.iter().map(described_of);
-        let (databases, changes): (Vec<_>, Vec<_>) = described.collect::<io::Result<_>>()?;
+        let description = offer.databases.iter().map(description_of);
+        let (databases, changes): (Vec<_>, Vec<_>) = description.collect::<io::Result<_>>()?;
         // A snapshot without databases names no change. That is safe: it has no unfinished delta,
         // so its receiver replays no entry that the snapshot includes.
         let last_change = changes.into_iter().flatten().max();
@@ -142,8 +142,8 @@ impl SnapshotSink for IncomingSink {
             pages,
             "this node is too far behind the log and receives a snapshot"
         );
-        let scope = Scope::Whole { applied: applied_of(&offer.meta), last_change };
-        let incoming = Incoming::begin(&self.catalog, scope, databases);
+        let scope = TransferScope::Whole { applied: applied_of(&offer.meta), last_change };
+        let incoming = IncomingTransfer::begin(&self.catalog, scope, databases);
         self.incoming = Some(incoming.map_err(|error| self.refusal(error))?);
         Ok(())
     }

@@ -25,8 +25,8 @@ use super::super::snapshot::SnapshotSink;
 use super::super::types::*;
 use super::toy::{Toy, ToySink};
 use crate::raft::codec::frames::PREAMBLE;
-use crate::raft::codec::messages::{PeerRefusal, Question};
-use crate::raft::transport::connection::{Identity, NodeDial, prepare_tcp};
+use crate::raft::codec::messages::{PeerRefusal, PeerQuestion};
+use crate::raft::transport::connection::{LocalIdentity, NodeDial, prepare_tcp};
 use crate::raft::transport::network::Network;
 use crate::raft::transport::peers::{PeerHandler, PeerHooks, serve};
 use crate::raft::transport::terms::{TermRounds, own_term};
@@ -57,7 +57,7 @@ impl PeerHooks for Hooks {
         kind: u8,
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, PeerRefusal>> {
-        let term = own_term(&self.0, &self.1).filter(|_| kind == Question::Term as u8);
+        let term = own_term(&self.0, &self.1).filter(|_| kind == PeerQuestion::Term as u8);
         let body = term.map_or(body, |term| Bytes::copy_from_slice(&term.to_le_bytes()));
         Box::pin(async { Ok(body) })
     }
@@ -104,7 +104,7 @@ impl Node {
         let state = log.state();
         let fresh = state.last.is_none() && state.vote.is_none();
         let lease = Arc::new(LeaseGuard::at_start(env.clock.clone(), &timeouts, fresh));
-        let identity = Identity::new(self.id, if fresh { 0 } else { CLUSTER });
+        let identity = LocalIdentity::new(self.id, if fresh { 0 } else { CLUSTER });
         identity.join(CLUSTER);
         let dialer = Arc::new(CountingDialer::default());
         let network = Network::new(dialer.clone(), identity.clone(), lease.clone(), env.executor);
@@ -206,8 +206,8 @@ impl Cluster {
             written.push(done);
         }
         for done in written {
-            let result: WriteResult = done.await.unwrap();
-            assert_eq!(result.unwrap().data.outcomes, [Outcome::Applied]);
+            let result: RaftWriteResult = done.await.unwrap();
+            assert_eq!(result.unwrap().data.outcomes, [CommandOutcome::Applied]);
         }
     }
 
@@ -256,7 +256,7 @@ async fn writes_go_on_without_a_follower_which_catches_up() {
     assert_eq!(network.room_bytes(id), Some(1 << 30));
     let address = cluster.nodes[follower].address.to_string();
     let body = Bytes::from_static(b"hello");
-    let answer = network.call(id, &address, Question::Ping, body.clone(), PATIENCE).await.unwrap();
+    let answer = network.call(id, &address, PeerQuestion::Ping, body.clone(), PATIENCE).await.unwrap();
     assert_eq!(answer, body);
     cluster.stop().await;
 }
@@ -308,7 +308,7 @@ async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
     assert_eq!(rounds.read_index(term, &others).await, Some(index));
     // A recovering follower may have forgotten a later vote, so it confirms no term. Now neither
     // follower confirms.
-    running(leader + 2).network.promises().fall_silent();
+    running(leader + 2).network.high_water_marks().begin_recovering();
     for _ in 0..3 {
         assert_eq!(rounds.read_index(term, &others).await, None);
     }
@@ -443,7 +443,7 @@ async fn manual_replication_speed() {
             raft.write(command).with_leader(term).responder(responder).await.unwrap();
             let sent = Instant::now();
             acks.spawn(async move {
-                let result: WriteResult = done.await.unwrap();
+                let result: RaftWriteResult = done.await.unwrap();
                 result.unwrap();
                 drop(permit);
                 sent.elapsed()

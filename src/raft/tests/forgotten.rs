@@ -24,7 +24,7 @@ enum Rule {
     /// The copy acknowledges. It neither votes nor asks for votes until it has the leader's log.
     Acknowledges,
     /// The copy does nothing until its vote is removed. It votes again when it has caught up.
-    Silent,
+    Recovering,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -59,7 +59,7 @@ struct Node {
     role: Role,
     log: Vec<Entry>,
     committed: usize,
-    silent: bool,
+    recovering: bool,
     votes_not: bool,
 }
 
@@ -144,7 +144,7 @@ impl World {
         self.nodes[i].committed = upto;
         let known = Node { log, ..Node::default() };
         if known.voters() & 1 << COPIED == 0 {
-            self.nodes[COPIED].silent = false;
+            self.nodes[COPIED].recovering = false;
         }
         Ok(true)
     }
@@ -163,7 +163,7 @@ impl World {
             step(&|world| world.campaign(i));
             step(&|world| world.commit(i));
             step(&|world| Ok(world.write(i)));
-            step(&|world| Ok(rule == Rule::Silent && world.change_voters(i)));
+            step(&|world| Ok(rule == Rule::Recovering && world.change_voters(i)));
             for j in (0..NODES).filter(|j| *j != i) {
                 step(&|world| world.ask_for_vote(i, j));
                 step(&|world| Ok(world.append(i, j)));
@@ -181,7 +181,7 @@ impl World {
     fn campaign(&mut self, i: usize) -> Result<bool, String> {
         let node = &mut self.nodes[i];
         let may = !matches!(node.role, Role::Leads(_)) && node.voters() & 1 << i != 0;
-        let may = may && !node.silent && !node.votes_not && node.log.len() < ENTRIES_MAX;
+        let may = may && !node.recovering && !node.votes_not && node.log.len() < ENTRIES_MAX;
         if !may || node.term == TERMS_MAX {
             return Ok(false);
         }
@@ -196,7 +196,7 @@ impl World {
         };
         let (last, voters) = (self.nodes[i].last(), self.nodes[i].voters());
         let other = &mut self.nodes[j];
-        if other.silent || other.votes_not || other.term > term || voters & 1 << j == 0 {
+        if other.recovering || other.votes_not || other.term > term || voters & 1 << j == 0 {
             return Ok(false);
         }
         other.see(term);
@@ -212,7 +212,7 @@ impl World {
         let leader = self.nodes[i].clone();
         let Role::Leads(mut acknowledged) = leader.role else { return false };
         let other = &mut self.nodes[j];
-        if other.silent || other.term > leader.term {
+        if other.recovering || other.term > leader.term {
             return false;
         }
         other.see(leader.term);
@@ -237,7 +237,7 @@ impl World {
     /// Lets the leader remove the recovering copy's vote, or give it back when the copy has caught
     /// up.
     fn change_voters(&mut self, i: usize) -> bool {
-        let silent = self.nodes[COPIED].silent;
+        let recovering = self.nodes[COPIED].recovering;
         let node = &mut self.nodes[i];
         let Role::Leads(acknowledged) = node.role else { return false };
         let (known, rest) = node.log.split_at(node.committed);
@@ -248,7 +248,7 @@ impl World {
         }
         let votes = node.voters() & 1 << COPIED != 0;
         let has_all = usize::from(acknowledged[COPIED]) == node.log.len();
-        if silent != votes || (!silent && !has_all) {
+        if recovering != votes || (!recovering && !has_all) {
             return false;
         }
         let voters = node.voters() ^ 1 << COPIED;
@@ -259,8 +259,8 @@ impl World {
     fn start_from_copy(&mut self, rule: Rule) -> bool {
         let Some(copy) = self.copy.take() else { return false };
         self.copied = true;
-        let (silent, votes_not) = (rule == Rule::Silent, rule == Rule::Acknowledges);
-        self.nodes[COPIED] = Node { role: Role::Follows, silent, votes_not, ..copy };
+        let (recovering, votes_not) = (rule == Rule::Recovering, rule == Rule::Acknowledges);
+        self.nodes[COPIED] = Node { role: Role::Follows, recovering, votes_not, ..copy };
         true
     }
 }
@@ -287,6 +287,6 @@ fn explore(rule: Rule) -> Result<usize, String> {
 fn a_member_that_forgot_is_recovering_until_its_vote_is_taken_away() {
     assert!(explore(Rule::GoesOn).is_err());
     assert!(explore(Rule::Acknowledges).is_err(), "what is lost may be a vote for a newer leader");
-    let worlds = explore(Rule::Silent).unwrap();
+    let worlds = explore(Rule::Recovering).unwrap();
     assert!(worlds > 10_000, "{worlds}");
 }

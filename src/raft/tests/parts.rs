@@ -16,7 +16,7 @@ use quire_base::{DatabaseId, DatabaseName, Env, Executor, Randomness, SplitMix, 
 use quire_fake_disk::FakeDisk;
 use quire_store::log::{Log, LogId, LogOptions};
 use quire_store::pages::{
-    Catalog, DeltaHeader, Freeze, Part, Parts, Place, Point, Resolution, Store, Waiting,
+    Catalog, DeltaHeader, DirtyPages, DeltaPart, DeltaParts, LogPosition, Point, Resolution, Store, VersionWait,
 };
 
 const PAGE: usize = 4096;
@@ -47,7 +47,7 @@ impl Replica {
         self.catalog.by_id(id).unwrap()
     }
 
-    fn apply(&self, entry: &RaftEntry) -> Vec<Outcome> {
+    fn apply(&self, entry: &RaftEntry) -> Vec<CommandOutcome> {
         self.machine.apply_entry(entry).unwrap().outcomes
     }
 
@@ -103,10 +103,10 @@ fn pair(history: &mut History) -> [Replica; 2] {
 
 /// Executes a transaction that fills `pages` pages, starting at page `first`. Afterwards the
 /// database has `page_count` pages.
-fn execute(store: &Arc<Store>, first: u32, pages: u32, page_count: u32, seed: u64) -> Waiting {
+fn execute(store: &Arc<Store>, first: u32, pages: u32, page_count: u32, seed: u64) -> VersionWait {
     let random = SplitMix::new(seed);
     let snapshot = store.snapshot_head().unwrap();
-    let mut write = Freeze::new(store, snapshot.point().page_count);
+    let mut write = DirtyPages::new(store, snapshot.point().page_count);
     let mut content = vec![0; PAGE];
     for page in first..first + pages {
         for word in content.chunks_exact_mut(8) {
@@ -132,14 +132,14 @@ fn next_entry(history: &mut History, store: &Store) -> Option<RaftEntry> {
             let (bytes, last) = (parts.read(number).unwrap(), number + 1 == parts.count());
             assert!(bytes.len() <= limits::PART_BYTES_MAX);
             let (database, id) = (store.id(), outgoing.id);
-            command::part(&Part { database, id, number, last, bytes: &bytes })
+            command::part(&DeltaPart { database, id, number, last, bytes: &bytes })
         }
     };
     Some(history.command(command))
 }
 
 /// Appends and applies all deltas that `leader` has to propose, from each database in turn.
-fn commit_all(history: &mut History, replicas: &[Replica], leader: usize) -> Vec<Outcome> {
+fn commit_all(history: &mut History, replicas: &[Replica], leader: usize) -> Vec<CommandOutcome> {
     let mut outcomes = Vec::new();
     loop {
         let before = outcomes.len();
@@ -155,7 +155,7 @@ fn commit_all(history: &mut History, replicas: &[Replica], leader: usize) -> Vec
 }
 
 /// Applies an entry on all replicas. All outcomes must be equal.
-fn apply_all(replicas: &[Replica], entry: &RaftEntry) -> Vec<Outcome> {
+fn apply_all(replicas: &[Replica], entry: &RaftEntry) -> Vec<CommandOutcome> {
     let mut all = replicas.iter().map(|replica| replica.apply(entry));
     let first = all.next().unwrap();
     assert!(all.all(|outcomes| outcomes == first));
@@ -170,14 +170,14 @@ fn assert_equal(replicas: &[Replica]) {
     }
 }
 
-fn resolved(waiting: Waiting) -> Option<Resolution> {
+fn resolved(waiting: VersionWait) -> Option<Resolution> {
     match waiting {
-        Waiting::Now(resolution) => Some(resolution),
-        Waiting::Later(mut receiver) => receiver.try_recv().ok().flatten(),
+        VersionWait::Now(resolution) => Some(resolution),
+        VersionWait::Later(mut receiver) => receiver.try_recv().ok().flatten(),
     }
 }
 
-fn whole(parts: &Parts) -> Vec<u8> {
+fn whole(parts: &DeltaParts) -> Vec<u8> {
     (0..parts.count()).flat_map(|number| parts.read(number).unwrap()).collect()
 }
 
@@ -189,10 +189,10 @@ fn a_delta_without_a_whole_header_damages_only_its_database() {
     let of_database_one = 1_u64.to_le_bytes().to_vec();
     let of_no_database = vec![2];
     let entry = history.command(command::deltas(&[of_database_one.into(), of_no_database.into()]));
-    assert_eq!(apply_all(&replicas, &entry), [Outcome::Applied, Outcome::Missing]);
+    assert_eq!(apply_all(&replicas, &entry), [CommandOutcome::Applied, CommandOutcome::Missing]);
 
     drop(execute(&replicas[0].store(2), 2, 1, 2, 7));
-    assert_eq!(commit_all(&mut history, &replicas, 0), [Outcome::Applied]);
+    assert_eq!(commit_all(&mut history, &replicas, 0), [CommandOutcome::Applied]);
     for replica in &replicas {
         assert!(replica.store(1).damage().is_some());
         assert_eq!(replica.store(2).verify().unwrap().version, 1);
@@ -212,9 +212,9 @@ fn a_large_delta_goes_in_parts_that_are_the_whole() {
     assert!(parts.count() > 4);
     let bytes = whole(&parts);
     let header = DeltaHeader::decode(&mut quire_base::codec::Reader::new(&bytes)).unwrap();
-    let place = Place { index: 9, ordinal: 1 };
+    let position = LogPosition { index: 9, ordinal: 1 };
     for replica in &replicas {
-        replica.store(1).apply(&header, &bytes, place).unwrap();
+        replica.store(1).apply(&header, &bytes, position).unwrap();
     }
     assert_equal(&replicas);
     assert_eq!(resolved(waiting), Some(Resolution::Applied));
@@ -288,7 +288,7 @@ fn the_record_waits_for_the_last_part() {
     // The follower restarts before the last part, and collects the parts again from the log.
     // Nothing is applied twice.
     let [leader, follower] = replicas;
-    let follower = Replica::on(follower.disk.cut(quire_fake_disk::Cut::Lose));
+    let follower = Replica::on(follower.disk.cut(quire_fake_disk::PowerCut::Lose));
     assert_eq!(follower.catalog.applied().last.unwrap().index + 1, first.log_id.index);
     follower.replay(&history.log);
     let replicas = [leader, follower];
@@ -332,7 +332,7 @@ fn unfinished_parts_are_discarded_by_all() {
     let waiting = execute(&leader, 2, MANY, MANY + 1, 7);
     for _ in 0..3 {
         let entry = next_entry(&mut history, &leader).unwrap();
-        assert_eq!(apply_all(&replicas, &entry), [Outcome::Staged]);
+        assert_eq!(apply_all(&replicas, &entry), [CommandOutcome::Staged]);
     }
     let rest = next_entry(&mut History::new(), &leader).unwrap();
     history.term = 2;
@@ -345,20 +345,20 @@ fn unfinished_parts_are_discarded_by_all() {
     replicas[1].store(1).open_slot(2);
     let waiting = execute(&replicas[1].store(1), 2, MANY, MANY + 1, 9);
     let first = next_entry(&mut history, &replicas[1].store(1)).unwrap();
-    assert_eq!(apply_all(&replicas, &first), [Outcome::Staged]);
+    assert_eq!(apply_all(&replicas, &first), [CommandOutcome::Staged]);
     let EntryPayload::Normal(stray) = rest.payload else { panic!("a part") };
     let stray = history.command(stray);
-    assert_eq!(apply_all(&replicas, &stray), [Outcome::Refused]);
+    assert_eq!(apply_all(&replicas, &stray), [CommandOutcome::Refused]);
     assert!(replicas.iter().all(|replica| replica.store(1).stage().is_none()));
     let next = next_entry(&mut history, &replicas[1].store(1)).unwrap();
-    assert_eq!(apply_all(&replicas, &next), [Outcome::Refused]);
+    assert_eq!(apply_all(&replicas, &next), [CommandOutcome::Refused]);
     assert!(matches!(resolved(waiting), Some(Resolution::Dropped { .. })));
 
     // A second attempt succeeds.
     replicas[1].store(1).open_slot(2);
     drop(execute(&replicas[1].store(1), 2, MANY, MANY + 1, 9));
     let outcomes = commit_all(&mut history, &replicas, 1);
-    assert_eq!(outcomes.last(), Some(&Outcome::Applied));
+    assert_eq!(outcomes.last(), Some(&CommandOutcome::Applied));
     assert_equal(&replicas);
     let late = Replica::on(FakeDisk::unrecorded());
     late.replay(&history.log);

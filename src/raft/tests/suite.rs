@@ -13,7 +13,7 @@ use super::super::log_store::LogStore;
 use super::super::types::*;
 use super::toy::Toy;
 use quire_base::Executor;
-use quire_fake_disk::{FakeDisk, Fault};
+use quire_fake_disk::{FakeDisk, DiskFault};
 use quire_store::log::{Log, LogId, LogOptions, Vote};
 
 struct Builder(Executor, LogOptions);
@@ -82,7 +82,7 @@ async fn what_a_failed_log_refused_is_not_streamed_as_if_it_were_nothing() {
     let log = Log::open(Arc::new(disk.clone()), Executor::Inline, LogOptions::default()).unwrap();
     let mut store = LogStore::new(log, Executor::Inline);
     append(&mut store, entries(0, 3, 10)).await;
-    disk.fail_from(disk.calls(), Fault::Io);
+    disk.fail_from(disk.calls(), DiskFault::Io);
     for index in 3..5 {
         let (tell, receiver) = TypeConfig::oneshot();
         store.append(entries(index, 1, 10), IOFlushed::signal(tell)).await.unwrap();

@@ -62,7 +62,7 @@ impl RaftStateMachine<TypeConfig> for Toy {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(command) => {
                     state.content.extend_from_slice(&command.0);
-                    outcomes.push(Outcome::Applied);
+                    outcomes.push(CommandOutcome::Applied);
                 }
                 EntryPayload::Membership(membership) => {
                     state.membership = StoredMembership::new(Some(entry.log_id), membership);

@@ -30,10 +30,10 @@ use crate::raft::codec::messages::{PeerRefusal, PeerRequest};
 use crate::raft::snapshot::transfer;
 use crate::raft::transport::append::AppendClient;
 use crate::raft::transport::calls::{CallClient, CallError};
-use crate::raft::transport::connection::{Identity, PeerConnection, connect};
+use crate::raft::transport::connection::{LocalIdentity, PeerConnection, connect};
 use crate::raft::transport::network::Network;
 use crate::raft::transport::pause::Pauses;
-use crate::raft::transport::peers::{PeerHandler, PeerHooks, PeerRaft, Stopped, serve};
+use crate::raft::transport::peers::{PeerHandler, PeerHooks, PeerRaft, ConsensusStopped, serve};
 use quire_base::{DatabaseId, Env, Executor, MemberInfo, Role};
 use quire_client::{Dial, Stream};
 use quire_fake_disk::FakeDisk;
@@ -57,7 +57,7 @@ struct FakeRaft {
 }
 
 impl PeerRaft for FakeRaft {
-    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>> {
+    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>> {
         let index = request.entries.first().map_or(0, |entry| entry.log_id.index);
         self.handed.lock().push(index);
         let is_first = request.prev_log_id.is_none() && !request.entries.is_empty();
@@ -72,22 +72,22 @@ impl PeerRaft for FakeRaft {
             Some(held) => {
                 let (tell, receiver) = oneshot::channel();
                 held.push(tell);
-                Box::pin(async { receiver.await.map_err(|_| Stopped("test".to_owned())) })
+                Box::pin(async { receiver.await.map_err(|_| ConsensusStopped("test".to_owned())) })
             }
         }
     }
 
-    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
+    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
         let behind = self.log_end.lock().map(|index| raft_log_id(LogId { term: 1, index }));
         let last = behind.or(request.last_log_id);
         Box::pin(async move { Ok(VoteAnswer::new(request.vote, last, true)) })
     }
 
-    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
+    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
         self.vote(request)
     }
 
-    fn transfer(&self, _: TransferRequest) -> BoxFuture<'static, Result<TransferAnswer, Stopped>> {
+    fn transfer(&self, _: TransferRequest) -> BoxFuture<'static, Result<TransferAnswer, ConsensusStopped>> {
         Box::pin(async { Ok(Ok(())) })
     }
 
@@ -95,7 +95,7 @@ impl PeerRaft for FakeRaft {
         &self,
         vote: RaftVote,
         snapshot: Snapshot,
-    ) -> BoxFuture<'static, Result<RaftVote, Stopped>> {
+    ) -> BoxFuture<'static, Result<RaftVote, ConsensusStopped>> {
         let SnapshotHandle::Ready(ReadySnapshot(token)) = snapshot.snapshot else { panic!() };
         *self.installed.lock() = Some(*token.downcast().unwrap());
         Box::pin(async move { Ok(vote) })
@@ -153,7 +153,7 @@ fn handler(node: u64, cluster: u64, fresh: bool) -> (Arc<PeerHandler>, Arc<FakeR
     let lease = LeaseGuard::at_start(Env::real().clock, &RaftTimeouts::default(), fresh);
     let handler = PeerHandler {
         raft: fake_raft.clone(),
-        identity: Identity::new(node, cluster),
+        identity: LocalIdentity::new(node, cluster),
         lease: Arc::new(lease),
         campaigns: Arc::default(),
         hooks: hooks.clone(),
@@ -234,7 +234,7 @@ fn client(pipes: &Arc<Pipes>) -> (AppendClient, Arc<AtomicU64>) {
 
 fn client_with(pipes: &Arc<Pipes>, shared: Arc<Pauses>) -> (AppendClient, Arc<AtomicU64>) {
     let room = Arc::new(AtomicU64::new(0));
-    let (identity, address) = (Identity::new(1, CLUSTER), "pipe".to_owned());
+    let (identity, address) = (LocalIdentity::new(1, CLUSTER), "pipe".to_owned());
     (AppendClient::new(pipes.clone(), identity, 2, address, room.clone(), shared), room)
 }
 

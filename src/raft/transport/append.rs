@@ -38,11 +38,11 @@ use openraft::raft::AppendError as Refused;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
 
-use super::connection::{ConnectError, Identity, PeerAddress, PeerConnection, connect};
+use super::connection::{ConnectError, LocalIdentity, PeerAddress, PeerConnection, connect};
 use super::pause::{Pause, Pauses};
 use crate::raft::codec::frames::{Channel, kind};
 use crate::raft::codec::messages::{decode_appended, encode_append};
-use crate::raft::promises::Promise;
+use crate::raft::promises::HighWaterMark;
 use crate::raft::types::{AppendAnswer, AppendRequest, AppendResult, RaftLogId, log_id, log_vote};
 use quire_base::{NodeId, limits};
 use quire_client::Dial;
@@ -73,7 +73,7 @@ struct SentAppend {
     /// after the request's session has ended.
     range: Option<(Option<RaftLogId>, Option<RaftLogId>)>,
     /// High-water mark that the peer reaches by acknowledging this request; `None` without entries.
-    promise: Option<Promise>,
+    mark: Option<HighWaterMark>,
 }
 
 struct AppendLink {
@@ -85,7 +85,7 @@ struct AppendLink {
     next_sequence: u64,
     /// Time when the peer last answered or read data.
     heard: Instant,
-    alarm: Pin<Box<Sleep>>,
+    timeout_timer: Pin<Box<Sleep>>,
     /// Request without entries that is held back, and the time at which to send it.
     lingering: Option<(AppendRequest, Instant)>,
     linger: Pin<Box<Sleep>>,
@@ -94,19 +94,19 @@ struct AppendLink {
     /// Time of the last request with entries.
     entries_at: Instant,
     /// True from the first entries after an idle time until the next request.
-    was_quiet: bool,
+    was_idle: bool,
     pause: Option<Pause>,
     pauses: Arc<Pauses>,
     room_bytes: Arc<AtomicU64>,
-    identity: Arc<Identity>,
+    identity: Arc<LocalIdentity>,
     target: NodeId,
 }
 
-enum Event {
+enum LinkEvent {
     Frame(io::Result<Option<(u8, Bytes)>>),
     Request(Option<AppendRequest>),
     Written(io::Result<()>),
-    Alarm,
+    Timeout,
     Lingered,
 }
 
@@ -120,11 +120,11 @@ impl AppendLink {
             waiting_bytes: 0,
             next_sequence: 0,
             heard: now,
-            alarm: Box::pin(tokio::time::sleep(limits::PEER_SILENCE_MAX)),
+            timeout_timer: Box::pin(tokio::time::sleep(limits::PEER_UNANSWERED_MAX)),
             lingering: None,
             next_commit_at: now,
             entries_at: now,
-            was_quiet: false,
+            was_idle: false,
             pause: None,
             pauses: client.pauses.clone(),
             linger: Box::pin(tokio::time::sleep(LINGER)),
@@ -139,7 +139,7 @@ impl AppendLink {
     fn deadline(&self) -> Option<Instant> {
         let oldest = self.waiting.front()?;
         let sending = Duration::from_secs((oldest.bytes / BYTES_PER_SECOND_MIN) as u64);
-        Some(oldest.sent.max(self.heard) + sending + limits::PEER_SILENCE_MAX)
+        Some(oldest.sent.max(self.heard) + sending + limits::PEER_UNANSWERED_MAX)
     }
 
     /// Prepares the connection for a new session, so that answers to earlier requests are skipped.
@@ -174,10 +174,10 @@ impl AppendLink {
             } else {
                 self.next_commit_at = now + LINGER;
             }
-            self.was_quiet = now >= std::mem::replace(&mut self.entries_at, now) + LINGER;
+            self.was_idle = now >= std::mem::replace(&mut self.entries_at, now) + LINGER;
             return self.push(request);
         }
-        if std::mem::take(&mut self.was_quiet) {
+        if std::mem::take(&mut self.was_idle) {
             return self.push(request);
         }
         let until = Instant::now() + LINGER;
@@ -191,7 +191,7 @@ impl AppendLink {
 
     /// Begins a pause if the quorum has reached `committed` without this peer.
     fn pause_if_behind(&mut self, committed: Option<RaftLogId>) {
-        self.pauses.note_committed(committed);
+        self.pauses.record_commit(committed);
         if let Some(SentAppend { range: Some((acknowledged, _)), .. }) = self.waiting.front()
             && *acknowledged < committed
             && self.waiting_bytes < PAUSE_BYTES_MAX
@@ -204,7 +204,7 @@ impl AppendLink {
     fn push(&mut self, request: AppendRequest) {
         let last = request.entries.last().map(|entry| entry.log_id);
         let term = log_vote(&request.vote).term;
-        let promise = last.map(|last| Promise { term, entries: log_id(&last).index + 1 });
+        let mark = last.map(|last| HighWaterMark { term, entries: log_id(&last).index + 1 });
         let range = Some((request.prev_log_id, last.or(request.prev_log_id)));
         let sequence = self.next_sequence;
         self.next_sequence += 1;
@@ -213,7 +213,7 @@ impl AppendLink {
         let bytes = frame.bytes();
         self.waiting_bytes += bytes;
         let sent = Instant::now();
-        self.waiting.push_back(SentAppend { sequence, sent, bytes, range, promise });
+        self.waiting.push_back(SentAppend { sequence, sent, bytes, range, mark });
         self.connection.writer.push(frame);
     }
 
@@ -235,8 +235,8 @@ impl AppendLink {
         self.waiting_bytes -= waiting.bytes;
         self.heard = Instant::now();
         self.room_bytes.store(room_bytes, Ordering::Relaxed);
-        if let (AppendAnswer::Success, Some(promise)) = (&answer, waiting.promise) {
-            self.identity.promises().note(self.target, promise);
+        if let (AppendAnswer::Success, Some(mark)) = (&answer, waiting.mark) {
+            self.identity.high_water_marks().record(self.target, mark);
         }
         let Some((prev, last)) = waiting.range else { return Ok(None) };
         self.live -= 1;
@@ -262,27 +262,27 @@ impl AppendLink {
                 return Ok(None);
             }
             match self.event(input).await {
-                Event::Frame(frame) => {
+                LinkEvent::Frame(frame) => {
                     if let Some(answer) = self.answered(frame?)? {
                         return Ok(Some(answer));
                     }
                 }
-                Event::Request(Some(request)) if is_stuck(&request) => {
+                LinkEvent::Request(Some(request)) if is_stuck(&request) => {
                     (*input, self.lingering) = (None, None);
                     self.push(request);
                 }
-                Event::Request(Some(request)) => {
+                LinkEvent::Request(Some(request)) => {
                     let committed = request.leader_commit;
                     self.take(request);
                     self.pause_if_behind(committed);
                 }
-                Event::Request(None) => {
+                LinkEvent::Request(None) => {
                     *input = None;
                     if let Some((request, _)) = self.lingering.take() {
                         self.push(request);
                     }
                 }
-                Event::Lingered => match self.lingering.take() {
+                LinkEvent::Lingered => match self.lingering.take() {
                     Some((request, until)) if until <= Instant::now() => self.push(request),
                     Some((request, until)) => {
                         self.lingering = Some((request, until));
@@ -290,15 +290,15 @@ impl AppendLink {
                     }
                     None => {}
                 },
-                Event::Written(result) => result?,
-                Event::Alarm => match self.deadline() {
+                LinkEvent::Written(result) => result?,
+                LinkEvent::Timeout => match self.deadline() {
                     Some(deadline) if deadline <= Instant::now() => {
                         return Err(io::ErrorKind::TimedOut.into());
                     }
                     // A later, smaller request may have an earlier deadline.
                     Some(deadline) => {
-                        let next_look = Instant::now() + limits::PEER_SILENCE_MAX;
-                        self.alarm.as_mut().reset(deadline.min(next_look));
+                        let next_look = Instant::now() + limits::PEER_UNANSWERED_MAX;
+                        self.timeout_timer.as_mut().reset(deadline.min(next_look));
                     }
                     None => {}
                 },
@@ -309,7 +309,7 @@ impl AppendLink {
     /// Waits for the first event: an answer, a request, a finished write, or a timer. Accepts a
     /// request only below the limits for unanswered and unsent data. Takes all ready requests
     /// before it writes to the socket, so that several requests share one system call.
-    async fn event<S>(&mut self, input: &mut Option<S>) -> Event
+    async fn event<S>(&mut self, input: &mut Option<S>) -> LinkEvent
     where
         S: Stream<Item = AppendRequest> + Unpin,
     {
@@ -329,16 +329,16 @@ impl AppendLink {
         };
         tokio::select! {
             biased;
-            frame = self.connection.reader.next() => Event::Frame(frame),
-            request = next_request => Event::Request(request),
+            frame = self.connection.reader.next() => LinkEvent::Frame(frame),
+            request = next_request => LinkEvent::Request(request),
             written = self.connection.writer.write_some() => {
                 if queued > PROGRESS_BYTES_MIN {
                     self.heard = Instant::now();
                 }
-                Event::Written(written)
+                LinkEvent::Written(written)
             }
-            () = self.alarm.as_mut(), if !self.waiting.is_empty() => Event::Alarm,
-            () = self.linger.as_mut(), if self.lingering.is_some() => Event::Lingered,
+            () = self.timeout_timer.as_mut(), if !self.waiting.is_empty() => LinkEvent::Timeout,
+            () = self.linger.as_mut(), if self.lingering.is_some() => LinkEvent::Lingered,
         }
     }
 }
@@ -374,7 +374,7 @@ pub(crate) enum AppendError {
 /// Append connection to one peer, opened when it is needed.
 pub(crate) struct AppendClient {
     dialer: Arc<dyn Dial>,
-    identity: Arc<Identity>,
+    identity: Arc<LocalIdentity>,
     target: NodeId,
     address: PeerAddress,
     room_bytes: Arc<AtomicU64>,
@@ -387,7 +387,7 @@ impl AppendClient {
     /// answer reports, in `room_bytes`.
     pub(crate) fn new(
         dialer: Arc<dyn Dial>,
-        identity: Arc<Identity>,
+        identity: Arc<LocalIdentity>,
         target: u64,
         address: impl Into<PeerAddress>,
         room_bytes: Arc<AtomicU64>,

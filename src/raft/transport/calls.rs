@@ -1,5 +1,5 @@
 //! Client for requests to one peer: votes, leader transfers, and the requests that other modules
-//! send (`Question`). Many tasks share one connection. Answers come in any order, and each names
+//! send (`PeerQuestion`). Many tasks share one connection. Answers come in any order, and each names
 //! the id of its request.
 //!
 //! One task owns the connection and opens it when there is a request. The task tries once to
@@ -22,10 +22,10 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::connection::{ConnectError, Identity, PeerAddress, PeerConnection, connect};
+use super::connection::{ConnectError, LocalIdentity, PeerAddress, PeerConnection, connect};
 use crate::raft::codec::frames::{Channel, kind};
 use crate::raft::codec::messages::{
-    PeerRefusal, PeerRequest, Question, decode_answer, encode_request,
+    PeerRefusal, PeerRequest, PeerQuestion, decode_answer, encode_request,
 };
 use quire_base::limits;
 use quire_client::Dial;
@@ -49,15 +49,15 @@ pub(crate) enum CallError {
 
 struct PendingCall {
     request: PeerRequest,
-    answer: Caller,
+    answer: WaitingCaller,
 }
 
-struct Caller {
+struct WaitingCaller {
     tell: oneshot::Sender<Result<Bytes, CallError>>,
     deadline: Instant,
 }
 
-impl Caller {
+impl WaitingCaller {
     fn tell(self, result: Result<Bytes, CallError>) {
         // The caller may have stopped waiting.
         let _ = self.tell.send(result);
@@ -80,7 +80,7 @@ impl CallClient {
     /// be called on the asynchronous runtime.
     pub(crate) fn new(
         dialer: Arc<dyn Dial>,
-        identity: Arc<Identity>,
+        identity: Arc<LocalIdentity>,
         target: u64,
         address: impl Into<PeerAddress>,
     ) -> CallClient {
@@ -95,20 +95,20 @@ impl CallClient {
         tokio::spawn(async move {
             while let Some(first) = questions.recv().await {
                 let to = connect(&dialer, &identity, target, &address.get(), Channel::Requests);
-                let was_silent = match to.await {
+                let was_unresponsive = match to.await {
                     Ok(connection) => {
                         expects_handshake.store(false, Ordering::Relaxed);
                         ask(connection, first, &mut questions)
                             .await
-                            .is_err_and(|it| is_silence(&it))
+                            .is_err_and(|it| is_unresponsive(&it))
                     }
                     Err(error) => {
                         let error = Arc::new(error);
                         fail(&error, first, &mut questions);
-                        matches!(&*error, ConnectError::Unreachable { error, .. } if is_silence(error))
+                        matches!(&*error, ConnectError::Unreachable { error, .. } if is_unresponsive(error))
                     }
                 };
-                expects_handshake.store(!was_silent, Ordering::Relaxed);
+                expects_handshake.store(!was_unresponsive, Ordering::Relaxed);
             }
         });
         client
@@ -124,7 +124,7 @@ impl CallClient {
             deadline += self.round_trip_max * HANDSHAKE_ROUND_TRIPS;
         }
         let (tell, receiver) = oneshot::channel();
-        let asked = PendingCall { request, answer: Caller { tell, deadline } };
+        let asked = PendingCall { request, answer: WaitingCaller { tell, deadline } };
         let answer = async {
             if self.asked.send(asked).await.is_err() {
                 // This node is stopping.
@@ -144,9 +144,9 @@ impl CallClient {
     ) -> Result<Bytes, CallError> {
         let is_gone = async {
             loop {
-                tokio::time::sleep(limits::PEER_SILENCE_MAX).await;
-                let there = PeerRequest::of(Question::Ping, Bytes::new());
-                match self.ask(there, limits::PEER_SILENCE_MAX).await {
+                tokio::time::sleep(limits::PEER_UNANSWERED_MAX).await;
+                let there = PeerRequest::of(PeerQuestion::Ping, Bytes::new());
+                match self.ask(there, limits::PEER_UNANSWERED_MAX).await {
                     Ok(_) | Err(CallError::Refused(_)) => {}
                     Err(error) => return error,
                 }
@@ -160,7 +160,7 @@ impl CallClient {
     }
 }
 
-fn is_silence(error: &io::Error) -> bool {
+fn is_unresponsive(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::TimedOut | io::ErrorKind::HostUnreachable)
 }
 
@@ -194,11 +194,11 @@ async fn exchange(
     mut connection: PeerConnection,
     first: PendingCall,
     questions: &mut mpsc::Receiver<PendingCall>,
-    waiting: &mut BTreeMap<u64, Caller>,
+    waiting: &mut BTreeMap<u64, WaitingCaller>,
 ) -> io::Result<()> {
     let mut next_id = 0;
     let mut heard = Instant::now();
-    let mut alarm = tokio::time::interval(limits::PEER_SILENCE_MAX / 3);
+    let mut ticks = tokio::time::interval(limits::PEER_UNANSWERED_MAX / 3);
     let mut next = Some(first);
     loop {
         // A request whose caller has given up during the dial may be outdated.
@@ -229,10 +229,10 @@ async fn exchange(
                 None => return Ok(()),
             },
             written = connection.writer.write_some() => written?,
-            now = alarm.tick() => {
+            now = ticks.tick() => {
                 let late = waiting.values().any(|waiting| waiting.deadline <= now);
                 waiting.retain(|_, waiting| waiting.deadline > now);
-                if late && heard + limits::PEER_SILENCE_MAX <= now {
+                if late && heard + limits::PEER_UNANSWERED_MAX <= now {
                     return Err(io::ErrorKind::TimedOut.into());
                 }
             }

@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::listening::Listening;
-use crate::raft::codec::frames::{Cause, Hello, Rejection, Standing};
+use super::listening::ListeningPeriod;
+use crate::raft::codec::frames::{RejectionCause, Hello, HelloRejection, ListedRole};
 use quire_backup::owner::cluster_name;
 use quire_base::NodeId;
 use quire_base::phrases::CLUSTER_ENDED;
@@ -24,7 +24,7 @@ const CALLER_ALIVE_FOR: Duration = Duration::from_secs(10);
 
 /// Refusal by a *descendant*: a cluster that was recovered or restored from the caller's. The
 /// caller's cluster need not have ended, because a restore may be a rehearsal.
-const HEIR: &str = "wrong cluster: this one was recovered or restored from yours";
+const DESCENDANT: &str = "wrong cluster: this one was recovered or restored from yours";
 
 /// Tells clusters apart without giving their ids away. Members before 0.18 send none, which counts
 /// as 0.
@@ -41,19 +41,19 @@ impl Fingerprint {
         u64::from_str_radix(name, 16).ok().map(Fingerprint)
     }
 
-    pub(crate) fn is_told(self) -> bool {
+    pub(crate) fn is_known(self) -> bool {
         self.0 != 0
     }
 
     /// False if the two certainly belong to different clusters.
     pub(crate) fn fits(self, other: Fingerprint) -> bool {
-        self == other || !self.is_told() || !other.is_told()
+        self == other || !self.is_known() || !other.is_known()
     }
 }
 
 /// The cluster that may make an empty node its member.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) enum Sought {
+pub(crate) enum SoughtCluster {
     /// The node has no addresses to join, and waits to be added.
     #[default]
     Any,
@@ -63,10 +63,10 @@ pub(crate) enum Sought {
 
 #[derive(Default)]
 pub(crate) struct OtherClusters {
-    sought: Mutex<Sought>,
+    sought: Mutex<SoughtCluster>,
     /// Clusters that this one was recovered or restored from.
     ancestors: Mutex<Vec<Fingerprint>>,
-    has_met_heir: AtomicBool,
+    has_met_descendant: AtomicBool,
     /// Ids of the clusters from which this node was recovered, and this node's address.
     replaced: OnceLock<(Vec<u64>, String)>,
     /// Address of the successor: the cluster that has replaced this node's cluster.
@@ -75,7 +75,7 @@ pub(crate) struct OtherClusters {
     was_called: AtomicBool,
     /// Time and cluster of the last call that listed this node as a member of another cluster.
     listed_at: Mutex<Option<(Instant, u64)>>,
-    listening: Listening,
+    listening: ListeningPeriod,
 }
 
 impl OtherClusters {
@@ -87,40 +87,40 @@ impl OtherClusters {
         *self.ancestors.lock() = clusters;
     }
 
-    pub(crate) fn seek(&self, sought: Sought) {
+    pub(crate) fn seek(&self, sought: SoughtCluster) {
         *self.sought.lock() = sought;
     }
 
     /// True if this node, while it is empty, may join the cluster with this fingerprint.
     pub(crate) fn is_sought(&self, cluster: Fingerprint) -> bool {
         match *self.sought.lock() {
-            Sought::Any => true,
-            Sought::NotFound => false,
-            Sought::Found(found) => found.fits(cluster),
+            SoughtCluster::Any => true,
+            SoughtCluster::NotFound => false,
+            SoughtCluster::Found(found) => found.fits(cluster),
         }
     }
 
     /// Records the hello of a node of another cluster. Fails if this cluster comes from that one.
-    pub(super) fn note_call(&self, own: NodeId, hello: &Hello) -> Result<(), Rejection> {
+    pub(super) fn record_call(&self, own: NodeId, hello: &Hello) -> Result<(), HelloRejection> {
         if let Some((clusters, address)) = self.replaced.get()
             && clusters.contains(&hello.cluster)
         {
             let reason = format!("{CLUSTER_ENDED}{address}");
-            return Err(Rejection { cause: Cause::WrongCluster, reason });
+            return Err(HelloRejection { cause: RejectionCause::WrongCluster, reason });
         }
         self.was_called.store(true, Ordering::Release);
-        if hello.to == own && hello.standing != Standing::Unknown {
+        if hello.to == own && hello.listed_role != ListedRole::Unknown {
             *self.listed_at.lock() = Some((Instant::now(), hello.cluster));
         }
         if self.ancestors.lock().contains(&Fingerprint::of(hello.cluster)) {
-            return Err(Rejection { cause: Cause::WrongCluster, reason: HEIR.to_owned() });
+            return Err(HelloRejection { cause: RejectionCause::WrongCluster, reason: DESCENDANT.to_owned() });
         }
         Ok(())
     }
 
     /// True if a cluster that comes from this node's cluster has refused this node.
-    pub(crate) fn has_met_heir(&self) -> bool {
-        self.has_met_heir.load(Ordering::Acquire)
+    pub(crate) fn has_met_descendant(&self) -> bool {
+        self.has_met_descendant.load(Ordering::Acquire)
     }
 
     /// True if a node of another cluster has called since the start.
@@ -142,13 +142,13 @@ impl OtherClusters {
             .is_some_and(|(at, by)| is_other(by) && at.elapsed() < CALLER_ALIVE_FOR)
     }
 
-    pub(crate) fn listening(&self) -> &Listening {
+    pub(crate) fn listening(&self) -> &ListeningPeriod {
         &self.listening
     }
 
     /// Records the reason with which a node of another cluster has refused this node.
-    pub(super) fn note_refusal(&self, reason: &str) {
-        self.has_met_heir.fetch_or(reason == HEIR, Ordering::AcqRel);
+    pub(super) fn record_refusal(&self, reason: &str) {
+        self.has_met_descendant.fetch_or(reason == DESCENDANT, Ordering::AcqRel);
         if let Some(address) = reason.strip_prefix(CLUSTER_ENDED) {
             self.successor.get_or_init(|| address.escape_debug().to_string());
             self.has_ended.notify_one();

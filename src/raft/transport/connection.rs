@@ -25,15 +25,15 @@ use tokio::net::TcpStream;
 use super::clusters::{Fingerprint, OtherClusters};
 pub(crate) use super::dialing::CONNECT_MAX;
 use super::dialing::{AbandonedDials, first_to_end};
-use super::names::{NameFailure, Names};
+use super::names::{NameFailure, HostNames};
 use crate::raft::codec::frames::{
-    Admission, Cause, Channel, Frame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello,
-    PREAMBLE, Rejection, Standing, VERSION, kind,
+    HelloAnswer, RejectionCause, Channel, PeerFrame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello,
+    PREAMBLE, HelloRejection, ListedRole, VERSION, kind,
 };
 use crate::raft::config::RaftTimeouts;
-use crate::raft::divergence::History;
-use crate::raft::promises::{Promises, Silent};
-use crate::raft::trust::{Certainty, Unsure};
+use crate::raft::divergence::TermHistory;
+use crate::raft::promises::{HighWaterMarks, RecoveringError};
+use crate::raft::trust::{Certainty, UnverifiedCopy};
 use quire_base::{MemberInfo, NodeId, address, limits};
 use quire_client::{Dial, PlainDial, Stream};
 
@@ -56,8 +56,8 @@ impl Dial for NodeDial {
 /// other machine vanishes.
 pub fn prepare_tcp(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let silence_ms = u32::try_from(limits::TCP_SILENCE_MAX.as_millis()).unwrap_or(u32::MAX);
-    sockopt::set_tcp_user_timeout(stream, silence_ms)?;
+    let timeout_ms = u32::try_from(limits::TCP_UNACKED_MAX.as_millis()).unwrap_or(u32::MAX);
+    sockopt::set_tcp_user_timeout(stream, timeout_ms)?;
     sockopt::set_tcp_keepidle(stream, limits::TCP_PROBE_AFTER)?;
     sockopt::set_tcp_keepintvl(stream, limits::TCP_PROBE_AFTER / 3)?;
     sockopt::set_socket_keepalive(stream, true)?;
@@ -88,25 +88,25 @@ impl From<String> for PeerAddress {
 /// Identity of this node, and its knowledge of the members. The cluster id is set once, when the
 /// node joins a cluster.
 #[derive(Default)]
-pub struct Identity {
+pub struct LocalIdentity {
     node: u64,
     /// Address with which the node has started. The membership may still list an earlier one.
     address: OnceLock<String>,
     cluster: AtomicU64,
     members: Mutex<KnownMembers>,
-    promises: Promises,
-    history: OnceLock<Arc<History>>,
+    high_water_marks: HighWaterMarks,
+    history: OnceLock<Arc<TermHistory>>,
     other_clusters: OtherClusters,
     /// Lease that this node grants a leader, in milliseconds.
     lease_ms: AtomicU32,
     /// Not set if the node's dialer resolves names itself.
-    names: OnceLock<Names>,
+    names: OnceLock<HostNames>,
     abandoned_dials: AbandonedDials,
 }
 
 #[derive(Default)]
 struct KnownMembers {
-    standings: BTreeMap<NodeId, Standing>,
+    listed_roles: BTreeMap<NodeId, ListedRole>,
     /// Last refusal by each member, so that a repeated reason is logged once.
     refusals: BTreeMap<NodeId, String>,
     /// Members that have refused the last connection, also for a reason that is not logged.
@@ -115,10 +115,10 @@ struct KnownMembers {
     leases: BTreeMap<NodeId, u32>,
 }
 
-impl Identity {
+impl LocalIdentity {
     /// Creates the identity of `node`. `cluster` is 0 until the node joins a cluster.
-    pub fn new(node: u64, cluster: u64) -> Arc<Identity> {
-        let identity = Identity { node, cluster: AtomicU64::new(cluster), ..Identity::default() };
+    pub fn new(node: u64, cluster: u64) -> Arc<LocalIdentity> {
+        let identity = LocalIdentity { node, cluster: AtomicU64::new(cluster), ..LocalIdentity::default() };
         identity.set_lease(RaftTimeouts::default().lease());
         Arc::new(identity)
     }
@@ -134,7 +134,7 @@ impl Identity {
     /// Shortest lease of the other voters; `None` if one of them has not reported its lease.
     pub(crate) fn shortest_lease(&self) -> Option<Duration> {
         let members = self.members.lock();
-        let voters = members.standings.iter().filter(|(_, standing)| **standing == Standing::Votes);
+        let voters = members.listed_roles.iter().filter(|(_, listed_role)| **listed_role == ListedRole::Votes);
         let others = voters.filter(|(id, _)| **id != self.node);
         let mut leases = others.map(|(id, _)| members.leases.get(id).filter(|ms| **ms > 0));
         let shortest = leases.try_fold(u32::MAX, |shortest, ms| Some(shortest.min(*ms?)))?;
@@ -150,20 +150,20 @@ impl Identity {
         self.cluster.load(Ordering::Acquire)
     }
 
-    pub fn promises(&self) -> &Promises {
-        &self.promises
+    pub fn high_water_marks(&self) -> &HighWaterMarks {
+        &self.high_water_marks
     }
 
     /// Fails while this node is recovering: it may have forgotten votes or acknowledgements.
-    pub(super) fn check_not_recovering(&self) -> Result<(), Silent> {
-        self.promises.check(self.node)
+    pub(super) fn check_not_recovering(&self) -> Result<(), RecoveringError> {
+        self.high_water_marks.check(self.node)
     }
 
-    pub(crate) fn set_history(&self, history: Arc<History>) {
+    pub(crate) fn set_history(&self, history: Arc<TermHistory>) {
         self.history.get_or_init(|| history);
     }
 
-    pub(crate) fn history(&self) -> Option<&History> {
+    pub(crate) fn history(&self) -> Option<&TermHistory> {
         self.history.get().map(Arc::as_ref)
     }
 
@@ -185,7 +185,7 @@ impl Identity {
         self.address.get().map(String::as_str)
     }
 
-    pub(crate) fn set_names(&self, names: Names) {
+    pub(crate) fn set_names(&self, names: HostNames) {
         self.names.get_or_init(|| names);
     }
 
@@ -194,7 +194,7 @@ impl Identity {
         self.names.get()?.failure(address::for_members(listed))
     }
 
-    /// Waits for the first lookup of a node's host name: see [`Names::wait_for`].
+    /// Waits for the first lookup of a node's host name: see [`HostNames::wait_for`].
     pub(crate) async fn wait_for_name(&self, listed: &str) {
         if let Some(names) = self.names.get() {
             names.wait_for(&[listed.to_owned()]).await;
@@ -206,20 +206,20 @@ impl Identity {
         if let Some(names) = self.names.get() {
             names.keep(members);
         }
-        let standing = |member: &MemberInfo| {
-            if member.votes() { Standing::Votes } else { Standing::DoesNotVote }
+        let listed_role = |member: &MemberInfo| {
+            if member.votes() { ListedRole::Votes } else { ListedRole::DoesNotVote }
         };
         let mut known = self.members.lock();
-        known.standings = members.iter().map(|of| (of.id, standing(of))).collect();
-        let KnownMembers { standings, refusals, refusing, leases } = &mut *known;
-        refusing.retain(|id| standings.contains_key(id));
-        refusals.retain(|id, _| standings.contains_key(id));
-        leases.retain(|id, _| standings.contains_key(id));
-        self.promises.learn(members);
+        known.listed_roles = members.iter().map(|of| (of.id, listed_role(of))).collect();
+        let KnownMembers { listed_roles, refusals, refusing, leases } = &mut *known;
+        refusing.retain(|id| listed_roles.contains_key(id));
+        refusals.retain(|id, _| listed_roles.contains_key(id));
+        leases.retain(|id, _| listed_roles.contains_key(id));
+        self.high_water_marks.learn(members);
     }
 
-    fn standing_of(&self, node: NodeId) -> Standing {
-        self.members.lock().standings.get(&node).copied().unwrap_or(Standing::Unknown)
+    fn listed_role_of(&self, node: NodeId) -> ListedRole {
+        self.members.lock().listed_roles.get(&node).copied().unwrap_or(ListedRole::Unknown)
     }
 
     /// True if the member has refused the last connection from this node.
@@ -229,18 +229,18 @@ impl Identity {
 
     /// Records a member's answer to a [`Hello`], the first frame of a connection. Logs a refusal if
     /// its reason is new. A refusal with the temporary cause `NotListedYet` is never logged.
-    fn note_answer(&self, node: NodeId, address: &str, refusal: Option<&Rejection>) {
+    fn record_answer(&self, node: NodeId, address: &str, refusal: Option<&HelloRejection>) {
         let mut known = self.members.lock();
-        let Some(Rejection { cause, reason }) = refusal else {
+        let Some(HelloRejection { cause, reason }) = refusal else {
             known.refusals.remove(&node);
             known.refusing.remove(&node);
             return;
         };
-        if known.standings.contains_key(&node) {
+        if known.listed_roles.contains_key(&node) {
             known.refusing.insert(node);
         }
         let new = known.refusals.get(&node).is_none_or(|before| before != reason);
-        if new && *cause != Cause::NotListedYet && known.standings.contains_key(&node) {
+        if new && *cause != RejectionCause::NotListedYet && known.listed_roles.contains_key(&node) {
             known.refusals.insert(node, reason.to_owned());
             tracing::warn!(node, address, reason, "a member refuses connections from this node");
         }
@@ -319,7 +319,7 @@ pub struct FrameWriter {
 }
 
 impl FrameWriter {
-    pub fn push(&mut self, frame: Frame) {
+    pub fn push(&mut self, frame: PeerFrame) {
         self.queue.push(frame);
         self.unflushed = true;
     }
@@ -411,7 +411,7 @@ impl PeerConnection {
     }
 
     /// Writes a frame and all frames queued before it.
-    pub async fn send(&mut self, frame: Frame) -> io::Result<()> {
+    pub async fn send(&mut self, frame: PeerFrame) -> io::Result<()> {
         self.writer.push(frame);
         self.writer.write_all().await
     }
@@ -435,7 +435,7 @@ const RELAY_REPEATS: u32 = 3;
 /// caller decides about later retries.
 pub fn connect(
     dialer: &Arc<dyn Dial>,
-    identity: &Arc<Identity>,
+    identity: &Arc<LocalIdentity>,
     to: u64,
     address: &str,
     channel: Channel,
@@ -464,17 +464,17 @@ pub fn connect(
 
         let limited = tokio::time::timeout(CONNECT_MAX, attempts).await;
         let greeted = limited.unwrap_or_else(|_| Err(timed_out(&identity, &address)));
-        let is_admitted = matches!(greeted, Ok(Greeted { answer: Admission::Admitted { .. }, .. }));
+        let is_admitted = matches!(greeted, Ok(PeerHandshake { answer: HelloAnswer::Admitted { .. }, .. }));
         if !is_admitted && let Some(names) = identity.names.get() {
-            names.note_not_admitted(&address);
+            names.mark_not_admitted(&address);
         }
-        let Greeted { connection, answer } = match greeted {
+        let PeerHandshake { connection, answer } = match greeted {
             Ok(greeted) => greeted,
             Err(error) => return Err(ConnectError::Unreachable { address, error }),
         };
 
         match answer {
-            Admission::Admitted { cluster, node, promise, lease_ms, claim } => {
+            HelloAnswer::Admitted { cluster, node, mark, lease_ms, claim } => {
                 let local = identity.cluster();
                 if to != 0 && node != to {
                     let reason = format!("expected node {to}, but node {node} answered");
@@ -484,12 +484,12 @@ pub fn connect(
                     return Err(ConnectError::WrongCluster { address });
                 }
 
-                identity.note_answer(to, &address, None);
+                identity.record_answer(to, &address, None);
                 identity.members.lock().leases.insert(node, lease_ms);
                 // This node begins recovering if the peer remembers more than this node's log
                 // has. The error is ignored, because a recovering node may still connect. Before
                 // this node asks for a vote, `network.rs` checks that it is not recovering.
-                let _ = identity.promises.hear(identity.node(), promise);
+                let _ = identity.high_water_marks.compare_own(identity.node(), mark);
                 if let Some(history) = identity.history().filter(|_| !claim.is_empty())
                     && history.is_contradicted(node, claim).await
                 {
@@ -498,12 +498,12 @@ pub fn connect(
                 }
                 Ok(connection)
             }
-            Admission::Refused(Rejection { cause: Cause::WrongCluster, reason }) => {
-                identity.other_clusters.note_refusal(&reason);
+            HelloAnswer::Refused(HelloRejection { cause: RejectionCause::WrongCluster, reason }) => {
+                identity.other_clusters.record_refusal(&reason);
                 Err(ConnectError::WrongCluster { address })
             }
-            Admission::Refused(rejection) => {
-                identity.note_answer(to, &address, Some(&rejection));
+            HelloAnswer::Refused(rejection) => {
+                identity.record_answer(to, &address, Some(&rejection));
                 Err(ConnectError::Refused { address, reason: rejection.reason })
             }
         }
@@ -511,18 +511,18 @@ pub fn connect(
 }
 
 /// A new connection, and the peer's answer to its hello.
-struct Greeted {
+struct PeerHandshake {
     connection: PeerConnection,
-    answer: Admission,
+    answer: HelloAnswer,
 }
 
 async fn greet(
     dialer: &dyn Dial,
-    identity: &Identity,
+    identity: &LocalIdentity,
     to: u64,
     address: &str,
     channel: Channel,
-) -> io::Result<Greeted> {
+) -> io::Result<PeerHandshake> {
     let mut stream = dialer.dial(address).await?;
     stream.write_all(&PREAMBLE).await?;
     let mut connection = PeerConnection::new(stream);
@@ -532,20 +532,20 @@ async fn greet(
         from: identity.node(),
         to,
         channel: channel as u8,
-        standing: identity.standing_of(to),
-        promise: identity.promises.of(to),
+        listed_role: identity.listed_role_of(to),
+        mark: identity.high_water_marks.of(to),
     };
     connection.send(hello.encode()).await?;
 
     let (frame_kind, body) = connection.expect().await?;
-    let answer = Admission::decode(frame_kind, body)?;
+    let answer = HelloAnswer::decode(frame_kind, body)?;
     connection.admit();
-    Ok(Greeted { connection, answer })
+    Ok(PeerHandshake { connection, answer })
 }
 
 /// Returns the error of a connection that took too long: the failed lookup, if the name has no
 /// address.
-fn timed_out(identity: &Identity, address: &str) -> io::Error {
+fn timed_out(identity: &LocalIdentity, address: &str) -> io::Error {
     match identity.name_failure(address) {
         Some(failure) if !failure.has_addresses => io::Error::other(failure.why),
         _ => io::ErrorKind::TimedOut.into(),
@@ -556,7 +556,7 @@ fn timed_out(identity: &Identity, address: &str) -> io::Error {
 /// while its schema gate is closed. If a caller gives up, the next one continues its dial.
 pub struct MemberDial {
     pub dialer: Arc<dyn Dial>,
-    pub identity: Arc<Identity>,
+    pub identity: Arc<LocalIdentity>,
 }
 
 impl Dial for MemberDial {
@@ -585,9 +585,9 @@ const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 ///   should join.
 /// - This node has no cluster yet, and the connecting peer does not list it as a member.
 /// - This node is creating a cluster and has not begun its log.
-pub(crate) fn not_listed_yet() -> Rejection {
+pub(crate) fn not_listed_yet() -> HelloRejection {
     let reason = "this node belongs to no cluster yet, or is not listed as a member yet";
-    Rejection { cause: Cause::NotListedYet, reason: reason.to_owned() }
+    HelloRejection { cause: RejectionCause::NotListedYet, reason: reason.to_owned() }
 }
 
 /// Returns the refusal text of a voter that restarted with an empty data directory. Every voter
@@ -600,7 +600,7 @@ pub(crate) fn lost_its_data(node: NodeId) -> String {
 }
 
 /// Returns the channel for the sender of `hello`, or the reason why it is refused.
-pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
+pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRejection> {
     let local = identity.cluster();
     if hello.version != VERSION {
         return Err(
@@ -609,11 +609,11 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     }
 
     if hello.cluster != 0 && hello.cluster != local {
-        identity.other_clusters.note_call(identity.node(), hello)?;
+        identity.other_clusters.record_call(identity.node(), hello)?;
     }
     // The cluster is checked before the node ids, because other clusters may use the same ids.
     if hello.cluster != 0 && local != 0 && hello.cluster != local {
-        return Err(Rejection { cause: Cause::WrongCluster, reason: WRONG_CLUSTER.to_owned() });
+        return Err(HelloRejection { cause: RejectionCause::WrongCluster, reason: WRONG_CLUSTER.to_owned() });
     }
     // The caller may remember a dead member at this address. Founders name no receiver.
     let is_sought = || identity.other_clusters.is_sought(Fingerprint::of(hello.cluster));
@@ -640,7 +640,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
         Channel::Append | Channel::Snapshot => hello.cluster != 0 && hello.to != 0,
         Channel::Client | Channel::Application => {
             let own = hello.from == identity.node();
-            let is_member = own || identity.standing_of(hello.from) != Standing::Unknown;
+            let is_member = own || identity.listed_role_of(hello.from) != ListedRole::Unknown;
             hello.cluster != 0 && local != 0 && is_member
         }
     };
@@ -654,16 +654,16 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     // has less, this node begins recovering, and refuses appends and snapshots. A peer without a
     // cluster id is not a member, so the mark in its hello is ignored.
     if hello.cluster != 0
-        && let Err(silent) = identity.promises.hear(identity.node(), hello.promise)
+        && let Err(recovering) = identity.high_water_marks.compare_own(identity.node(), hello.mark)
         && appends
     {
-        return Err(silent.to_string().into());
+        return Err(recovering.to_string().into());
     }
-    if appends && identity.promises.trust().certainty() == Certainty::Unsure {
+    if appends && identity.high_water_marks.trust().certainty() == Certainty::Unsure {
         // This cause is not logged, because the state usually ends within a moment.
-        return Err(Rejection { cause: Cause::NotListedYet, reason: Unsure.to_string() });
+        return Err(HelloRejection { cause: RejectionCause::NotListedYet, reason: UnverifiedCopy.to_string() });
     }
-    if hello.standing == Standing::Unknown && local == 0 && channel != Channel::Requests {
+    if hello.listed_role == ListedRole::Unknown && local == 0 && channel != Channel::Requests {
         return Err(not_listed_yet());
     }
     Ok(channel)
@@ -680,17 +680,17 @@ pub(crate) async fn read_hello(connection: &mut PeerConnection) -> io::Result<He
 mod tests {
     use super::*;
     use crate::raft::codec::frames::FrameBuilder;
-    use crate::raft::promises::Promise;
+    use crate::raft::promises::HighWaterMark;
     use quire_base::Role;
 
     fn hello(cluster: u64, from: u64, to: u64, channel: u8) -> Hello {
-        let (standing, promise) = (Standing::DoesNotVote, Promise::default());
-        Hello { version: VERSION, cluster, from, to, channel, standing, promise }
+        let (listed_role, mark) = (ListedRole::DoesNotVote, HighWaterMark::default());
+        Hello { version: VERSION, cluster, from, to, channel, listed_role, mark }
     }
 
     #[test]
     fn who_may_come_in() {
-        let member = Identity::new(3, 77);
+        let member = LocalIdentity::new(3, 77);
         assert_eq!(admit(&member, &hello(77, 1, 3, 1)), Ok(Channel::Append));
         assert_eq!(admit(&member, &hello(0, 9, 0, 2)), Ok(Channel::Requests));
         assert_eq!(admit(&member, &hello(77, 3, 0, 4)), Ok(Channel::Client));
@@ -707,15 +707,15 @@ mod tests {
             let reason = admit(&member, &bad).unwrap_err().reason;
             assert!(reason.contains(why), "{bad:?}: {reason}");
         }
-        let joining = Identity::new(4, 0);
+        let joining = LocalIdentity::new(4, 0);
         assert_eq!(admit(&joining, &hello(77, 1, 4, 1)), Ok(Channel::Append));
         for channel in 1..=3 {
-            let unknown = Hello { standing: Standing::Unknown, ..hello(77, 1, 4, channel) };
+            let unknown = Hello { listed_role: ListedRole::Unknown, ..hello(77, 1, 4, channel) };
             assert_eq!(admit(&joining, &unknown).is_ok(), channel == 2);
         }
         assert!(joining.join(77) && joining.join(77) && !joining.join(78));
         assert!(admit(&joining, &hello(78, 1, 4, 1)).is_err());
-        let voter = Hello { standing: Standing::Votes, ..hello(77, 1, 4, 2) };
+        let voter = Hello { listed_role: ListedRole::Votes, ..hello(77, 1, 4, 2) };
         assert_eq!(admit(&joining, &voter), Ok(Channel::Requests), "the node votes by now");
     }
 
@@ -724,7 +724,7 @@ mod tests {
     /// reads.
     #[test]
     fn the_shortest_lease_of_the_voters_counts() {
-        let identity = Identity::new(1, 77);
+        let identity = LocalIdentity::new(1, 77);
         let member = |id, role| MemberInfo { id, address: format!("a:{id}"), role };
         assert!(identity.shortest_lease().is_some(), "alone");
         identity.learn(&[1, 2, 3].map(|id| member(id, Role::Voter)));
@@ -778,8 +778,8 @@ mod tests {
         prepare_tcp(&stream).unwrap();
         assert!(sockopt::socket_keepalive(&stream).unwrap());
         assert_eq!(sockopt::tcp_keepidle(&stream).unwrap(), limits::TCP_PROBE_AFTER);
-        let silence_ms = u128::from(sockopt::tcp_user_timeout(&stream).unwrap());
-        assert_eq!(silence_ms, limits::TCP_SILENCE_MAX.as_millis());
+        let timeout_ms = u128::from(sockopt::tcp_user_timeout(&stream).unwrap());
+        assert_eq!(timeout_ms, limits::TCP_UNACKED_MAX.as_millis());
     }
 
     #[tokio::test]

@@ -39,7 +39,7 @@ pub(super) async fn first_to_end<F: Future>(attempt: impl Fn() -> F) -> F::Outpu
     }
 }
 
-type Dialed = io::Result<Box<dyn Stream>>;
+type DialResult = io::Result<Box<dyn Stream>>;
 
 /// Dials whose callers have given up, by address. The next caller continues such a dial, so that
 /// callers with short deadlines reach a distant peer too.
@@ -49,7 +49,7 @@ pub(super) struct AbandonedDials(Arc<Mutex<BTreeMap<String, RunningDial>>>);
 /// Dropping it ends the dial.
 struct RunningDial {
     task: tokio::task::Id,
-    outcome: oneshot::Receiver<Dialed>,
+    outcome: oneshot::Receiver<DialResult>,
 }
 
 impl AbandonedDials {
@@ -57,16 +57,16 @@ impl AbandonedDials {
     pub(super) async fn continue_or(
         &self,
         address: &str,
-        dial: impl Future<Output = Dialed> + Send + 'static,
-    ) -> Dialed {
+        dial: impl Future<Output = DialResult> + Send + 'static,
+    ) -> DialResult {
         let abandoned = self.0.lock().remove(address);
         let running = abandoned.unwrap_or_else(|| self.spawn(dial));
-        let mut caller = Caller { dials: self, address, running: None };
+        let mut caller = DialGuard { dials: self, address, running: None };
         let outcome = &mut caller.running.insert(running).outcome;
         outcome.await.map_err(io::Error::other)?
     }
 
-    fn spawn(&self, dial: impl Future<Output = Dialed> + Send + 'static) -> RunningDial {
+    fn spawn(&self, dial: impl Future<Output = DialResult> + Send + 'static) -> RunningDial {
         let (mut tell, outcome) = oneshot::channel();
         let dials = self.clone();
         let task = tokio::spawn(async move {
@@ -87,13 +87,13 @@ impl AbandonedDials {
 }
 
 /// Dropping it leaves an unfinished dial to the next caller.
-struct Caller<'a> {
+struct DialGuard<'a> {
     dials: &'a AbandonedDials,
     address: &'a str,
     running: Option<RunningDial>,
 }
 
-impl Drop for Caller<'_> {
+impl Drop for DialGuard<'_> {
     fn drop(&mut self) {
         let Some(mut running) = self.running.take() else { return };
         // Under this lock, the task of an unfinished dial has yet to remove its entry.
@@ -111,9 +111,9 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::raft::connection::{Identity, MemberDial, PeerConnection, read_hello};
-    use crate::raft::frames::Admission;
-    use crate::raft::promises::Promise;
+    use crate::raft::connection::{LocalIdentity, MemberDial, PeerConnection, read_hello};
+    use crate::raft::frames::HelloAnswer;
+    use crate::raft::promises::HighWaterMark;
     use quire_client::Dial;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     impl Dial for Peer {
-        fn dial<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Dialed> {
+        fn dial<'a>(&'a self, _: &'a str) -> BoxFuture<'a, DialResult> {
             Box::pin(async move {
                 if Instant::now() < self.cut_until {
                     std::future::pending::<()>().await;
@@ -143,11 +143,11 @@ mod tests {
         let mut connection = PeerConnection::new(stream);
         read_hello(&mut connection).await?;
         sleep(delay).await;
-        let promise = Promise::default();
-        let admitted = Admission::Admitted {
+        let promise = HighWaterMark::default();
+        let admitted = HelloAnswer::Admitted {
             cluster: 7,
             node: 2,
-            promise,
+            mark: promise,
             lease_ms: 0,
             claim: Default::default(),
         };
@@ -156,7 +156,7 @@ mod tests {
 
     fn dialer(round_trip: Duration, cut: Duration) -> MemberDial {
         let peer = Peer { round_trip, cut_until: Instant::now() + cut };
-        MemberDial { dialer: Arc::new(peer), identity: Identity::new(1, 7) }
+        MemberDial { dialer: Arc::new(peer), identity: LocalIdentity::new(1, 7) }
     }
 
     #[tokio::test(start_paused = true)]

@@ -17,10 +17,10 @@ enum Phase {
 }
 
 #[derive(Default)]
-pub(crate) struct Listening(watch::Sender<Phase>);
+pub(crate) struct ListeningPeriod(watch::Sender<Phase>);
 
-impl Listening {
-    /// Makes requests wait until [`Listening::end`].
+impl ListeningPeriod {
+    /// Makes requests wait until [`ListeningPeriod::end`].
     pub(crate) fn prepare(&self) {
         self.0.send_replace(Phase::WaitsForClient);
     }

@@ -50,16 +50,16 @@ const UNUSED_MAX: Duration = Duration::from_secs(60);
 const NAMES_MAX: usize = 256;
 
 /// A name service.
-pub trait Lookup: Send + Sync {
+pub trait NameService: Send + Sync {
     /// Resolves `address`, which is `host:port`.
     fn look_up(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
 }
 
 /// The C library's name service. Each lookup has a thread of its own: the runtime has few threads
 /// that may block, checkpoints need them, and a stop waits for them.
-pub struct SystemLookup;
+pub struct SystemNameService;
 
-impl Lookup for SystemLookup {
+impl NameService for SystemNameService {
     fn look_up(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         let address = address.to_owned();
         Box::pin(async move {
@@ -90,30 +90,30 @@ impl fmt::Display for NameFailure {
 
 /// The names that one node knows. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Names {
-    lookup: Arc<dyn Lookup>,
+pub(crate) struct HostNames {
+    lookup: Arc<dyn NameService>,
     runtime: Handle,
     table: Arc<Mutex<Table>>,
 }
 
 #[derive(Default)]
 struct Table {
-    names: BTreeMap<String, Arc<Name>>,
+    names: BTreeMap<String, Arc<HostName>>,
     of_members: BTreeSet<String>,
 }
 
-struct Name {
+struct HostName {
     address: String,
     /// `None` until the first lookup has ended.
-    answer: watch::Sender<Option<Answer>>,
+    answer: watch::Sender<Option<ResolvedName>>,
     refresh: Notify,
     added_at: Instant,
     used_at: Mutex<Instant>,
-    order: Mutex<dial::Order>,
+    order: Mutex<dial::AddressOrder>,
 }
 
 #[derive(Clone, Default)]
-struct Answer {
+struct ResolvedName {
     /// Result of the last lookup that succeeded.
     addresses: Vec<SocketAddr>,
     /// Set if the last lookup failed.
@@ -126,14 +126,14 @@ fn needs_lookup(address: &str) -> bool {
     has_host_name(address) && check_listen(address).is_ok()
 }
 
-impl Names {
+impl HostNames {
     /// The tasks of the names run on the current runtime.
-    pub(crate) fn new(lookup: Arc<dyn Lookup>) -> Names {
-        Names { lookup, runtime: Handle::current(), table: Arc::default() }
+    pub(crate) fn new(lookup: Arc<dyn NameService>) -> HostNames {
+        HostNames { lookup, runtime: Handle::current(), table: Arc::default() }
     }
 
-    pub(crate) fn of_system() -> Names {
-        Names::new(Arc::new(SystemLookup))
+    pub(crate) fn of_system() -> HostNames {
+        HostNames::new(Arc::new(SystemNameService))
     }
 
     /// Keeps the names of these members, in place of the earlier members' names.
@@ -169,7 +169,7 @@ impl Names {
         self.name(address)?.addresses().await
     }
 
-    /// Like [`Names::addresses`], but waits for the end of another lookup.
+    /// Like [`HostNames::addresses`], but waits for the end of another lookup.
     pub(crate) async fn look_up_again(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
         let name = self.name(address)?;
         let mut answers = name.answer.subscribe();
@@ -184,18 +184,18 @@ impl Names {
 
     /// Records that a connection to `address` was not admitted. Another node may have answered, or
     /// a frozen one, so the next connection prefers the name's other addresses.
-    pub(crate) fn note_not_admitted(&self, address: &str) {
+    pub(crate) fn mark_not_admitted(&self, address: &str) {
         if let Some(name) = self.known(address) {
-            name.order.lock().note_not_admitted();
+            name.order.lock().mark_not_admitted();
         }
     }
 
-    fn known(&self, address: &str) -> Option<Arc<Name>> {
+    fn known(&self, address: &str) -> Option<Arc<HostName>> {
         self.table.lock().names.get(address).cloned()
     }
 
     /// Returns the entry of `address`. Adds it and starts its task, if it is new.
-    fn name(&self, address: &str) -> io::Result<Arc<Name>> {
+    fn name(&self, address: &str) -> io::Result<Arc<HostName>> {
         let now = Instant::now();
         let mut table = self.table.lock();
         if let Some(name) = table.names.get(address) {
@@ -206,7 +206,7 @@ impl Names {
             return Err(io::Error::other("this node is looking up too many host names"));
         }
 
-        let name = Arc::new(Name {
+        let name = Arc::new(HostName {
             address: address.to_owned(),
             answer: watch::Sender::new(None),
             refresh: Notify::new(),
@@ -223,7 +223,7 @@ impl Names {
 
 impl Table {
     /// Returns true if it has removed the name.
-    fn remove_if_unused(&mut self, name: &Name) -> bool {
+    fn remove_if_unused(&mut self, name: &HostName) -> bool {
         let is_unused =
             !self.of_members.contains(&name.address) && name.used_at.lock().elapsed() >= UNUSED_MAX;
         if is_unused {
@@ -233,11 +233,11 @@ impl Table {
     }
 }
 
-impl Name {
+impl HostName {
     async fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
         let mut answers = self.answer.subscribe();
         let answer = answers.wait_for(Option::is_some).await.map_err(io::Error::other)?.clone();
-        let Answer { addresses, failure } = answer.unwrap_or_default();
+        let ResolvedName { addresses, failure } = answer.unwrap_or_default();
         match failure {
             Some(why) if addresses.is_empty() => Err(io::Error::other(why)),
             _ => Ok(addresses),
@@ -256,7 +256,7 @@ impl Name {
     }
 
     /// The name's task. It ends when the name is unused, or the node has ended.
-    async fn keep_fresh(self: Arc<Name>, lookup: Arc<dyn Lookup>, table: Weak<Mutex<Table>>) {
+    async fn keep_fresh(self: Arc<HostName>, lookup: Arc<dyn NameService>, table: Weak<Mutex<Table>>) {
         let mut logged = None;
         loop {
             let began = Instant::now();
@@ -287,7 +287,7 @@ impl Name {
                 Ok(addresses) if addresses.is_empty() => {
                     answer.failure = Some("the name has no usable address".to_owned());
                 }
-                Ok(addresses) => *answer = Answer { addresses, failure: None },
+                Ok(addresses) => *answer = ResolvedName { addresses, failure: None },
                 Err(error) => answer.failure = Some(error.to_string()),
             }
         });

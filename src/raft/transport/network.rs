@@ -31,16 +31,16 @@ use tokio::runtime::Handle;
 
 use super::append::{AppendClient, AppendError};
 use super::calls::{CallClient, CallError};
-use super::connection::{Identity, PeerAddress, connect};
+use super::connection::{LocalIdentity, PeerAddress, connect};
 use super::pause::Pauses;
 use crate::raft::campaigns::Campaigns;
 use crate::raft::codec::frames::Channel;
 use crate::raft::codec::messages::{
-    PeerRequest, Question, decode_transfer_answer, decode_vote_answer,
+    PeerRequest, PeerQuestion, decode_transfer_answer, decode_vote_answer,
 };
 use crate::raft::lease::LeaseGuard;
-use crate::raft::promises::Promises;
-use crate::raft::quiet::Quiet;
+use crate::raft::promises::HighWaterMarks;
+use crate::raft::quiet::QuietPeriod;
 use crate::raft::snapshot::{SnapshotHandle, transfer};
 use crate::raft::types::{
     AppendRequest, AppendResult, Peer, RaftLogId, RaftVote, Snapshot, TransferAnswer,
@@ -65,7 +65,7 @@ pub(crate) struct Network {
 
 struct Shared {
     dialer: Arc<dyn Dial>,
-    identity: Arc<Identity>,
+    identity: Arc<LocalIdentity>,
     lease: Arc<LeaseGuard>,
     campaigns: Arc<Campaigns>,
     executor: Executor,
@@ -73,7 +73,7 @@ struct Shared {
     runtime: Handle,
     peers: Mutex<BTreeMap<NodeId, PeerState>>,
     pauses: Arc<Pauses>,
-    quiet: Quiet,
+    quiet: QuietPeriod,
     /// Highest commit index that this node has put into an append request.
     announced_commit: AtomicU64,
 }
@@ -118,7 +118,7 @@ impl Network {
     /// Creates the network of the node `identity`. Its connections run on the current runtime.
     pub(crate) fn new(
         dialer: Arc<dyn Dial>,
-        identity: Arc<Identity>,
+        identity: Arc<LocalIdentity>,
         lease: Arc<LeaseGuard>,
         executor: Executor,
     ) -> Network {
@@ -132,7 +132,7 @@ impl Network {
             runtime: Handle::current(),
             peers: Mutex::default(),
             pauses: Arc::default(),
-            quiet: Quiet::default(),
+            quiet: QuietPeriod::default(),
             announced_commit: AtomicU64::new(0),
         };
         Network { shared: Arc::new(shared) }
@@ -142,16 +142,16 @@ impl Network {
         self.shared.campaigns.clone()
     }
 
-    pub(crate) fn quiet(&self) -> Quiet {
+    pub(crate) fn quiet(&self) -> QuietPeriod {
         self.shared.quiet.clone()
     }
 
-    /// Sends a request that is not part of Raft (a [`Question`]) to the peer `target`.
+    /// Sends a request that is not part of Raft (a [`PeerQuestion`]) to the peer `target`.
     pub(crate) async fn call(
         &self,
         target: NodeId,
         address: &str,
-        question: Question,
+        question: PeerQuestion,
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
@@ -165,7 +165,7 @@ impl Network {
         &self,
         target: NodeId,
         address: &str,
-        question: Question,
+        question: PeerQuestion,
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
@@ -178,7 +178,7 @@ impl Network {
     pub(crate) async fn call_patiently(
         &self,
         address: &str,
-        question: Question,
+        question: PeerQuestion,
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
@@ -200,13 +200,13 @@ impl Network {
     }
 
     /// Records that a reader on a follower waits for the newest entries.
-    pub(crate) fn note_reader(&self) {
-        self.shared.pauses.note_reader();
+    pub(crate) fn record_reader(&self) {
+        self.shared.pauses.record_reader();
     }
 
     /// True while this node may have forgotten a vote or an acknowledgement.
-    pub(crate) fn is_silent(&self) -> bool {
-        self.promises().is_silent()
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.high_water_marks().is_recovering()
     }
 
     /// Copies the addresses from the membership, and forgets removed members.
@@ -223,15 +223,15 @@ impl Network {
         self.shared.identity.cluster()
     }
 
-    pub(crate) fn promises(&self) -> &Promises {
-        self.shared.identity.promises()
+    pub(crate) fn high_water_marks(&self) -> &HighWaterMarks {
+        self.shared.identity.high_water_marks()
     }
 
     pub(crate) fn dialer(&self) -> &Arc<dyn Dial> {
         &self.shared.dialer
     }
 
-    pub(crate) fn identity(&self) -> &Arc<Identity> {
+    pub(crate) fn identity(&self) -> &Arc<LocalIdentity> {
         &self.shared.identity
     }
 
@@ -348,7 +348,7 @@ impl PeerClient {
     async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, RpcError> {
         let identity = &self.shared.identity;
         identity.check_not_recovering().map_err(NetworkError::from_string)?;
-        identity.promises().trust().check_election(&request).map_err(NetworkError::from_string)?;
+        identity.high_water_marks().trust().check_election(&request).map_err(NetworkError::from_string)?;
         self.shared.lease.check().map_err(NetworkError::from_string)?;
         self.known.calls.ask(request, limit).await.map_err(|error| match error {
             CallError::Unreachable(_) => unreachable(error).into(),
@@ -369,7 +369,7 @@ impl PeerClient {
         &self,
         request: TransferRequest,
     ) -> Result<TransferAnswer, RpcError> {
-        let answer = self.ask(PeerRequest::Transfer(request), limits::PEER_SILENCE_MAX).await?;
+        let answer = self.ask(PeerRequest::Transfer(request), limits::PEER_UNANSWERED_MAX).await?;
         Ok(decode_transfer_answer(answer).map_err(NetworkError::from_string)?)
     }
 
@@ -437,10 +437,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     ) -> Result<VoteAnswer, RpcError> {
         let campaigns = &self.shared.campaigns;
         let term = log_vote(&request.vote).term;
-        campaigns.note_asking(term);
+        campaigns.count_request(term);
         self.known.log_end.set(None);
         let answer = self.ask_for_vote(PeerRequest::Vote(request), campaigns.longest_wait()).await;
-        campaigns.note_answer(term, answer.as_ref().is_ok_and(|answer| !answer.vote_granted));
+        campaigns.count_answer(term, answer.as_ref().is_ok_and(|answer| !answer.vote_granted));
         answer.inspect(|answer| self.known.log_end.set(answer.last_log_id))
     }
 
@@ -451,7 +451,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     ) -> Result<VoteAnswer, RpcError> {
         self.check_may_campaign()?;
         let request = PeerRequest::PreVote(request);
-        let answer = self.ask_for_vote(request, limits::PEER_SILENCE_MAX).await?;
+        let answer = self.ask_for_vote(request, limits::PEER_UNANSWERED_MAX).await?;
         // Another candidate's request may have crossed this one.
         self.check_may_campaign()?;
         Ok(answer)
@@ -467,11 +467,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         }
         let campaigns = &self.shared.campaigns;
         let leader = log_vote(request.from_leader());
-        campaigns.note_handover(leader);
-        campaigns.note_asking(leader.term + 1);
+        campaigns.record_handover(leader);
+        campaigns.count_request(leader.term + 1);
         let answer = self.announce_handover(request).await;
         if !matches!(answer, Ok(Ok(()))) {
-            campaigns.note_answer(leader.term + 1, true);
+            campaigns.count_answer(leader.term + 1, true);
         }
         answer
     }

@@ -30,10 +30,10 @@ pub(crate) struct Pauses(Mutex<State>);
 struct State {
     committed: Option<RaftLogId>,
     read_at: Option<Instant>,
-    running: Option<Running>,
+    running: Option<PauseDeadline>,
 }
 
-struct Running {
+struct PauseDeadline {
     until: Instant,
     /// No commit moves `until` beyond this.
     limit: Instant,
@@ -44,13 +44,13 @@ impl Pauses {
     pub(crate) fn begin(self: &Arc<Self>, sent: Instant) -> Option<Pause> {
         let (running, until) = (&mut self.0.lock().running, sent + PAUSE);
         running.is_none().then(|| {
-            *running = Some(Running { until, limit: sent + PAUSE_MAX });
+            *running = Some(PauseDeadline { until, limit: sent + PAUSE_MAX });
             Pause { pauses: self.clone(), timer: Box::pin(tokio::time::sleep_until(until)) }
         })
     }
 
     /// Records the commit index of a request to any peer. A new commit makes the pause longer.
-    pub(crate) fn note_committed(&self, committed: Option<RaftLogId>) {
+    pub(crate) fn record_commit(&self, committed: Option<RaftLogId>) {
         let state = &mut *self.0.lock();
         if committed <= state.committed {
             return;
@@ -64,7 +64,7 @@ impl Pauses {
     }
 
     /// Records that a reader on a follower waits for the newest entries, and then for their commit.
-    pub(crate) fn note_reader(&self) {
+    pub(crate) fn record_reader(&self) {
         self.0.lock().read_at = Some(Instant::now());
     }
 }
@@ -110,9 +110,9 @@ mod tests {
                 () = pause.end() => break,
                 () = tokio::time::sleep(Duration::from_millis(1)) => {}
             }
-            pauses.note_committed(Some(raft_log_id(LogId { term: 1, index: committed(ms) })));
+            pauses.record_commit(Some(raft_log_id(LogId { term: 1, index: committed(ms) })));
             if reader_at == Some(ms) {
-                pauses.note_reader();
+                pauses.record_reader();
             }
         }
         began.elapsed().as_millis()

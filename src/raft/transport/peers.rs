@@ -26,17 +26,17 @@ use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 
 use super::connection::{
-    Identity, PeerConnection, admit, lost_its_data, not_listed_yet, read_hello,
+    LocalIdentity, PeerConnection, admit, lost_its_data, not_listed_yet, read_hello,
 };
 use crate::raft::campaigns::Campaigns;
-use crate::raft::codec::frames::{Admission, Cause, Channel, Hello, Rejection, Standing, kind};
+use crate::raft::codec::frames::{HelloAnswer, RejectionCause, Channel, Hello, HelloRejection, ListedRole, kind};
 use crate::raft::codec::messages::{
-    PeerRefusal, PeerRequest, Question, decode_append, decode_request, encode_answer,
+    PeerRefusal, PeerRequest, PeerQuestion, decode_append, decode_request, encode_answer,
     encode_appended, encode_transfer_answer, encode_vote_answer,
 };
-use crate::raft::contact::{quorum_silence, silence_max};
+use crate::raft::contact::{quorum_answer_age, answer_age_max};
 use crate::raft::lease::LeaseGuard;
-use crate::raft::promises::Promise;
+use crate::raft::promises::HighWaterMark;
 use crate::raft::snapshot::transfer::{self, TransferError};
 use crate::raft::snapshot::{ReadySnapshot, SnapshotHandle, SnapshotSink};
 use crate::raft::types::{
@@ -49,10 +49,10 @@ use quire_client::Stream;
 /// Error: consensus has stopped on this node permanently. The text gives the reason.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("consensus has stopped: {0}")]
-pub struct Stopped(pub String);
+pub struct ConsensusStopped(pub String);
 
-fn stopped(error: impl ToString) -> Stopped {
-    Stopped(error.to_string())
+fn stopped(error: impl ToString) -> ConsensusStopped {
+    ConsensusStopped(error.to_string())
 }
 
 /// Consensus, as peers use it. Every [`RaftOf`] implements it.
@@ -60,38 +60,38 @@ pub trait PeerRaft: Send + Sync + 'static {
     /// Appends entries. The first poll of the future passes the request to consensus. So the caller
     /// keeps requests in order by polling each future once, in order. The answer comes when the
     /// entries are on disk.
-    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>>;
+    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>>;
 
-    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>>;
+    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>>;
 
     /// Returns the answer that [`PeerRaft::vote`] would give, without casting the vote.
-    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>>;
+    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>>;
 
     /// Handles the leader's request to transfer leadership. If this node is the target, it starts
     /// an election. Otherwise it gets ready to vote for the target.
     fn transfer(
         &self,
         request: TransferRequest,
-    ) -> BoxFuture<'static, Result<TransferAnswer, Stopped>>;
+    ) -> BoxFuture<'static, Result<TransferAnswer, ConsensusStopped>>;
 
     /// Installs a received snapshot and returns this node's vote.
     fn install(
         &self,
         vote: RaftVote,
         snapshot: Snapshot,
-    ) -> BoxFuture<'static, Result<RaftVote, Stopped>>;
+    ) -> BoxFuture<'static, Result<RaftVote, ConsensusStopped>>;
 }
 
 impl<M> PeerRaft for RaftOf<M>
 where
     M: RaftStateMachine<TypeConfig, SnapshotData = SnapshotHandle>,
 {
-    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>> {
+    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>> {
         let raft = self.clone();
         Box::pin(async move { raft.append_entries(request).await.map(Into::into).map_err(stopped) })
     }
 
-    fn vote(&self, mut request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
+    fn vote(&self, mut request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
         // The frame implies only the term of the leader that hands over. A term has one leader. So
         // this node has the same term only if it follows that leader.
         if let Some(from) = &mut request.leadership_transfer_from {
@@ -102,13 +102,13 @@ where
         Box::pin(async move { raft.vote(request).await.map_err(stopped) })
     }
 
-    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
+    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
         let raft = self.clone();
         Box::pin(async move {
             let mut answer = raft.pre_vote(request).await.map_err(stopped)?;
             // openraft's leader helps to replace itself whenever its lease has lapsed.
-            let silence = quorum_silence(&raft.metrics().borrow_watched());
-            let has_quorum = silence.is_some_and(|silence| silence < silence_max(raft.config()));
+            let answer_age = quorum_answer_age(&raft.metrics().borrow_watched());
+            let has_quorum = answer_age.is_some_and(|answer_age| answer_age < answer_age_max(raft.config()));
             answer.vote_granted &= !has_quorum;
             Ok(answer)
         })
@@ -117,7 +117,7 @@ where
     fn transfer(
         &self,
         request: TransferRequest,
-    ) -> BoxFuture<'static, Result<TransferAnswer, Stopped>> {
+    ) -> BoxFuture<'static, Result<TransferAnswer, ConsensusStopped>> {
         let raft = self.clone();
         Box::pin(async move { raft.handle_transfer_leader(request).await.map_err(stopped) })
     }
@@ -126,7 +126,7 @@ where
         &self,
         vote: RaftVote,
         snapshot: Snapshot,
-    ) -> BoxFuture<'static, Result<RaftVote, Stopped>> {
+    ) -> BoxFuture<'static, Result<RaftVote, ConsensusStopped>> {
         let raft = self.clone();
         Box::pin(async move {
             let installed = raft.install_full_snapshot(vote, snapshot).await;
@@ -201,7 +201,7 @@ pub trait PeerHooks: Send + Sync + 'static {
 
 pub struct PeerHandler {
     pub raft: Arc<dyn PeerRaft>,
-    pub identity: Arc<Identity>,
+    pub identity: Arc<LocalIdentity>,
     pub lease: Arc<LeaseGuard>,
     pub campaigns: Arc<Campaigns>,
     pub hooks: Arc<dyn PeerHooks>,
@@ -259,12 +259,12 @@ async fn admit_peer(
             // peer has sent the id itself.
             let cluster = if hello.cluster == 0 { 0 } else { identity.cluster() };
             let node = identity.node();
-            let promise = identity.promises().of(hello.from);
+            let mark = identity.high_water_marks().of(hello.from);
             let lease_ms = identity.lease_ms();
             let is_leader = matches!(channel, Channel::Append | Channel::Snapshot);
             let claim = identity.history().filter(|_| is_leader).map(|history| history.claim());
             let claim = claim.unwrap_or_default().into();
-            let admitted = Admission::Admitted { cluster, node, promise, lease_ms, claim };
+            let admitted = HelloAnswer::Admitted { cluster, node, mark, lease_ms, claim };
             connection.send(admitted.encode()).await?;
             match channel {
                 Channel::Requests => connection.admit_up_to(limits::PEER_REQUEST_BYTES_MAX),
@@ -273,10 +273,10 @@ async fn admit_peer(
             Ok(Some((hello, channel)))
         }
         Err(rejection) => {
-            if rejection.cause != Cause::NotListedYet {
-                handler.note_refused(hello.from, &rejection.reason);
+            if rejection.cause != RejectionCause::NotListedYet {
+                handler.log_refusal(hello.from, &rejection.reason);
             }
-            connection.send(Admission::Refused(rejection).encode()).await?;
+            connection.send(HelloAnswer::Refused(rejection).encode()).await?;
             Ok(None)
         }
     }
@@ -284,8 +284,8 @@ async fn admit_peer(
 
 impl PeerHandler {
     fn check_term(&self, from: NodeId, vote: &RaftVote) -> io::Result<()> {
-        self.identity.promises().check_term(log_vote(vote).term).map_err(|error| {
-            self.note_refused(from, &error.to_string());
+        self.identity.high_water_marks().check_term(log_vote(vote).term).map_err(|error| {
+            self.log_refusal(from, &error.to_string());
             io::Error::other(error)
         })
     }
@@ -293,7 +293,7 @@ impl PeerHandler {
     /// Checks that this node may follow the leader with this vote.
     fn check_leader(&self, from: NodeId, vote: &RaftVote) -> io::Result<()> {
         self.check_term(from, vote)?;
-        self.identity.promises().trust().check_leader(log_vote(vote).term).map_err(io::Error::other)
+        self.identity.high_water_marks().trust().check_leader(log_vote(vote).term).map_err(io::Error::other)
     }
 
     /// Checks that this node can take the entries of `request`. A node with a full disk still takes
@@ -316,11 +316,11 @@ impl PeerHandler {
         }
         let reason =
             "the leader sends a command that this build does not know: start a newer quire here";
-        self.note_refused(from, reason);
+        self.log_refusal(from, reason);
         Err(io::Error::other(reason))
     }
 
-    fn note_refused(&self, from: NodeId, reason: &str) {
+    fn log_refusal(&self, from: NodeId, reason: &str) {
         // A node connects to itself if its `join` or `cluster` setting has its own address in
         // another spelling. That refusal needs no warning.
         if from == self.identity.node() {
@@ -334,13 +334,13 @@ impl PeerHandler {
     }
 }
 
-async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, Rejection> {
+async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, HelloRejection> {
     let channel = admit(&handler.identity, hello)?;
     // A new member stores the cluster's id and gets log entries before it becomes a voter. So if
     // the peer lists this node as a voter, but the id or the log is missing, this node has lost its
     // data. The exception is a node that is still founding the cluster.
     let is_empty = handler.identity.cluster() == 0 || !handler.hooks.has_history();
-    if hello.standing == Standing::Votes && is_empty {
+    if hello.listed_role == ListedRole::Votes && is_empty {
         if handler.hooks.is_founding() {
             return Err(not_listed_yet());
         }
@@ -362,7 +362,7 @@ async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, Rejectio
 
 enum AppendSlot {
     Done(AppendAnswer),
-    Running(BoxFuture<'static, Result<AppendAnswer, Stopped>>),
+    Running(BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>>),
 }
 
 /// Running appends, oldest first: sequence number, size of the frame, state.
@@ -387,7 +387,7 @@ impl Appends {
         &mut self,
         sequence: u64,
         bytes: usize,
-        mut append: BoxFuture<'static, Result<AppendAnswer, Stopped>>,
+        mut append: BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>>,
     ) -> io::Result<()> {
         let slot = match futures::poll!(append.as_mut()) {
             Poll::Ready(answer) => AppendSlot::Done(answer.map_err(io::Error::other)?),
@@ -442,7 +442,7 @@ async fn serve_appends(
                     let (sequence, request) = decode_append(body)?;
                     handler.check_leader(from, &request.vote)?;
                     handler.check_entries(from, &request)?;
-                    handler.campaigns.note_leader(log_vote(&request.vote).term);
+                    handler.campaigns.record_leader(log_vote(&request.vote).term);
                     appends.push(sequence, bytes, handler.raft.append(request)).await?;
                 }
                 Some(_) => return Err(io::ErrorKind::InvalidData.into()),
@@ -455,7 +455,7 @@ async fn serve_appends(
 
 /// True for the requests that a node needs before it belongs to a cluster.
 fn is_open_to_all(request: &PeerRequest) -> bool {
-    let open = [Question::Join, Question::Found, Question::Ping];
+    let open = [PeerQuestion::Join, PeerQuestion::Found, PeerQuestion::Ping];
     matches!(request, PeerRequest::Call { kind, .. } if open.iter().any(|it| *it as u8 == *kind))
 }
 
@@ -498,7 +498,7 @@ async fn serve_requests(
 /// already read the first eight bytes (the preamble) from `stream`.
 pub(crate) async fn lend_entries(
     stream: Box<dyn Stream>,
-    identity: &Identity,
+    identity: &LocalIdentity,
     read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
 ) -> io::Result<()> {
     let mut connection = PeerConnection::new(stream);
@@ -506,14 +506,14 @@ pub(crate) async fn lend_entries(
     if hello.cluster != identity.cluster() || hello.channel() != Some(Channel::Requests) {
         let reason =
             "this node repairs its log and only lends log entries: try again later".to_owned();
-        return connection.send(Admission::Refused(reason.into()).encode()).await;
+        return connection.send(HelloAnswer::Refused(reason.into()).encode()).await;
     }
     let (cluster, node) = (identity.cluster(), identity.node());
-    let promise = Promise::default();
-    let admitted = Admission::Admitted {
+    let mark = HighWaterMark::default();
+    let admitted = HelloAnswer::Admitted {
         cluster,
         node,
-        promise,
+        mark,
         lease_ms: identity.lease_ms(),
         claim: Bytes::new(),
     };
@@ -522,7 +522,7 @@ pub(crate) async fn lend_entries(
     while let Some((kind::REQUEST, body)) = connection.reader.next().await? {
         let (id, request) = decode_request(body)?;
         let answer = match request {
-            PeerRequest::Call { kind, body } if kind == Question::Entries as u8 => read(body).await,
+            PeerRequest::Call { kind, body } if kind == PeerQuestion::Entries as u8 => read(body).await,
             _ => Err(PeerRefusal::new("this node repairs its log: try again later")),
         };
         connection.send(encode_answer(id, &answer)).await?;
@@ -552,7 +552,7 @@ async fn answer(
         return Err(PeerRefusal::new("this node has no log yet"));
     }
     handler.identity.check_not_recovering().map_err(PeerRefusal::new)?;
-    handler.identity.promises().trust().check_election(&request).map_err(PeerRefusal::new)?;
+    handler.identity.high_water_marks().trust().check_election(&request).map_err(PeerRefusal::new)?;
     handler.lease.check().map_err(PeerRefusal::new)?;
     let vote = match &request {
         PeerRequest::Vote(asked) | PeerRequest::PreVote(asked) => Some(&asked.vote),
@@ -572,7 +572,7 @@ async fn answer(
             {
                 return Err(PeerRefusal::new(why));
             }
-            handler.campaigns.note_handover(log_vote(transfer.from_leader()));
+            handler.campaigns.record_handover(log_vote(transfer.from_leader()));
             handler.raft.transfer(transfer).await.map(|a| encode_transfer_answer(&a))
         }
         PeerRequest::Call { .. } => unreachable!("answered above"),

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::calls::CallClient;
 use super::network::Network;
-use crate::raft::codec::messages::{PeerRequest, Question};
+use crate::raft::codec::messages::{PeerRequest, PeerQuestion};
 use quire_base::NodeId;
 use quire_store::log::Log;
 
@@ -49,7 +49,7 @@ impl Voter {
         // Set before asking, so that the voter counts as slow if the round is cancelled.
         self.took = ANSWER_MAX;
         let began = Instant::now();
-        let asked = self.calls.ask(PeerRequest::of(Question::Term, Bytes::new()), ANSWER_MAX).await;
+        let asked = self.calls.ask(PeerRequest::of(PeerQuestion::Term, Bytes::new()), ANSWER_MAX).await;
         let is_in = asked.is_ok_and(|answer| answer[..] == term.to_le_bytes());
         if is_in {
             self.took = began.elapsed();
@@ -60,7 +60,7 @@ impl Voter {
 
 /// Term of this node. `None` if it has none, or if it may have forgotten a vote.
 pub(crate) fn own_term(log: &Log, network: &Network) -> Option<u64> {
-    let remembers = !network.is_silent() && network.promises().trust().is_sure();
+    let remembers = !network.is_recovering() && network.high_water_marks().trust().is_verified();
     log.state().vote.map(|vote| vote.term).filter(|_| remembers)
 }
 

@@ -3,10 +3,10 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::backup::history::requests::wait_for_backup;
 use crate::backup::schedule;
-use crate::member::events::restores::note_departure;
+use crate::member::events::restores::record_trails;
 use crate::member::{Failure, archives, database_settings, origins, supervisors};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
@@ -17,15 +17,15 @@ use quire_store::pages::Store;
 const BATCH: usize = 256;
 
 /// A part of the list of databases, in the order of their names.
-pub(crate) struct Page {
+pub(crate) struct DatabaseRange {
     pub prefix: String,
     /// The last name of the page before.
     pub after: Option<String>,
     pub limit: usize,
 }
 
-impl Page {
-    pub(crate) const ALL: Page = Page { prefix: String::new(), after: None, limit: usize::MAX };
+impl DatabaseRange {
+    pub(crate) const ALL: DatabaseRange = DatabaseRange { prefix: String::new(), after: None, limit: usize::MAX };
 
     /// Returns the databases that `client` may read. Only those count for the limit.
     pub(crate) fn read(&self, client: &Client) -> Vec<(DatabaseName, Arc<Store>)> {
@@ -44,7 +44,7 @@ impl Page {
                 if found.len() == self.limit || !name.as_str().starts_with(&self.prefix) {
                     return found;
                 }
-                if !name.is_hidden() && client.has(Need::On(name.as_str(), Permission::Read)) {
+                if !name.is_hidden() && client.has(AccessNeed::On(name.as_str(), Permission::Read)) {
                     found.push((name, store));
                 }
             }
@@ -54,7 +54,7 @@ impl Page {
 
 /// Returns the names of the databases that `client` may read, in the order of their creation.
 pub(crate) fn readable(client: &Client) -> Vec<DatabaseName> {
-    let may_read = |name: &DatabaseName| client.has(Need::On(name.as_str(), Permission::Read));
+    let may_read = |name: &DatabaseName| client.has(AccessNeed::On(name.as_str(), Permission::Read));
     let names = client.member().catalog().all().into_iter().map(|store| store.name());
     names.filter(|name| !name.is_hidden() && may_read(name)).collect()
 }
@@ -71,7 +71,7 @@ pub(crate) async fn rename(
     // A new database inherits the archive rule that matches its name, so that must be stored while
     // it still has the old name.
     archives::follow_catalog(member).await?;
-    let slot = note_departure(member, &old, &[]).await;
+    let slot = record_trails(member, &old, &[]).await;
     member.rename_database(&old, &new).await?;
     std::mem::drop(slot);
     // The rename is done. So later failures become one refusal: after "not leader", the client
@@ -113,7 +113,7 @@ pub(crate) async fn drop(
         let (roles, tokens) = (roles.join(" "), tokens.join(" "));
         tracing::warn!(database = %name, roles, tokens, "a drop removes roles and tokens");
     }
-    let _slot = note_departure(member, name, &[]).await;
+    let _slot = record_trails(member, name, &[]).await;
     member.drop_database(name).await?;
     Ok((roles, tokens))
 }

@@ -5,33 +5,33 @@ pub(super) mod databases;
 pub(super) mod schema;
 pub(super) mod tables;
 
-use crate::access::Need;
+use crate::access::AccessNeed;
 use quire_base::Permission;
 
 /// The role that an administrative action needs, and its line for the audit log.
-pub(crate) struct Operation<'a> {
-    pub need: Need<'a>,
+pub(crate) struct AdminAction<'a> {
+    pub need: AccessNeed<'a>,
     pub audit_line: String,
 }
 
-impl<'a> Operation<'a> {
+impl<'a> AdminAction<'a> {
     pub(crate) fn on_cluster(audit_line: String) -> Self {
-        Operation { need: Need::ADMIN, audit_line }
+        AdminAction { need: AccessNeed::ADMIN, audit_line }
     }
 
     pub(crate) fn on_database(name: &'a str, role: Permission, act: &str) -> Self {
-        Operation { need: Need::On(name, role), audit_line: format!("{act} {name}") }
+        AdminAction { need: AccessNeed::On(name, role), audit_line: format!("{act} {name}") }
     }
 
     pub(crate) fn create_database(name: &'a str) -> Self {
-        Operation::on_database(name, Permission::Schema, "create the database")
+        AdminAction::on_database(name, Permission::Schema, "create the database")
     }
 
     pub(crate) fn copy_database(name: &'a str) -> Self {
-        Operation::on_database(name, Permission::Admin, "copy the database")
+        AdminAction::on_database(name, Permission::Admin, "copy the database")
     }
 
     pub(crate) fn drop_database(name: &str) -> Self {
-        Operation::on_cluster(format!("drop the database {name}"))
+        AdminAction::on_cluster(format!("drop the database {name}"))
     }
 }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::access::{Caller, Denied, Need};
+use crate::access::{Caller, Denial, AccessNeed};
 use crate::member::{Failure, Member};
 use crate::server::SchemaReporter;
-use crate::server::admin::Operation;
+use crate::server::admin::AdminAction;
 use crate::server::context::ConnectionContext;
-use crate::server::net::accepted::Origin;
+use crate::server::net::accepted::CallerOrigin;
 use crate::server::net::sockets::{ConnectionPermit, LimitReached};
 use quire_base::Permission;
 use quire_client::wire::code;
@@ -18,7 +18,7 @@ use super::records::SessionRecord;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClientError {
     #[error(transparent)]
-    Denied(#[from] Denied),
+    Denied(#[from] Denial),
     /// This node serves no clients now. Another member may.
     #[error("{0}")]
     NotServing(String),
@@ -39,7 +39,7 @@ pub(crate) enum Protocol {
 pub(crate) struct Client {
     pub context: Arc<ConnectionContext>,
     pub caller: Caller,
-    pub origin: Origin,
+    pub origin: CallerOrigin,
     pub protocol: Protocol,
 }
 
@@ -49,32 +49,32 @@ impl Client {
     }
 
     /// Fails unless the client has the role. Waits a moment for a token that was just made.
-    pub(crate) async fn require(&self, need: Need<'_>) -> Result<Permission, Denied> {
+    pub(crate) async fn require(&self, need: AccessNeed<'_>) -> Result<Permission, Denial> {
         self.context.access.admit(&self.caller, need).await
     }
 
     /// Requires any role, for the request by which a client learns whether it may send its token in
     /// plain text. The metrics do not count that this token is missing.
-    pub(crate) async fn require_before_token(&self) -> Result<(), Denied> {
-        if self.context.access.rules().check(&self.caller, Need::AnyRole) == Err(Denied::Anonymous)
+    pub(crate) async fn require_before_token(&self) -> Result<(), Denial> {
+        if self.context.access.rules().check(&self.caller, AccessNeed::AnyRole) == Err(Denial::Anonymous)
         {
-            return Err(Denied::Anonymous);
+            return Err(Denial::Anonymous);
         }
-        self.require(Need::AnyRole).await.map(drop)
+        self.require(AccessNeed::AnyRole).await.map(drop)
     }
 
     /// Like [`Client::require`], without the wait: for work that has begun.
-    pub(crate) fn check(&self, need: Need<'_>) -> Result<Permission, Denied> {
+    pub(crate) fn check(&self, need: AccessNeed<'_>) -> Result<Permission, Denial> {
         self.context.access.check(&self.caller, need)
     }
 
     /// True when the client has the role. The metrics count no refusal.
-    pub(crate) fn has(&self, need: Need<'_>) -> bool {
+    pub(crate) fn has(&self, need: AccessNeed<'_>) -> bool {
         self.context.access.rules().check(&self.caller, need).is_ok()
     }
 
     /// Logs an operation before it is carried out.
-    pub(crate) fn audit(&self, operation: &Operation<'_>) {
+    pub(crate) fn audit(&self, operation: &AdminAction<'_>) {
         self.context.access.audit(&self.caller, &operation.audit_line);
     }
 
@@ -93,7 +93,7 @@ impl Client {
     pub(crate) fn check_gate(&self, database: &str) -> Result<(), ClientError> {
         let Some(why) = self.member().refusal_reason() else { return Ok(()) };
         let is_other = |gate: &Arc<SchemaReporter>| !gate.database.eq_ignore_ascii_case(database);
-        if self.origin == Origin::Member || self.context.schema.as_ref().is_some_and(is_other) {
+        if self.origin == CallerOrigin::Member || self.context.schema.as_ref().is_some_and(is_other) {
             return Ok(());
         }
         let node = self.member().id();
@@ -106,12 +106,12 @@ impl Client {
         &self,
         socket: &ConnectionPermit,
     ) -> Result<Option<ConnectionPermit>, ClientError> {
-        Ok((self.origin == Origin::Client).then(|| socket.for_request()).transpose()?)
+        Ok((self.origin == CallerOrigin::Client).then(|| socket.for_request()).transpose()?)
     }
 
     /// Adds the client to the list of sessions, with a new memory account.
     pub(crate) fn register(&self) -> Arc<SessionRecord> {
-        let (is_member, is_http) = (self.origin == Origin::Member, self.protocol == Protocol::Http);
+        let (is_member, is_http) = (self.origin == CallerOrigin::Member, self.protocol == Protocol::Http);
         self.context.sessions.add(self.member(), self.caller.from.clone(), is_member, is_http)
     }
 }

@@ -4,7 +4,7 @@ use rusqlite::ffi;
 
 use crate::sqlite::{Delivery, SqlError};
 use quire_base::limits;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 
 /// A result up to this size is not charged to the client's account. A charge is slow, because it
 /// updates a counter that all threads share.
@@ -23,7 +23,7 @@ pub(crate) fn request_charge(bytes: usize) -> Option<u64> {
 
 /// Makes `held` cover a result that grows to `bytes`.
 #[inline]
-pub(crate) fn charge_result(held: &mut Held, bytes: usize) -> Result<(), SqlError> {
+pub(crate) fn charge_result(held: &mut Reservation, bytes: usize) -> Result<(), SqlError> {
     if bytes <= RESULT_BYTES_FREE || bytes as u64 <= held.bytes() {
         return Ok(());
     }

@@ -16,4 +16,4 @@ mod statistics;
 mod timing;
 
 pub(super) use admission::{Client, ClientError, Protocol};
-pub(super) use session::{BY_OPERATOR, ClientSession, Once, Replica, SessionOptions};
+pub(super) use session::{BY_OPERATOR, ClientSession, ClientRequestId, ReplicaChoice, SessionOptions};

@@ -33,13 +33,13 @@ use quire_client::wire::sessions::{
 };
 use quire_client::wire::{SessionInfo, Sessions, Text};
 
-use super::statistics::Statistics;
-use super::timing::Timing;
+use super::statistics::StatementStatistics;
+use super::timing::StatementTimer;
 
 pub struct SessionRecords {
     open: Mutex<Registry>,
-    timing: Timing,
-    pub(crate) statistics: Statistics,
+    timing: StatementTimer,
+    pub(crate) statistics: StatementStatistics,
 }
 
 #[derive(Default)]
@@ -78,12 +78,12 @@ struct State {
     /// Set while the open transaction is exempt from time limits.
     is_exempt: bool,
     /// Operators that wait until the session has ended.
-    asking: Vec<oneshot::Sender<Ended>>,
+    asking: Vec<oneshot::Sender<EndedPart>>,
 }
 
 /// Result of an operator's request to end a session: the part that was ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum EndedPart {
     /// The connection, because there was nothing else to end.
     Connection,
     Statement,
@@ -92,14 +92,14 @@ pub enum Ended {
     Later,
 }
 
-impl Ended {
+impl EndedPart {
     /// Returns the number of this value in the protocol.
     pub fn code(self) -> u64 {
         match self {
-            Ended::Connection => ENDED_CONNECTION,
-            Ended::Statement => ENDED_STATEMENT,
-            Ended::Transaction => ENDED_TRANSACTION,
-            Ended::Later => STATEMENT_STOPPING,
+            EndedPart::Connection => ENDED_CONNECTION,
+            EndedPart::Statement => ENDED_STATEMENT,
+            EndedPart::Transaction => ENDED_TRANSACTION,
+            EndedPart::Later => STATEMENT_STOPPING,
         }
     }
 }
@@ -109,8 +109,8 @@ impl SessionRecords {
     pub fn new(member: &Member, slow_after: Option<Duration>) -> Arc<SessionRecords> {
         Arc::new(SessionRecords {
             open: Mutex::default(),
-            timing: Timing::new(member, slow_after),
-            statistics: Statistics::new(member.env().clock.clone()),
+            timing: StatementTimer::new(member, slow_after),
+            statistics: StatementStatistics::new(member.env().clock.clone()),
         })
     }
 
@@ -167,7 +167,7 @@ impl SessionRecords {
         let mut sessions: Vec<SessionInfo> = others.map(|record| record.info()).collect();
         let now = member.env().clock.monotonic();
         for slot in &slots {
-            note_slot(slot, now, &mut sessions);
+            add_slot_times(slot, now, &mut sessions);
         }
         sessions.sort_by_key(SessionInfo::order);
         let total = u64::try_from(sessions.len()).unwrap_or(u64::MAX);
@@ -176,14 +176,14 @@ impl SessionRecords {
     }
 
     /// Ends the statement, transaction or connection of a session. `None`: no such session.
-    pub async fn end(&self, number: u64) -> Option<Ended> {
+    pub async fn end(&self, number: u64) -> Option<EndedPart> {
         let record = self.open.lock().records.get(&number).and_then(Weak::upgrade)?;
         let ended = record.ask_to_end();
         drop(record);
         let ended = match tokio::time::timeout(limits::SESSION_END_MAX, ended).await {
             // An error means that the connection has already ended.
-            Ok(ended) => ended.unwrap_or(Ended::Connection),
-            Err(_) => Ended::Later,
+            Ok(ended) => ended.unwrap_or(EndedPart::Connection),
+            Err(_) => EndedPart::Later,
         };
         tracing::warn!(session = number, ?ended, "an operator ended a session");
         Some(ended)
@@ -192,7 +192,7 @@ impl SessionRecords {
 
 /// Adds to `sessions` how long each session has held `slot` or waited for it. `sessions` must be
 /// sorted by number.
-fn note_slot(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
+fn add_slot_times(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
     fn find(sessions: &mut [SessionInfo], number: u64) -> Option<&mut SessionInfo> {
         sessions.get_mut(sessions.binary_search_by_key(&number, |session| session.id).ok()?)
     }
@@ -218,7 +218,7 @@ impl SessionRecord {
         &self.account
     }
 
-    pub(crate) fn note_database(&self, name: &str) {
+    pub(crate) fn set_database(&self, name: &str) {
         name.clone_into(&mut self.state.lock().database);
     }
 
@@ -242,18 +242,18 @@ impl SessionRecord {
             state.since = self.clock.monotonic();
             let took = state.since.saturating_sub(began);
             let (database, statement) = (&state.database, &state.statement);
-            self.all.timing.note_statement(self.is_http, database, statement, took);
+            self.all.timing.observe_statement(self.is_http, database, statement, took);
         }
         state.transaction = in_transaction.then(|| state.transaction.unwrap_or(began));
         state.is_exempt &= in_transaction;
     }
 
     /// Records how long a request of the dqlite protocol took until its first answer.
-    pub(crate) fn note_request(&self, took: Duration) {
-        self.all.timing.note_request(took);
+    pub(crate) fn observe_request(&self, took: Duration) {
+        self.all.timing.observe_request(took);
     }
 
-    pub(crate) fn note_exempt(&self) {
+    pub(crate) fn mark_exempt(&self) {
         self.state.lock().is_exempt = true;
     }
 
@@ -285,13 +285,13 @@ impl SessionRecord {
         work.await
     }
 
-    /// Tells the waiting operators what has ended. After [`Ended::Connection`], the caller must
+    /// Tells the waiting operators what has ended. After [`EndedPart::Connection`], the caller must
     /// close the connection.
-    pub(crate) fn tell_operators(&self, has_rolled_back: bool, interrupted: bool) -> Ended {
+    pub(crate) fn notify_operators(&self, has_rolled_back: bool, interrupted: bool) -> EndedPart {
         let ended = match (has_rolled_back, interrupted) {
-            (true, _) => Ended::Transaction,
-            (false, true) => Ended::Statement,
-            (false, false) => Ended::Connection,
+            (true, _) => EndedPart::Transaction,
+            (false, true) => EndedPart::Statement,
+            (false, false) => EndedPart::Connection,
         };
         self.finish(false);
 
@@ -304,7 +304,7 @@ impl SessionRecord {
         ended
     }
 
-    fn ask_to_end(&self) -> oneshot::Receiver<Ended> {
+    fn ask_to_end(&self) -> oneshot::Receiver<EndedPart> {
         let (operator, ended) = oneshot::channel();
         let mut state = self.state.lock();
         state.asking.push(operator);

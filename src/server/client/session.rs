@@ -10,22 +10,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::access::{Denied, Need};
+use crate::access::{Denial, AccessNeed};
 use crate::member::database::Database;
-use crate::member::session::{Answer, Outlook, only_statement};
+use crate::member::session::{QueryAnswer, Lookahead, only_statement};
 use crate::member::{Failure, Session, lease_reads};
-use crate::server::admin::Operation;
+use crate::server::admin::AdminAction;
 use crate::sqlite::Retention;
-use crate::sqlite::connection::Described;
-use crate::sqlite::connection::foreign_keys::Actions;
-use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, Value};
+use crate::sqlite::connection::StatementInfo;
+use crate::sqlite::connection::foreign_keys::KeyActions;
+use crate::sqlite::{BatchStatement, Cancel, ExecSummary, RowSink, Value};
 use quire_base::sql::redact::redact;
 use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, phrases, sql};
 
 use super::admission::{Client, ClientError};
 use super::listing::without_request_ids;
-use super::records::{Ended, SessionRecord};
-use super::statistics::{Call, Sample, text_of_batch};
+use super::records::{EndedPart, SessionRecord};
+use super::statistics::{CountedCall, CallSample, text_of_batch};
 
 /// Reason in the client's errors after an operator has ended its session.
 pub(crate) const BY_OPERATOR: &str = "an operator ended it";
@@ -36,7 +36,7 @@ const LOGGED_BYTES_MAX: usize = 1000;
 /// The intended differences between protocols.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SessionOptions {
-    pub replica: Replica,
+    pub replica: ReplicaChoice,
     /// `None`: the level of the database.
     pub level: Option<Freshness>,
     /// Creates a missing database, if the client's role allows that.
@@ -51,7 +51,7 @@ pub(crate) struct SessionOptions {
 
 /// Copy of the database that a session uses.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Replica {
+pub(crate) enum ReplicaChoice {
     /// The leader's, for as long as its term lasts.
     #[default]
     Leader,
@@ -63,7 +63,7 @@ pub(crate) enum Replica {
 
 /// Request id that makes a statement run at most once.
 #[derive(Clone, Copy)]
-pub(crate) struct Once {
+pub(crate) struct ClientRequestId {
     pub id: RequestId,
     /// Age of the request, as the client says.
     pub age: Duration,
@@ -78,7 +78,7 @@ pub(crate) struct ClientSession {
     session: Session,
     client: Client,
     pub record: Arc<SessionRecord>,
-    pub replica: Replica,
+    pub replica: ReplicaChoice,
     /// Term in which this node led when the session began.
     term: Option<u64>,
     /// Set while the client has asked for a transaction that only reads.
@@ -92,7 +92,7 @@ pub(crate) struct ClientSession {
     /// of the last statement. Only later waiting counts against the limit for an idle transaction.
     waited: Duration,
     /// The last request, as the statistics know it.
-    call: Option<Call>,
+    call: Option<CountedCall>,
 }
 
 impl std::ops::Deref for ClientSession {
@@ -116,14 +116,14 @@ impl ClientSession {
         client.check_admitted(name.as_str())?;
         let member = client.member();
         let term = match replica {
-            Replica::Leader => Some(member.leading_term()?),
-            Replica::Any => member.leading_term().ok(),
-            Replica::ReadOnly => None,
+            ReplicaChoice::Leader => Some(member.leading_term()?),
+            ReplicaChoice::Any => member.leading_term().ok(),
+            ReplicaChoice::ReadOnly => None,
         };
 
         // Only the leader creates a missing database, and only for a client with that role.
         let is_new = creates && member.catalog().by_name(name).is_none();
-        let creation = is_new.then(|| Operation::create_database(name.as_str()));
+        let creation = is_new.then(|| AdminAction::create_database(name.as_str()));
         let database = if term.is_none() {
             let found = Box::pin(member.find_on_follower(name, level.unwrap_or_default())).await?;
             found.ok_or_else(|| Failure::NoDatabase(name.clone()))?
@@ -133,7 +133,7 @@ impl ClientSession {
         } else {
             member.open_existing(name).await?
         };
-        record.note_database(name.as_str());
+        record.set_database(name.as_str());
 
         // The session begins with the lowest permission. `check_role` sets the client's.
         let account = record.account().clone();
@@ -167,12 +167,12 @@ impl ClientSession {
 
     /// Applies the client's present role. Without any, fails and rolls the transaction back.
     #[inline]
-    pub(crate) fn check_role(&mut self) -> Result<(), Denied> {
+    pub(crate) fn check_role(&mut self) -> Result<(), Denial> {
         let generation = Some(self.client.context.access.generation());
         if self.rules != generation {
-            let role = self.client.check(Need::On(self.name().as_str(), Permission::Read));
+            let role = self.client.check(AccessNeed::On(self.name().as_str(), Permission::Read));
             let role = role.inspect_err(|_| self.roll_back("its user has lost access"))?;
-            let only_reads = self.is_read_only || self.replica == Replica::ReadOnly;
+            let only_reads = self.is_read_only || self.replica == ReplicaChoice::ReadOnly;
             let role_max = if only_reads { Permission::Read } else { self.role_max };
             self.session.set_permission(role.min(role_max));
             self.rules = generation;
@@ -195,7 +195,7 @@ impl ClientSession {
         let caller = self.client.caller.clone();
         let name = self.name().clone();
         async move {
-            let need = Need::On(name.as_str(), Permission::Read);
+            let need = AccessNeed::On(name.as_str(), Permission::Read);
             // The rules end only when the node stops, and the access with them.
             drop(rules.wait_for(|rules| rules.check(&caller, need).is_err()).await);
         }
@@ -222,7 +222,7 @@ impl ClientSession {
 
     /// True when the session needs the leader, and the term in which it began is over.
     pub(crate) fn has_lost_leader(&self) -> bool {
-        self.replica == Replica::Leader && self.client.member().leading_term().ok() != self.term
+        self.replica == ReplicaChoice::Leader && self.client.member().leading_term().ok() != self.term
     }
 
     // ---- statements
@@ -232,9 +232,9 @@ impl ClientSession {
         &mut self,
         sql: &str,
         params: impl Fn() -> Result<Vec<Value>, Failure>,
-        once: Option<Once>,
+        once: Option<ClientRequestId>,
         cancel: &Cancel,
-    ) -> Result<Ran, ClientError> {
+    ) -> Result<ExecSummary, ClientError> {
         let values = params()?;
         let began = self.before_statement(sql, once)?;
         let member = self.client.member().clone();
@@ -261,19 +261,19 @@ impl ClientSession {
         self.after_statement(sql, ran)
     }
 
-    /// Runs one statement. After [`Answer::More`], [`ClientSession::next_rows`] continues it.
+    /// Runs one statement. After [`QueryAnswer::More`], [`ClientSession::next_rows`] continues it.
     pub(crate) async fn query<S: RowSink + Send + 'static>(
         &mut self,
         sql: &str,
         params: Vec<Value>,
-        once: Option<Once>,
+        once: Option<ClientRequestId>,
         cancel: &Cancel,
         sink: S,
-    ) -> Result<Answer<S>, ClientError> {
+    ) -> Result<QueryAnswer<S>, ClientError> {
         let began = self.before_statement(sql, once)?;
         let filtered = without_request_ids(sql);
         let answer = self.session.query(&filtered, params, cancel, sink).await;
-        self.count_call(sql, began, answer.as_ref().map(|answer| answer.ran().rows));
+        self.count_call(sql, began, answer.as_ref().map(|answer| answer.summary().rows));
         self.after_statement(sql, answer)
     }
 
@@ -281,11 +281,11 @@ impl ClientSession {
         &mut self,
         cancel: &Cancel,
         sink: S,
-    ) -> Result<Answer<S>, ClientError> {
+    ) -> Result<QueryAnswer<S>, ClientError> {
         self.check_role()?;
         let began = self.now();
         let answer = self.session.next_rows(cancel, sink).await;
-        let sample = self.take_sample(began, answer.as_ref().map(|answer| answer.ran().rows));
+        let sample = self.take_sample(began, answer.as_ref().map(|answer| answer.summary().rows));
         if let Some(call) = &mut self.call {
             self.client.context.sessions.statistics.add_slice(call, sample);
         }
@@ -297,10 +297,10 @@ impl ClientSession {
         &mut self,
         statements: Vec<BatchStatement>,
         sql_at: impl Fn(usize) -> Option<&'a str>,
-        once: Option<Once>,
+        once: Option<ClientRequestId>,
         cancel: &Cancel,
         sink: S,
-    ) -> Result<Answer<S>, ClientError> {
+    ) -> Result<QueryAnswer<S>, ClientError> {
         let began = self.before_statement(sql_at(0).unwrap_or_default(), once)?;
         let script = text_of_batch(&statements);
         let answer = self.session.batch(statements, cancel, sink).await;
@@ -310,7 +310,7 @@ impl ClientSession {
     }
 
     /// Describes the first statement of `sql`, and returns its length.
-    pub(crate) async fn describe(&mut self, sql: &str) -> Result<(Described, usize), ClientError> {
+    pub(crate) async fn describe(&mut self, sql: &str) -> Result<(StatementInfo, usize), ClientError> {
         self.check_role()?;
         self.follow_level_of_database();
         let is_plain = self.is_plain();
@@ -325,7 +325,7 @@ impl ClientSession {
         &mut self,
         sql: &str,
         sink: S,
-    ) -> Result<(Described, S), ClientError> {
+    ) -> Result<(StatementInfo, S), ClientError> {
         self.check_role()?;
         self.follow_level_of_database();
         let described = self.session.describe_columns(sql, sink).await;
@@ -342,7 +342,7 @@ impl ClientSession {
     }
 
     /// Returns the time at which the statement begins.
-    fn before_statement(&mut self, sql: &str, once: Option<Once>) -> Result<Duration, ClientError> {
+    fn before_statement(&mut self, sql: &str, once: Option<ClientRequestId>) -> Result<Duration, ClientError> {
         self.check_role()?;
         self.check_gate()?;
         self.roll_back_if_overdue();
@@ -359,8 +359,8 @@ impl ClientSession {
         self.call = self.client.context.sessions.statistics.count(self.database_id(), sql, &sample);
     }
 
-    fn take_sample(&mut self, began: Duration, returned: Result<u64, &Failure>) -> Sample {
-        Sample {
+    fn take_sample(&mut self, began: Duration, returned: Result<u64, &Failure>) -> CallSample {
+        CallSample {
             time: self.now().saturating_sub(began),
             rows_returned: returned.unwrap_or(0),
             has_failed: returned.is_err(),
@@ -382,8 +382,8 @@ impl ClientSession {
         }
     }
 
-    fn set_request_id(&mut self, once: Option<Once>) {
-        let Some(Once { id, age, sent_after, position, retention }) = once else { return };
+    fn set_request_id(&mut self, once: Option<ClientRequestId>) {
+        let Some(ClientRequestId { id, age, sent_after, position, retention }) = once else { return };
         let since = |sent| self.now().saturating_sub(sent);
         let age = age.saturating_add(sent_after.map_or(Duration::ZERO, since));
         self.session.set_request_within(id, age, position, retention);
@@ -437,16 +437,16 @@ impl ClientSession {
 
     /// Carries out an operator's request to end the session, between two statements. `interrupted`
     /// is true if that request came while the last statement ran.
-    pub(crate) fn end_for_operator(&mut self, interrupted: bool) -> Ended {
+    pub(crate) fn end_for_operator(&mut self, interrupted: bool) -> EndedPart {
         let has_rolled_back = self.session.expire(BY_OPERATOR)
             || interrupted && self.session.explain_interrupt(BY_OPERATOR);
-        self.record.tell_operators(has_rolled_back, interrupted)
+        self.record.notify_operators(has_rolled_back, interrupted)
     }
 
     /// Lifts the time limits of the open transaction, if the client may migrate the schema.
     pub(crate) fn exempt_transaction(&mut self) {
         if self.session.exempt_transaction() {
-            self.record.note_exempt();
+            self.record.mark_exempt();
         }
     }
 
@@ -462,8 +462,8 @@ impl ClientSession {
 
     // ---- as in `Session`
 
-    pub(crate) fn set_outlook(&mut self, outlook: Outlook) {
-        self.session.set_outlook(outlook);
+    pub(crate) fn set_lookahead(&mut self, lookahead: Lookahead) {
+        self.session.set_lookahead(lookahead);
     }
 
     pub(crate) fn hold_answers(&mut self) {
@@ -483,7 +483,7 @@ impl ClientSession {
         self.session.set_level(level);
     }
 
-    pub(crate) fn set_key_actions(&mut self, actions: Actions) {
+    pub(crate) fn set_key_actions(&mut self, actions: KeyActions) {
         self.session.set_key_actions(actions);
     }
 
@@ -495,12 +495,12 @@ impl ClientSession {
         self.session.set_outcome(outcome)
     }
 
-    pub(crate) fn identify_transaction(&mut self, once: Once, outcome: &[u8]) {
+    pub(crate) fn identify_transaction(&mut self, once: ClientRequestId, outcome: &[u8]) {
         self.set_request_id(Some(once));
         self.session.identify_transaction(outcome);
     }
 
-    pub(crate) fn count_stored(&mut self, sql: &str, ran: Ran) {
+    pub(crate) fn count_stored(&mut self, sql: &str, ran: ExecSummary) {
         self.session.count_stored(sql, ran);
     }
 

@@ -10,16 +10,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::member::session::{Usage, shape_of};
+use crate::member::session::{StatementCost, shape_of};
 use crate::sqlite::BatchStatement;
 use quire_base::sql::redact::redact;
 use quire_base::{Clock, DatabaseId};
-use quire_cli::api::answers::Totals;
+use quire_cli::api::answers::StatementTotals;
 
 /// Limit of the statements of all databases together.
 const STATEMENTS_MAX: usize = 2000;
 
-/// Limit of [`Table::by_shape`].
+/// Limit of [`TotalsTable::by_shape`].
 const SHAPES_MAX: usize = 4 * STATEMENTS_MAX;
 
 /// Only this much of a text tells it from others.
@@ -35,22 +35,22 @@ type Key = (DatabaseId, u64);
 
 /// One request, or one more slice of its rows.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Sample {
+pub(super) struct CallSample {
     pub time: Duration,
     pub rows_returned: u64,
     pub has_failed: bool,
-    pub usage: Usage,
+    pub usage: StatementCost,
 }
 
 /// A call that is counted. Its later slices are added to the same totals.
 #[derive(Clone, Copy)]
-pub(super) struct Call {
+pub(super) struct CountedCall {
     key: Key,
     has_scanned: bool,
 }
 
-impl Sample {
-    fn add_to(&self, totals: &mut Totals) {
+impl CallSample {
+    fn add_to(&self, totals: &mut StatementTotals) {
         totals.errors += u64::from(self.has_failed);
         totals.time += self.time;
         totals.rows_returned += self.rows_returned;
@@ -65,20 +65,20 @@ impl Sample {
 }
 
 #[derive(Default)]
-struct Table {
+struct TotalsTable {
     /// By the hash of the text without its values.
-    totals: BTreeMap<Key, Totals>,
+    totals: BTreeMap<Key, StatementTotals>,
     /// The key of `totals` for each known [shape](shape_of). A shape is much cheaper to compute.
     by_shape: BTreeMap<Key, Key>,
 }
 
-impl Table {
+impl TotalsTable {
     /// Returns `None` if the key has no totals.
-    fn count(&mut self, key: Key, sample: &Sample) -> Option<Call> {
+    fn count(&mut self, key: Key, sample: &CallSample) -> Option<CountedCall> {
         let totals = self.totals.get_mut(&key)?;
         totals.calls += 1;
         sample.add_to(totals);
-        Some(Call { key, has_scanned: sample.usage.has_scanned })
+        Some(CountedCall { key, has_scanned: sample.usage.has_scanned })
     }
 
     /// Forgets the quarter of the statements that has taken the least time.
@@ -91,17 +91,17 @@ impl Table {
     }
 }
 
-pub(crate) struct Statistics {
-    table: Mutex<Table>,
+pub(crate) struct StatementStatistics {
+    table: Mutex<TotalsTable>,
     clock: Arc<dyn Clock>,
 }
 
-impl Statistics {
-    pub(super) fn new(clock: Arc<dyn Clock>) -> Statistics {
-        Statistics { table: Mutex::default(), clock }
+impl StatementStatistics {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> StatementStatistics {
+        StatementStatistics { table: Mutex::default(), clock }
     }
 
-    pub(super) fn count(&self, database: DatabaseId, sql: &str, sample: &Sample) -> Option<Call> {
+    pub(super) fn count(&self, database: DatabaseId, sql: &str, sample: &CallSample) -> Option<CountedCall> {
         let sql = &sql[..sql.floor_char_boundary(READ_BYTES_MAX)];
         let shape = (database, shape_of(sql));
         let known = {
@@ -112,7 +112,7 @@ impl Statistics {
     }
 
     #[cold]
-    fn count_new_shape(&self, shape: Key, text: &str, sample: &Sample) -> Option<Call> {
+    fn count_new_shape(&self, shape: Key, text: &str, sample: &CallSample) -> Option<CountedCall> {
         // A client asks for its counters with an empty text.
         if text.is_empty() {
             return None;
@@ -137,12 +137,12 @@ impl Statistics {
                 table.make_room();
             }
             let since = self.clock.unix().as_secs();
-            table.totals.insert(key, Totals { statement: shown(text), since, ..Totals::default() });
+            table.totals.insert(key, StatementTotals { statement: shown(text), since, ..StatementTotals::default() });
         }
         table.count(key, sample)
     }
 
-    pub(super) fn add_slice(&self, call: &mut Call, mut sample: Sample) {
+    pub(super) fn add_slice(&self, call: &mut CountedCall, mut sample: CallSample) {
         sample.usage.has_scanned &= !call.has_scanned;
         call.has_scanned |= sample.usage.has_scanned;
         if let Some(totals) = self.table.lock().totals.get_mut(&call.key) {
@@ -151,9 +151,9 @@ impl Statistics {
     }
 
     /// Returns the statements of a database, first those that have taken the most time.
-    pub(crate) fn list(&self, database: DatabaseId) -> Vec<Totals> {
+    pub(crate) fn list(&self, database: DatabaseId) -> Vec<StatementTotals> {
         let keys = (database, 0)..=(database, u64::MAX);
-        let mut all: Vec<Totals> =
+        let mut all: Vec<StatementTotals> =
             self.table.lock().totals.range(keys).map(|(_, totals)| totals.clone()).collect();
         all.sort_by_key(|totals| std::cmp::Reverse(totals.time));
         all
@@ -164,7 +164,7 @@ impl Statistics {
     }
 }
 
-/// Returns a batch as a script, as far as [`Statistics::count`] reads it.
+/// Returns a batch as a script, as far as [`StatementStatistics::count`] reads it.
 pub(super) fn text_of_batch(statements: &[BatchStatement]) -> String {
     let mut script = String::new();
     for same in statements.chunk_by(|one, next| one.sql == next.sql) {
@@ -208,11 +208,11 @@ mod tests {
     /// A program makes up a new name in each query.
     #[test]
     fn a_flood_of_texts_is_bounded_and_leaves_the_costly_ones() {
-        let statistics = Statistics::new(Arc::new(Stopped));
-        let slow = Sample { time: Duration::from_secs(1), ..Sample::default() };
+        let statistics = StatementStatistics::new(Arc::new(Stopped));
+        let slow = CallSample { time: Duration::from_secs(1), ..CallSample::default() };
         statistics.count(1, &format!("SELECT {} FROM t", "é".repeat(2000)), &slow);
         for number in 0..SHAPES_MAX + 10 {
-            statistics.count(2, &format!("SELECT c{number}"), &Sample::default());
+            statistics.count(2, &format!("SELECT c{number}"), &CallSample::default());
         }
 
         let [kept] = &statistics.list(1)[..] else { panic!("the costly statement is gone") };

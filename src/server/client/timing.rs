@@ -22,7 +22,7 @@ const SLOW_MAX: usize = 50;
 /// Limit of the lines in one second. While a cluster has no leader, all statements are slow.
 const LINES_MAX: usize = 10;
 
-pub(crate) struct Timing {
+pub(crate) struct StatementTimer {
     /// By protocol (binary, HTTP), and by kind (read, write, schema).
     statements: [[Histogram; 3]; 2],
     requests: Histogram,
@@ -33,13 +33,13 @@ pub(crate) struct Timing {
     clock: Arc<dyn Clock>,
 }
 
-impl Timing {
-    pub(crate) fn new(member: &Member, slow_after: Option<Duration>) -> Timing {
+impl StatementTimer {
+    pub(crate) fn new(member: &Member, slow_after: Option<Duration>) -> StatementTimer {
         let metrics = member.metrics();
         let of = |protocol, kind| {
             series(&metrics.statement_duration_seconds, &[("door", protocol), ("kind", kind)])
         };
-        Timing {
+        StatementTimer {
             statements: ["binary", "http"]
                 .map(|protocol| ["read", "write", "schema"].map(|kind| of(protocol, kind))),
             requests: series(
@@ -53,11 +53,11 @@ impl Timing {
         }
     }
 
-    pub(crate) fn note_request(&self, took: Duration) {
+    pub(crate) fn observe_request(&self, took: Duration) {
         self.requests.observe(took.as_secs_f64());
     }
 
-    pub(crate) fn note_statement(&self, is_http: bool, database: &str, text: &str, took: Duration) {
+    pub(crate) fn observe_statement(&self, is_http: bool, database: &str, text: &str, took: Duration) {
         let sql = SqlText::new(text);
         let kind = match sql.verb {
             // The node describes its own long requests in brackets, as in "(an import)".
@@ -69,11 +69,11 @@ impl Timing {
         };
         self.statements[usize::from(is_http)][kind].observe(took.as_secs_f64());
         if self.slow_after.is_some_and(|limit| took >= limit) {
-            self.note_slow(database, text, took);
+            self.log_slow(database, text, took);
         }
     }
 
-    fn note_slow(&self, database: &str, text: &str, took: Duration) {
+    fn log_slow(&self, database: &str, text: &str, took: Duration) {
         self.slow_count.inc();
         let statement = redact(text);
         let (at, seconds) = (self.clock.unix().as_secs(), took.as_millis() as f64 / 1000.0);

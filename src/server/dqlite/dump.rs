@@ -16,9 +16,9 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::member::{Failure, Member};
-use crate::server::admin::Operation;
+use crate::server::admin::AdminAction;
 use quire_base::{DatabaseName, limits};
 use quire_client::wire::code;
 use quire_client::wire::files::{FILES_BYTES_MAX, put_file_head, put_files_head};
@@ -26,25 +26,25 @@ use quire_store::pages::{PageNo, Snapshot, Store};
 
 use super::refusal::Refusal;
 
-pub(super) struct Dumping {
+pub(super) struct DumpStream {
     pub snapshot: Arc<Snapshot>,
     /// Name in the answer. The database may be renamed while it is sent.
     name: DatabaseName,
     next: PageNo,
 }
 
-impl Dumping {
+impl DumpStream {
     /// Begins a dump, and returns the start of the answer, up to the first page.
-    pub(super) fn begin(store: &Arc<Store>) -> Result<(Dumping, BytesMut), Refusal> {
+    pub(super) fn begin(store: &Arc<Store>) -> Result<(DumpStream, BytesMut), Refusal> {
         let snapshot = Arc::new(store.snapshot_applied().map_err(Failure::from)?);
         let name = store.name();
         let head = head(&name, snapshot.point().page_count, store.page_size())?;
-        Ok((Dumping { snapshot, name, next: 1 }, head))
+        Ok((DumpStream { snapshot, name, next: 1 }, head))
     }
 
     /// Returns the role that the client needs until the dump has ended.
-    pub(super) fn need(&self) -> Need<'_> {
-        Operation::copy_database(self.name.as_str()).need
+    pub(super) fn need(&self) -> AccessNeed<'_> {
+        AdminAction::copy_database(self.name.as_str()).need
     }
 
     /// Returns the next piece of the answer, and true if that piece is the last.

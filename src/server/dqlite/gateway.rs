@@ -23,15 +23,15 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::member::gate_commits;
-use crate::server::client::records::{Ended, SessionRecord};
+use crate::server::client::records::{EndedPart, SessionRecord};
 use crate::server::client::{Client, Protocol, memory};
 use crate::server::context::ConnectionContext;
-use crate::server::net::accepted::Accepted;
+use crate::server::net::accepted::NewConnection;
 use crate::server::net::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream};
 use crate::sqlite::Cancel;
 use quire_base::limits;
-use quire_base::memory::{Exhausted, Held};
-use quire_base::threads::note_blocking;
+use quire_base::memory::{MemoryExhausted, Reservation};
+use quire_base::threads::check_may_block;
 use quire_client::Polling;
 use quire_client::wire::{
     Frame, FrameDecoder, Handshake, Header, Request, Response, WireError, code, request,
@@ -39,16 +39,16 @@ use quire_client::wire::{
 
 use super::cores::avoid_senders_core;
 use super::peek::Peek;
-use super::request::{DqliteConnection, Progress};
+use super::request::{DqliteConnection, SendState};
 
-struct Socket {
+struct FrameSocket {
     stream: WatchedStream,
     decoder: FrameDecoder,
     peek: Peek,
     ahead: VecDeque<Frame>,
     /// Frame after those in `ahead`, if it is above the size limit. The node does not read on
     /// until that frame has its answer.
-    too_long: Option<TooLong>,
+    too_long: Option<OversizedFrame>,
     /// Bytes of a refused frame that the node must still discard.
     skip_bytes: usize,
     ended: bool,
@@ -57,9 +57,9 @@ struct Socket {
     /// Size limit that the client has asked for, and gets once it has a role.
     wanted_bytes_max: Option<usize>,
     /// True when the client had a role after its last request.
-    is_known: bool,
+    has_role: bool,
     /// Memory of the received requests. It is charged to the connection's memory account.
-    held: Held,
+    held: Reservation,
     running_bytes: usize,
     /// Start of the current wait for memory.
     waits_since: Option<Instant>,
@@ -69,7 +69,7 @@ struct Socket {
 }
 
 #[derive(Clone, Copy)]
-struct TooLong {
+struct OversizedFrame {
     bytes: u64,
     bytes_max: u64,
 }
@@ -120,10 +120,10 @@ enum ConnectionEnd {
     /// An operator ended the session.
     ByOperator,
     /// The client has been told that its request is too long, and the node does not skip it.
-    TooLong(TooLong),
+    TooLong(OversizedFrame),
 }
 
-impl Socket {
+impl FrameSocket {
     /// Writes `bytes`. Fails when the client reads nothing for `stall_max`.
     async fn send(&mut self, mut bytes: &[u8], stall_max: Duration) -> io::Result<()> {
         let stalled = |_| {
@@ -184,7 +184,7 @@ impl Socket {
     }
 
     /// Charges the memory of the next read to the connection's account, before the read.
-    fn take_memory(&mut self) -> Result<(), Exhausted> {
+    fn take_memory(&mut self) -> Result<(), MemoryExhausted> {
         let ahead: usize = self.ahead.iter().map(frame_bytes).sum();
         let bytes = self.decoder.next_capacity() + self.running_bytes + ahead;
         self.held.resize_arriving(memory::request_charge(bytes).unwrap_or(0))
@@ -214,7 +214,7 @@ impl Socket {
             (self.skip_bytes, self.frame_timer) = (self.skip_bytes - here, None);
         }
         while self.ahead.len() < limits::REQUESTS_AHEAD_MAX {
-            if let Some(bytes_max) = self.wanted_bytes_max.take_if(|_| self.is_known) {
+            if let Some(bytes_max) = self.wanted_bytes_max.take_if(|_| self.has_role) {
                 self.decoder.set_frame_bytes_max(bytes_max);
             }
             match self.decoder.next_frame() {
@@ -235,7 +235,7 @@ impl Socket {
                 }
                 Ok(None) => break,
                 Err(WireError::TooLong { bytes, bytes_max }) => {
-                    self.too_long = Some(TooLong { bytes, bytes_max });
+                    self.too_long = Some(OversizedFrame { bytes, bytes_max });
                     break;
                 }
                 Err(error) => return Err(io::Error::new(io::ErrorKind::InvalidData, error)),
@@ -258,18 +258,18 @@ fn frame_bytes(frame: &Frame) -> usize {
 /// Serves one client until it leaves or breaks the protocol, or the node stops. Holds `serving`
 /// until then, so that a stopping listener can wait for this client.
 pub(crate) async fn serve(
-    accepted: Accepted,
+    accepted: NewConnection,
     handshake: Handshake,
     context: Arc<ConnectionContext>,
     stopping: watch::Receiver<bool>,
     serving: mpsc::Sender<()>,
 ) {
-    let Accepted { stream, permit, caller, origin } = accepted;
+    let NewConnection { stream, permit, caller, origin } = accepted;
     let client = Client { context: context.clone(), caller, origin, protocol: Protocol::Dqlite };
     let record = client.register();
     let state = permit.state().clone();
     let client = DqliteConnection::new(client, handshake, permit, record.clone());
-    let socket = Socket {
+    let socket = FrameSocket {
         stream,
         decoder: FrameDecoder::new(limits::FRAME_BYTES_BEFORE_OPEN_MAX),
         peek: Peek::default(),
@@ -279,7 +279,7 @@ pub(crate) async fn serve(
         ended: false,
         frame_bytes_max: context.frame_bytes_max,
         wanted_bytes_max: None,
-        is_known: client.is_known(),
+        has_role: client.has_role(),
         held: record.account().hold_nothing(),
         running_bytes: 0,
         waits_since: None,
@@ -289,7 +289,7 @@ pub(crate) async fn serve(
     };
 
     // The consensus thread answers no request of an unauthenticated client.
-    let requests_max = if socket.is_known { REQUESTS_BEFORE_MOVE_MAX } else { 0 };
+    let requests_max = if socket.has_role { REQUESTS_BEFORE_MOVE_MAX } else { 0 };
     let requests_max = context.clients.as_ref().map(|_| requests_max);
     let mut gateway = Gateway { socket, client, record };
     let ended = gateway.answer_requests(stopping.clone(), requests_max).await;
@@ -300,7 +300,7 @@ pub(crate) async fn serve(
         let _serving = serving;
         if let Err(error) = gateway.socket.stream.move_here() {
             let why = format!("it could not move to the clients' threads: {error}");
-            return context.closings.note(why);
+            return context.closings.record(why);
         }
         let ended = gateway.answer_requests(stopping, None).await;
         gateway.close(ended, &context).await;
@@ -308,7 +308,7 @@ pub(crate) async fn serve(
 }
 
 struct Gateway {
-    socket: Socket,
+    socket: FrameSocket,
     client: DqliteConnection,
     record: Arc<SessionRecord>,
 }
@@ -336,16 +336,16 @@ impl Gateway {
         let mut interrupted = false;
         loop {
             if self.client.has_database() {
-                note_blocking();
+                check_may_block();
             }
 
             if self.record.is_asked_to_end() {
                 let interrupted = std::mem::take(&mut interrupted);
                 let ended = match self.client.session() {
                     Some(session) => session.end_for_operator(interrupted),
-                    None => self.record.tell_operators(false, interrupted),
+                    None => self.record.notify_operators(false, interrupted),
                 };
-                if ended == Ended::Connection {
+                if ended == EndedPart::Connection {
                     return Ok(ConnectionEnd::ByOperator);
                 }
             }
@@ -394,7 +394,7 @@ impl Gateway {
                 tokio::select! {
                     biased;
                     read = self.socket.read_more() => read?,
-                    () = stopped_and_quiet(&mut stop) => return Ok(ConnectionEnd::Stopping),
+                    () = stopped_and_idle(&mut stop) => return Ok(ConnectionEnd::Stopping),
                     Some(()) = idle => {}
                     () = self.record.asked_to_end(), if may_close => {}
                     () = permit.closed(), if may_close => return Ok(ConnectionEnd::Evicted),
@@ -404,7 +404,7 @@ impl Gateway {
 
             self.socket.running_bytes = frame_bytes(&frame);
             if let Some(member) = self.client.member_if_gate() {
-                Box::pin(gate_commits::run_and_note(&member, self.answer(frame))).await?;
+                Box::pin(gate_commits::run_and_record(&member, self.answer(frame))).await?;
             } else {
                 tokio::select! {
                     biased;
@@ -426,7 +426,7 @@ impl Gateway {
     /// Answers a request that is above the size limit. Returns true if the connection goes on: the
     /// node then skips the request. So an open transaction continues, as after any other failed
     /// statement.
-    async fn answer_too_long(&mut self, TooLong { bytes, bytes_max }: TooLong) -> io::Result<bool> {
+    async fn answer_too_long(&mut self, OversizedFrame { bytes, bytes_max }: OversizedFrame) -> io::Result<bool> {
         self.socket.peek.is_wanted = false;
         self.socket.peek.take(&self.socket.stream)?;
         let (is_raised, mut out) =
@@ -455,17 +455,17 @@ impl Gateway {
             run_while_reading(&mut self.socket, &self.record, &cancel, first).await?
         };
         // The client may send a large request as soon as it has this answer.
-        self.socket.is_known = self.socket.is_known || self.client.is_known();
-        while let Progress::Part = progress {
+        self.socket.has_role = self.socket.has_role || self.client.has_role();
+        while let SendState::Part = progress {
             self.send_part(&cancel, &out).await?;
             out.clear();
             let more = pin!(self.client.answer_more(&cancel, &mut out));
             progress = run_while_reading(&mut self.socket, &self.record, &cancel, more).await?;
         }
-        if let Progress::Failed(error) = progress {
+        if let SendState::Failed(error) = progress {
             return Err(error);
         }
-        if let Progress::All = progress {
+        if let SendState::All = progress {
             self.send_part(&cancel, &out).await?;
             // After a read-only query, the next request is probably another such query. So the next
             // read of the socket only peeks (see `peek.rs`).
@@ -514,28 +514,28 @@ impl Gateway {
                 let why = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
                 socket.send_last(&why, limits::SHUTDOWN_CLOSE_MAX).await;
             }
-            Ok(ConnectionEnd::Evicted) => context.closings.note(CLOSED_FOR_ANOTHER),
+            Ok(ConnectionEnd::Evicted) => context.closings.record(CLOSED_FOR_ANOTHER),
             // The client has no database.
-            Ok(ConnectionEnd::Refused) => let_read(socket).await,
-            Ok(ConnectionEnd::TooLong(TooLong { bytes, bytes_max })) => {
+            Ok(ConnectionEnd::Refused) => linger_close(socket).await,
+            Ok(ConnectionEnd::TooLong(OversizedFrame { bytes, bytes_max })) => {
                 let error = WireError::TooLong { bytes, bytes_max };
-                context.closings.note(format!("a client broke the protocol: {error}"));
+                context.closings.record(format!("a client broke the protocol: {error}"));
                 client.close();
-                let_read(socket).await;
+                linger_close(socket).await;
             }
             Err(error) => match error.kind() {
                 io::ErrorKind::OutOfMemory => {
-                    let why = client.refuse_arriving(&error.to_string());
+                    let why = client.refuse_for_memory(&error.to_string());
                     client.close();
                     if socket.send_last(&why, limits::REFUSAL_READ_MAX).await {
-                        let_read(socket).await;
+                        linger_close(socket).await;
                     }
-                    context.closings.note(format!("no memory for a request: {error}"));
+                    context.closings.record(format!("no memory for a request: {error}"));
                 }
                 io::ErrorKind::InvalidData => {
-                    context.closings.note(format!("a client broke the protocol: {error}"));
+                    context.closings.record(format!("a client broke the protocol: {error}"));
                 }
-                io::ErrorKind::TimedOut => context.closings.note(error.to_string()),
+                io::ErrorKind::TimedOut => context.closings.record(error.to_string()),
                 _ => tracing::debug!(%error, "a client's connection ended"),
             },
         }
@@ -543,28 +543,28 @@ impl Gateway {
 }
 
 /// Frees the memory of a refused client, and lets it read why it was refused.
-async fn let_read(socket: Socket) {
-    let Socket { mut stream, permit, held, decoder, ahead, .. } = socket;
+async fn linger_close(socket: FrameSocket) {
+    let FrameSocket { mut stream, permit, held, decoder, ahead, .. } = socket;
     drop((decoder, ahead, held));
     permit.keep(false);
     tokio::select! {
         biased;
-        () = stream.let_read() => {}
+        () = stream.linger_close() => {}
         () = permit.closed() => {}
     }
 }
 
 /// Waits until the node stops and the client has been idle for a moment. After the stop signal,
 /// `stop` is an ended stream, so later calls only sleep.
-async fn stopped_and_quiet(stop: &mut (impl Stream + Unpin)) {
+async fn stopped_and_idle(stop: &mut (impl Stream + Unpin)) {
     stop.next().await;
-    tokio::time::sleep(limits::SHUTDOWN_QUIET).await;
+    tokio::time::sleep(limits::SHUTDOWN_IDLE).await;
 }
 
 /// Runs `work` and keeps reading the socket until it is done. An Interrupt, the end of the
 /// connection, or an operator cancels the work. It is pinned because it is too large to move.
 async fn run_while_reading<T>(
-    socket: &mut Socket,
+    socket: &mut FrameSocket,
     record: &SessionRecord,
     cancel: &Cancel,
     work: Pin<&mut impl Future<Output = T>>,

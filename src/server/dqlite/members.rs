@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::member::Member;
 use crate::raft::ChangeFailure;
-use crate::raft::names::{LOOKUP_MAX, Lookup as _, SystemLookup};
+use crate::raft::names::{LOOKUP_MAX, NameService as _, SystemNameService};
 use crate::server::context::ConnectionContext;
 use quire_base::{Role, address};
 use quire_client::wire::{Request, Text, code};
@@ -69,7 +69,7 @@ async fn check_address<'a>(member: &Member, address: &'a Text) -> Result<&'a str
         // Bypass the cache of names, because the operator may just have corrected the DNS entry.
         // The cache is filled meanwhile, so that the node can connect once it has the member.
         let (asked, ()) = tokio::join!(
-            tokio::time::timeout(LOOKUP_MAX, SystemLookup.look_up(address)),
+            tokio::time::timeout(LOOKUP_MAX, SystemNameService.look_up(address)),
             member.network().identity().wait_for_name(address),
         );
         if !matches!(asked, Ok(Ok(found)) if !found.is_empty()) {

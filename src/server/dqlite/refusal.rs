@@ -1,6 +1,6 @@
 //! Error answer to a request: the code and the text that the client gets.
 
-use crate::access::Denied;
+use crate::access::Denial;
 use crate::member::Failure;
 use crate::server::client::ClientError;
 use quire_client::wire::code;
@@ -25,7 +25,7 @@ impl<E: Into<ClientError>> From<E> for Refusal {
         let error = error.into();
         let code = match &error {
             // This code makes clients look for another member.
-            ClientError::NotServing(_) | ClientError::Denied(Denied::Outdated) => code::NOT_LEADER,
+            ClientError::NotServing(_) | ClientError::Denied(Denial::Outdated) => code::NOT_LEADER,
             ClientError::Denied(_) => code::AUTH,
             ClientError::TooManyClients(_) => code::CANTOPEN,
             ClientError::Failed(failure) => code_of(failure),

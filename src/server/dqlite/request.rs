@@ -21,26 +21,26 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 
-use crate::member::supervisors::Pieces;
+use crate::member::supervisors::PartialCommit;
 use crate::server::client::records::SessionRecord;
-use crate::server::client::{BY_OPERATOR, Client, ClientSession, Once, Replica, SessionOptions};
-use crate::server::net::accepted::Counted;
+use crate::server::client::{BY_OPERATOR, Client, ClientSession, ClientRequestId, ReplicaChoice, SessionOptions};
+use crate::server::net::accepted::GaugeGuard;
 use crate::server::net::sockets::ConnectionPermit;
 use crate::sqlite::{Cancel, Retention};
 use quire_backup::owner::cluster_name;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 use quire_base::sql::is_read_only;
 use quire_base::{Freshness, ReadLevel, RequestId};
-use quire_client::wire::error::Answer;
+use quire_client::wire::error::ErrorReaction;
 use quire_client::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
 use quire_client::wire::{self, Handshake, Request, Response, Text, WireError, code};
 
 use self::deletion::Deletion;
-use super::dump::Dumping;
+use super::dump::DumpStream;
 use super::members;
 use super::refusal::Refusal;
 use super::sink::RowsSink;
-use super::statements::Statements;
+use super::statements::PreparedTexts;
 
 /// Heartbeat timeout in the answer to the Client request, as in dqlite. It is not enforced.
 const HEARTBEAT_TIMEOUT_MS: u64 = 15_000;
@@ -55,7 +55,7 @@ const HELLO_COLUMNS: u64 = 16;
 const DATABASE_ID: u64 = 0;
 
 /// Progress of an answer.
-pub(crate) enum Progress {
+pub(crate) enum SendState {
     All,
     /// A part is written, and [`DqliteConnection::answer_more`] writes the next one.
     Part,
@@ -67,21 +67,21 @@ pub(crate) enum Progress {
 }
 
 /// Source of the remaining messages of an answer.
-enum More {
+enum AnswerRest {
     Rows(Box<RowsSink>),
-    Dump(Dumping),
+    Dump(DumpStream),
 }
 
-struct Open {
+struct OpenedDatabase {
     session: ClientSession,
-    statements: Statements,
+    statements: PreparedTexts,
     deletion: Deletion,
     _permit: Option<ConnectionPermit>,
 }
 
 pub(crate) struct DqliteConnection {
     client: Client,
-    _counted: Counted,
+    _counted: GaugeGuard,
     record: Arc<SessionRecord>,
     socket: ConnectionPermit,
     /// Set when Open was refused because of a limit on clients or file descriptors. The gateway
@@ -103,13 +103,13 @@ pub(crate) struct DqliteConnection {
     /// True if this node named itself in its last answer to a Leader request on this connection.
     named_itself: bool,
     /// Memory that is charged to the client for the answer that is being sent.
-    sending: Option<Held>,
-    open: Option<Box<Open>>,
-    more: Option<More>,
+    sending: Option<Reservation>,
+    open: Option<Box<OpenedDatabase>>,
+    more: Option<AnswerRest>,
     /// The unfinished commit of a supervisor (`quire run`).
-    pieces: Option<Box<Pieces>>,
+    pieces: Option<Box<PartialCommit>>,
     /// Request id for the next statement, so that it runs at most once.
-    once: Option<Once>,
+    once: Option<ClientRequestId>,
     /// Time of the last answer, or of the connection's start, on the monotonic clock. The node
     /// assumes that the next request was sent after this time. That gives an upper bound for the
     /// time that the request spent in transit.
@@ -124,7 +124,7 @@ impl DqliteConnection {
         record: Arc<SessionRecord>,
     ) -> DqliteConnection {
         DqliteConnection {
-            _counted: Counted::connection(client.member(), "binary"),
+            _counted: GaugeGuard::connection(client.member(), "binary"),
             answered: client.member().env().clock.monotonic(),
             client,
             record,
@@ -183,14 +183,14 @@ impl DqliteConnection {
         request: Result<Request, WireError>,
         cancel: &Cancel,
         out: &mut BytesMut,
-    ) -> Progress {
+    ) -> SendState {
         self.sending = None;
-        self.note_python_transaction();
+        self.track_python_transaction();
         let request = match request {
             Ok(request) => request,
             Err(error) => match error.answer() {
-                Answer::Close => return Progress::Failed(io::Error::new(InvalidData, error)),
-                Answer::Failure { code, text } => {
+                ErrorReaction::Close => return SendState::Failed(io::Error::new(InvalidData, error)),
+                ErrorReaction::Failure { code, text } => {
                     self.once = None;
                     return self.refuse(Refusal::new(code, text), out);
                 }
@@ -200,8 +200,8 @@ impl DqliteConnection {
         let served = self.serve(request, cancel, out).await;
         let progress = served.unwrap_or_else(|refusal| self.refuse(refusal, out));
         self.answered = self.client.member().env().clock.monotonic();
-        self.record.note_request(self.answered.saturating_sub(began));
-        self.note_end(progress)
+        self.record.observe_request(self.answered.saturating_sub(began));
+        self.finish_request(progress)
     }
 
     async fn serve(
@@ -209,7 +209,7 @@ impl DqliteConnection {
         request: Request,
         cancel: &Cancel,
         out: &mut BytesMut,
-    ) -> Result<Progress, Refusal> {
+    ) -> Result<SendState, Refusal> {
         if self.is_hosted() {
             self.check_only_cluster().await?;
         }
@@ -287,7 +287,7 @@ impl DqliteConnection {
                 let (id, age) = (RequestId(id), Duration::from_millis(age_ms));
                 let sent_after = Some(self.answered);
                 let retention = Retention::default();
-                self.once = Some(Once { id, age, sent_after, position: None, retention });
+                self.once = Some(ClientRequestId { id, age, sent_after, position: None, retention });
                 Response::Empty
             }
             Request::Outcome { outcome, .. } => {
@@ -306,13 +306,13 @@ impl DqliteConnection {
             Request::EndSession { id } => self.end_session(id).await?,
         };
         put(out, &response);
-        Ok(Progress::All)
+        Ok(SendState::All)
     }
 
     fn hello(&mut self, version: u64, flags: u64) -> Response {
         let has = |flag| flags & flag != 0;
         self.options.replica =
-            if has(HELLO_FOLLOWER_READS) { Replica::Any } else { Replica::Leader };
+            if has(HELLO_FOLLOWER_READS) { ReplicaChoice::Any } else { ReplicaChoice::Leader };
         self.options.creates = !has(HELLO_NO_CREATE);
         self.wants_types = has(HELLO_DECLARED_TYPES);
         self.takes_columns = has(HELLO_COLUMNS);
@@ -340,23 +340,23 @@ impl DqliteConnection {
     }
 
     /// Writes the next part of an answer.
-    pub(crate) async fn answer_more(&mut self, cancel: &Cancel, out: &mut BytesMut) -> Progress {
-        let progress = self.write_next(cancel, out).await.unwrap_or_else(Progress::Failed);
-        self.note_end(progress)
+    pub(crate) async fn answer_more(&mut self, cancel: &Cancel, out: &mut BytesMut) -> SendState {
+        let progress = self.write_next(cancel, out).await.unwrap_or_else(SendState::Failed);
+        self.finish_request(progress)
     }
 
-    async fn write_next(&mut self, cancel: &Cancel, out: &mut BytesMut) -> io::Result<Progress> {
+    async fn write_next(&mut self, cancel: &Cancel, out: &mut BytesMut) -> io::Result<SendState> {
         self.check_role().map_err(io::Error::other)?;
         match (self.more.take(), self.session()) {
-            (Some(More::Rows(sink)), Some(session)) => {
+            (Some(AnswerRest::Rows(sink)), Some(session)) => {
                 let read = session.next_rows(cancel, sink).await;
                 Ok(self.rows(read, cancel, out).unwrap_or_else(|why| self.refuse(why, out)))
             }
-            (Some(More::Dump(mut dumping)), _) => {
+            (Some(AnswerRest::Dump(mut dumping)), _) => {
                 let (piece, is_last) = dumping.next(self.client.member()).await?;
                 *out = piece;
-                self.more = (!is_last).then_some(More::Dump(dumping));
-                Ok(if is_last { Progress::All } else { Progress::Part })
+                self.more = (!is_last).then_some(AnswerRest::Dump(dumping));
+                Ok(if is_last { SendState::All } else { SendState::Part })
             }
             _ => Err(io::Error::other("no answer is in progress: this is a bug")),
         }
@@ -367,7 +367,7 @@ impl DqliteConnection {
     fn check_open(&mut self, database: u64) -> Result<(), Refusal> {
         self.client.check_belongs()?;
         if self.close_if_leader_lost()
-            || !self.has_database() && self.options.replica == Replica::Leader
+            || !self.has_database() && self.options.replica == ReplicaChoice::Leader
         {
             self.client.member().leading_term()?;
         }
@@ -380,29 +380,29 @@ impl DqliteConnection {
         self.open.take_if(|open| open.session.has_lost_leader()).is_some()
     }
 
-    fn opened(&mut self) -> Result<&mut Open, Refusal> {
+    fn opened(&mut self) -> Result<&mut OpenedDatabase, Refusal> {
         self.open.as_deref_mut().ok_or_else(Refusal::not_open)
     }
 
     /// Writes the error answer to a request. After "not leader", also closes the database, unless
     /// the client reads on followers. The client may have sent more requests of the same
     /// transaction already. With the database closed, these requests fail too.
-    fn refuse(&mut self, mut refusal: Refusal, out: &mut BytesMut) -> Progress {
+    fn refuse(&mut self, mut refusal: Refusal, out: &mut BytesMut) -> SendState {
         if refusal.code == code::NOT_LEADER {
-            self.open.take_if(|open| open.session.replica == Replica::Leader);
+            self.open.take_if(|open| open.session.replica == ReplicaChoice::Leader);
         }
         if refusal.code == code::INTERRUPT && self.record.is_asked_to_end() {
             refusal.text = format!("{}: {BY_OPERATOR}", refusal.text);
         }
         let refusal = self.adapt_for_python(refusal);
         put(out, &Response::failure(refusal.code, &refusal.text));
-        Progress::All
+        SendState::All
     }
 
     /// Marks the request as ended in the list of sessions, unless its answer has more parts.
-    fn note_end(&self, progress: Progress) -> Progress {
+    fn finish_request(&self, progress: SendState) -> SendState {
         match (&progress, &self.open) {
-            (Progress::Part, _) => {}
+            (SendState::Part, _) => {}
             (_, Some(open)) => open.session.finish(),
             (_, None) => self.record.finish(false),
         }

@@ -12,8 +12,8 @@ use rusqlite::ffi;
 
 use crate::server::client::memory::{charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
-use quire_base::memory::{Account, Held};
-use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
+use quire_base::memory::{Account, Reservation};
+use quire_client::wire::{self, MessageFill, DeclaredType, RowsEnd, RowsEncoder};
 
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
@@ -27,12 +27,12 @@ const TYPE_SEPARATOR: char = '\x1f';
 /// It is boxed, or each future on the way of a query would copy it.
 pub(crate) struct RowsSink {
     /// Memory that is charged to the client's account for the messages in `out`.
-    held: Held,
+    held: Reservation,
     encoder: RowsEncoder,
     /// Bytes of the column names. They count twice, because the encoder and the message each have a
     /// copy.
     names_bytes: usize,
-    declared: Vec<Declared>,
+    declared: Vec<DeclaredType>,
     out: BytesMut,
     /// Set while the last message in `out` is unfinished.
     begun: bool,
@@ -78,9 +78,9 @@ impl RowsSink {
 
     /// Ends the result. Returns the messages that were not taken yet, and the memory that is
     /// charged for them.
-    pub(crate) fn finish(mut self) -> Result<(BytesMut, Held), wire::WireError> {
+    pub(crate) fn finish(mut self) -> Result<(BytesMut, Reservation), wire::WireError> {
         self.begin_message();
-        self.encoder.finish(&mut self.out, End::Done)?;
+        self.encoder.finish(&mut self.out, RowsEnd::Done)?;
         Ok((self.out, self.held))
     }
 
@@ -109,7 +109,7 @@ impl RowsSink {
     fn end_message(&mut self) -> Result<(), SqlError> {
         check_full(self.delivery, self.out.len())?;
         let internal = |_| SqlError::new(ffi::SQLITE_INTERNAL, "rows could not be encoded");
-        self.encoder.finish(&mut self.out, End::Part).map_err(internal)?;
+        self.encoder.finish(&mut self.out, RowsEnd::Part).map_err(internal)?;
         self.begun = false;
         self.messages += 1;
         Ok(())
@@ -135,7 +135,7 @@ impl RowSink for Box<RowsSink> {
         if self.takes_columns {
             self.encoder.allow_columns();
         }
-        self.declared = columns.iter().map(|column| Declared::of(column.declared)).collect();
+        self.declared = columns.iter().map(|column| DeclaredType::of(column.declared)).collect();
         Ok(())
     }
 
@@ -154,8 +154,8 @@ impl RowSink for Box<RowsSink> {
         self.begin_message();
         let RowsSink { encoder, out, .. } = &mut **self;
         match encoder.row(out, &shown) {
-            Ok(Batch::More) => Ok(()),
-            Ok(Batch::Full) => self.end_message(),
+            Ok(MessageFill::More) => Ok(()),
+            Ok(MessageFill::Full) => self.end_message(),
             Err(_) => Err(SqlError::new(ffi::SQLITE_TOOBIG, wire::code::TOO_BIG_TEXT)),
         }
     }

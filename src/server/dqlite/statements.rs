@@ -7,17 +7,17 @@
 use std::sync::Arc;
 
 use quire_base::limits;
-use quire_base::memory::{Account, Held};
+use quire_base::memory::{Account, Reservation};
 
-pub(crate) struct Statements {
+pub(crate) struct PreparedTexts {
     texts: Vec<Option<Arc<str>>>,
     /// The total length of the texts, as it is charged to the client.
-    held: Held,
+    held: Reservation,
 }
 
-impl Statements {
-    pub(crate) fn new(account: &Arc<Account>) -> Statements {
-        Statements { texts: Vec::new(), held: account.hold_nothing() }
+impl PreparedTexts {
+    pub(crate) fn new(account: &Arc<Account>) -> PreparedTexts {
+        PreparedTexts { texts: Vec::new(), held: account.hold_nothing() }
     }
 
     /// Keeps a text and returns its id, or the reason why there is no room.
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn as_many_as_there_may_be() {
-        let mut statements = Statements::new(&Memory::new(1 << 20).open_account());
+        let mut statements = PreparedTexts::new(&Memory::new(1 << 20).open_account());
         for id in 0..limits::PREPARED_STATEMENTS_MAX {
             assert_eq!(statements.add("SELECT 1"), Ok(u32::try_from(id).unwrap()));
         }

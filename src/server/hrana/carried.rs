@@ -8,59 +8,59 @@
 //! result.
 
 use crate::server::client::lone::unused::makes_temporary;
-use crate::sqlite::pragma::{self, Setting};
+use crate::sqlite::pragma::{self, SessionSetting};
 use quire_base::sql::{self, Verb, counters};
 
 /// Bits of the first byte.
 const REPLACEABLE: u8 = 1;
 const IN_TRANSACTION: u8 = 2;
 const HAS_COUNTERS: u8 = 4;
-const HAS_CHOSEN_KEYS: u8 = 8;
+const CHOSE_FOREIGN_KEYS: u8 = 8;
 const COMMIT_TAKES_KEY: u8 = 16;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Carried {
+pub(super) struct BatonState {
     /// Set if the stream may have state that a baton cannot carry, such as a temporary table.
     pub is_irreplaceable: bool,
     pub in_transaction: bool,
     /// Set once a statement may have set `last_insert_rowid()` or `changes()`.
     pub has_counters: bool,
     /// Set if the client has itself turned foreign keys on.
-    pub has_chosen_keys: bool,
+    pub chose_foreign_keys: bool,
     /// Set if only a COMMIT can store the open transaction, and would store its request's key with
     /// it. That is not so after an opening SAVEPOINT, or on a member of 0.17.
     pub commit_takes_key: bool,
-    /// [`Setting::bit`] of each setting that differs from its default.
+    /// [`SessionSetting::bit`] of each setting that differs from its default.
     settings: u8,
 }
 
-impl Carried {
+impl BatonState {
     pub(super) fn encode(self) -> [u8; 2] {
         let bit = |is_set: bool, bit: u8| if is_set { bit } else { 0 };
         let flags = bit(!self.is_irreplaceable, REPLACEABLE)
             | bit(self.in_transaction, IN_TRANSACTION)
             | bit(self.has_counters, HAS_COUNTERS)
-            | bit(self.has_chosen_keys, HAS_CHOSEN_KEYS)
+            | bit(self.chose_foreign_keys, CHOSE_FOREIGN_KEYS)
             | bit(self.commit_takes_key, COMMIT_TAKES_KEY);
         [flags, self.settings]
     }
 
-    pub(super) fn decode([flags, settings]: [u8; 2]) -> Carried {
-        Carried {
+    pub(super) fn decode([flags, settings]: [u8; 2]) -> BatonState {
+        BatonState {
             is_irreplaceable: flags & REPLACEABLE == 0,
             in_transaction: flags & IN_TRANSACTION != 0,
             has_counters: flags & HAS_COUNTERS != 0,
-            has_chosen_keys: flags & HAS_CHOSEN_KEYS != 0,
+            chose_foreign_keys: flags & CHOSE_FOREIGN_KEYS != 0,
             commit_takes_key: flags & COMMIT_TAKES_KEY != 0,
             settings,
         }
     }
 
     /// Adds the state that a successful statement has left.
-    pub(super) fn follow(&mut self, sql: &str, in_transaction: bool) {
+    pub(super) fn update(&mut self, sql: &str, in_transaction: bool) {
         self.has_counters |= Verb::of(sql).counts_changes();
         self.is_irreplaceable |= makes_temporary(sql);
-        let outlives_transaction = |setting: &Setting| match setting.name() {
+        let outlives_transaction = |setting: &SessionSetting| match setting.name() {
             pragma::FOREIGN_KEYS => !in_transaction,
             pragma::DEFER_FOREIGN_KEYS => false,
             _ => true,
@@ -73,8 +73,8 @@ impl Carried {
 
     /// Returns the PRAGMAs that give a new session these settings.
     pub(super) fn pragmas(self) -> Vec<String> {
-        let changed = Setting::all_changed().filter(|setting| self.settings & setting.bit() != 0);
-        let chosen = self.has_chosen_keys.then(|| "PRAGMA foreign_keys = true".to_owned());
+        let changed = SessionSetting::all_changed().filter(|setting| self.settings & setting.bit() != 0);
+        let chosen = self.chose_foreign_keys.then(|| "PRAGMA foreign_keys = true".to_owned());
         changed.map(|it| format!("PRAGMA {} = {}", it.name(), it.is_on)).chain(chosen).collect()
     }
 }
@@ -91,16 +91,16 @@ mod tests {
     /// Members of different versions read each other's batons.
     #[test]
     fn the_bytes_are_stable() {
-        let mut carried = Carried::default();
+        let mut carried = BatonState::default();
         for sql in ["PRAGMA foreign_keys = no", "PRAGMA recursive_triggers(1)", "DELETE FROM t"] {
-            carried.follow(sql, false);
+            carried.update(sql, false);
         }
-        carried.follow("PRAGMA foreign_keys = ON", true);
+        carried.update("PRAGMA foreign_keys = ON", true);
         assert_eq!(carried.encode(), [0b101, 0b100_0100]);
         assert_eq!(
-            Carried::decode(carried.encode()).pragmas(),
+            BatonState::decode(carried.encode()).pragmas(),
             ["PRAGMA foreign_keys = false", "PRAGMA recursive_triggers = true"]
         );
-        assert!(Carried::decode([0, 0]).is_irreplaceable);
+        assert!(BatonState::decode([0, 0]).is_irreplaceable);
     }
 }

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use crate::server::client::ClientError;
 use crate::server::http::statement::{JsonSession, sql_error};
 use quire_base::sql::{self, Control};
-use quire_schema::alter_column::{self, Change};
+use quire_schema::alter_column::{self, ColumnAlteration};
 
 /// Translates libSQL's `BEGIN READONLY`.
 pub(super) fn for_sqlite(sql: &str) -> Cow<'_, str> {
@@ -20,11 +20,11 @@ pub(super) fn for_sqlite(sql: &str) -> Cow<'_, str> {
 }
 
 /// libSQL's ALTER COLUMN, as a statement of a client's session.
-pub(super) struct AlterColumn<'a>(Change<'a>);
+pub(super) struct AlterColumn<'a>(ColumnAlteration<'a>);
 
 impl<'a> AlterColumn<'a> {
     pub(super) fn parse(sql: &'a str) -> Option<AlterColumn<'a>> {
-        Change::parse(sql).map(AlterColumn)
+        ColumnAlteration::parse(sql).map(AlterColumn)
     }
 
     /// Changes the column, or changes nothing.

@@ -16,15 +16,15 @@
 use std::time::Duration;
 
 use crate::member::Failure;
-use crate::server::client::{ClientError, Once};
-use crate::server::http::once::{Key, reused};
+use crate::server::client::{ClientError, ClientRequestId};
+use crate::server::http::once::{RequestKey, reused};
 use crate::server::http::problem::{Problem, TRANSACTION_LOST};
 use crate::server::http::relay::attempt::runner::AttemptRunner;
-use crate::server::http::relay::repeat::{Effect, Repeat};
+use crate::server::http::relay::repeat::{SqlEffect, RepeatRule};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::statement::JsonSession;
 use crate::sqlite::tokens::tokens;
-use crate::sqlite::{Request, pragma};
+use crate::sqlite::{OnceRequest, pragma};
 use quire_base::sql::{self, Verb};
 use quire_base::{Permission, RequestId};
 
@@ -35,17 +35,17 @@ const NOT_STORED: &[u8] = b"not stored";
 
 /// A request with an `Idempotency-Key`.
 #[derive(Clone)]
-pub(super) struct Keyed {
+pub(super) struct KeyedRequest {
     call: HttpRequest,
-    key: Key,
-    kind: Kind,
+    key: RequestKey,
+    kind: RequestShape,
     /// Set once this attempt has stored the key, and may write freely.
     is_claimed: bool,
     has_sent_commit: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum RequestShape {
     Whole,
     /// `age`: the time since the stream began, which is before any attempt.
     InTransaction {
@@ -56,49 +56,49 @@ enum Kind {
 
 /// What an attempt finds when it stores its key.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Found {
+enum KeyStatus {
     /// The key was free, and this attempt has taken it.
     Nothing,
     Sealed,
     ThisRequest,
 }
 
-impl Keyed {
+impl KeyedRequest {
     /// Returns `None` if the request has no key, or needs none.
     pub(super) fn of(
         call: &HttpRequest,
         baton: Option<&Baton>,
-        judge: impl FnOnce() -> Repeat,
-    ) -> Result<Option<Keyed>, Problem> {
-        let Some(key) = Key::of(call)?.filter(|_| !call.is_local()) else { return Ok(None) };
+        judge: impl FnOnce() -> RepeatRule,
+    ) -> Result<Option<KeyedRequest>, Problem> {
+        let Some(key) = RequestKey::of(call)?.filter(|_| !call.is_local()) else { return Ok(None) };
         let kind = match baton.filter(|baton| baton.carried.in_transaction) {
             Some(baton) if !baton.carried.commit_takes_key => return Ok(None),
-            Some(baton) => Kind::InTransaction { age: baton.age(call.member()) },
+            Some(baton) => RequestShape::InTransaction { age: baton.age(call.member()) },
             None => match judge() {
-                Repeat::Freely => return Ok(None),
-                Repeat::WithId => Kind::Whole,
-                _ => Kind::Other,
+                RepeatRule::Freely => return Ok(None),
+                RepeatRule::WithId => RequestShape::Whole,
+                _ => RequestShape::Other,
             },
         };
-        Ok(Some(Keyed { call: call.clone(), key, kind, is_claimed: false, has_sent_commit: false }))
+        Ok(Some(KeyedRequest { call: call.clone(), key, kind, is_claimed: false, has_sent_commit: false }))
     }
 
     pub(super) fn is_in_transaction(&self) -> bool {
-        matches!(self.kind, Kind::InTransaction { .. })
+        matches!(self.kind, RequestShape::InTransaction { .. })
     }
 
     /// Says how a follower may repeat the request, if it has no baton.
-    pub(super) fn repeat(&self) -> Repeat {
-        Repeat::WithHranaKey { takes_id: self.kind == Kind::Whole }
+    pub(super) fn repeat(&self) -> RepeatRule {
+        RepeatRule::WithHranaKey { takes_id: self.kind == RequestShape::Whole }
     }
 
     /// Prepares the session. Returns `None` if a follower has given the request an id instead,
     /// because that follower or an earlier leader is of 0.17.
-    pub(super) fn serve(self, session: &mut JsonSession) -> Option<Box<Keyed>> {
+    pub(super) fn serve(self, session: &mut JsonSession) -> Option<Box<KeyedRequest>> {
         if self.call.running_attempt().is_some() {
             return None;
         }
-        if self.kind == Kind::Whole {
+        if self.kind == RequestShape::Whole {
             session.attempt = Some(AttemptRunner::of_key(&self.call, self.key, session));
         }
         Some(Box::new(self))
@@ -110,11 +110,11 @@ impl Keyed {
         session: &mut JsonSession,
         sql: &str,
     ) -> Result<(), Problem> {
-        if self.kind == Kind::Whole || self.is_claimed {
+        if self.kind == RequestShape::Whole || self.is_claimed {
             return Ok(());
         }
         if session.session.client_has_transaction() {
-            if Effect::of(sql) == Effect::Commit {
+            if SqlEffect::of(sql) == SqlEffect::Commit {
                 let fingerprint = self.call.fingerprint();
                 session.session.identify_transaction(self.key.unchecked(), &fingerprint);
                 self.has_sent_commit = true;
@@ -126,11 +126,11 @@ impl Keyed {
         }
 
         match self.store(&self.call.fingerprint()).await {
-            Ok(Found::Nothing) => {}
+            Ok(KeyStatus::Nothing) => {}
             // A baton works once, so no other attempt has run that COMMIT.
-            Ok(Found::ThisRequest) if self.has_sent_commit => {}
-            Ok(Found::ThisRequest) => return Err(executed()),
-            Ok(Found::Sealed) => return Err(reused()),
+            Ok(KeyStatus::ThisRequest) if self.has_sent_commit => {}
+            Ok(KeyStatus::ThisRequest) => return Err(executed()),
+            Ok(KeyStatus::Sealed) => return Err(reused()),
             Err(problem) if self.has_sent_commit => return Err(Problem::unknown(problem.message)),
             Err(problem) => return Err(problem),
         }
@@ -148,8 +148,8 @@ impl Keyed {
         // The seal needs the write slot.
         session.session.roll_back("a repeated request has failed");
         match self.store(NOT_STORED).await {
-            Ok(Found::Nothing | Found::Sealed) => Ok(()),
-            Ok(Found::ThisRequest) | Err(_) => {
+            Ok(KeyStatus::Nothing | KeyStatus::Sealed) => Ok(()),
+            Ok(KeyStatus::ThisRequest) | Err(_) => {
                 Err(Problem::unknown("an earlier attempt with this key may have written"))
             }
         }
@@ -158,34 +158,34 @@ impl Keyed {
     /// For a transaction whose stream is gone: returns true if this request has committed it. After
     /// false, it never will.
     pub(super) async fn is_stored(&self) -> Result<bool, Problem> {
-        Ok(self.store(NOT_STORED).await? == Found::ThisRequest)
+        Ok(self.store(NOT_STORED).await? == KeyStatus::ThisRequest)
     }
 
     /// Commits `outcome` under the key, unless the key has one. A session of its own does that, so
     /// the client's settings neither matter nor change.
-    async fn store(&self, outcome: &[u8]) -> Result<Found, Problem> {
-        let Keyed { call, key, kind, .. } = self;
+    async fn store(&self, outcome: &[u8]) -> Result<KeyStatus, Problem> {
+        let KeyedRequest { call, key, kind, .. } = self;
         let mut session =
             JsonSession::open(&call.client, &call.database()?, call.session_options()).await?;
         if session.session.permission() == Permission::Read {
-            return Ok(Found::Nothing);
+            return Ok(KeyStatus::Nothing);
         }
 
-        let age = if let Kind::InTransaction { age } = kind { *age } else { Duration::ZERO };
-        session.once = Some(Once { age, ..key.once(call, session.session.database_id())? });
+        let age = if let RequestShape::InTransaction { age } = kind { *age } else { Duration::ZERO };
+        session.once = Some(ClientRequestId { age, ..key.once(call, session.session.database_id())? });
         let stored = async {
             session.run("BEGIN IMMEDIATE").await?;
             session.session.set_outcome(outcome)?;
             session.run("COMMIT").await
         };
         match stored.await {
-            Ok(()) => Ok(Found::Nothing),
+            Ok(()) => Ok(KeyStatus::Nothing),
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 if outcome == NOT_STORED {
-                    return Ok(Found::Sealed);
+                    return Ok(KeyStatus::Sealed);
                 }
                 let is_same = outcome.starts_with(&call.fingerprint());
-                if is_same { Ok(Found::ThisRequest) } else { Err(reused()) }
+                if is_same { Ok(KeyStatus::ThisRequest) } else { Err(reused()) }
             }
             Err(error) => {
                 let problem = Problem::from(error);
@@ -202,7 +202,7 @@ pub(super) fn check_opening(
     call: &HttpRequest,
     session: &JsonSession,
 ) -> Result<Option<RequestId>, Problem> {
-    let Some(key) = Key::of(call)?.filter(|_| !call.is_local()) else { return Ok(None) };
+    let Some(key) = RequestKey::of(call)?.filter(|_| !call.is_local()) else { return Ok(None) };
     Ok(Some(key.once(call, session.session.database_id())?.id))
 }
 
@@ -210,17 +210,17 @@ pub(super) fn check_opening(
 pub(super) fn executed() -> Problem {
     let message = "an earlier attempt with this key has begun to write, and its answer is not \
                    kept: check the data";
-    Problem { message: message.to_owned(), ..Request::forgotten().into() }
+    Problem { message: message.to_owned(), ..OnceRequest::forgotten().into() }
 }
 
 /// True for a statement outside of a transaction that may write, or begin a transaction.
 fn may_write(sql: &str) -> bool {
-    match Effect::of(sql) {
-        Effect::Read | Effect::Setting | Effect::Commit | Effect::Rollback => false,
+    match SqlEffect::of(sql) {
+        SqlEffect::Read | SqlEffect::Setting | SqlEffect::Commit | SqlEffect::Rollback => false,
         // `auto_vacuum` must come before the first page is written.
         _ if Verb::of(sql) == Verb::Pragma => {
             !pragma::is_setting(sql) && tokens(sql).any(|token| token == "=")
         }
-        Effect::Write | Effect::Begin | Effect::Other => !sql::is_blank(sql),
+        SqlEffect::Write | SqlEffect::Begin | SqlEffect::Other => !sql::is_blank(sql),
     }
 }

@@ -20,12 +20,12 @@ pub(in crate::server) const BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 #[derive(Deserialize)]
-pub(super) struct Pipeline {
+pub(super) struct PipelineBody {
     pub baton: Option<String>,
     pub requests: Vec<StreamRequest>,
 }
 
-impl Pipeline {
+impl PipelineBody {
     /// Returns the SQL of all statements, in order. A text that an earlier pipeline has stored is
     /// empty.
     pub(super) fn statements(&self) -> impl Iterator<Item = &str> {
@@ -43,13 +43,13 @@ impl Pipeline {
 
 /// The body of a request of version 1. It has one of the two fields.
 #[derive(Deserialize)]
-pub(super) struct Single {
+pub(super) struct SingleBody {
     pub stmt: Option<Stmt>,
     pub batch: Option<Batch>,
 }
 
 #[derive(Deserialize)]
-pub(super) struct Cursor {
+pub(super) struct CursorBody {
     pub baton: Option<String>,
     pub batch: Batch,
 }
@@ -221,49 +221,49 @@ impl TryFrom<TypedValue> for Argument {
 
 #[derive(Deserialize, Serialize)]
 pub(super) struct Batch {
-    pub steps: Vec<Step>,
+    pub steps: Vec<BatchStep>,
 }
 
 #[derive(Deserialize, Serialize)]
-pub(super) struct Step {
-    pub condition: Option<Condition>,
+pub(super) struct BatchStep {
+    pub condition: Option<BatchCond>,
     pub stmt: Stmt,
 }
 
 #[derive(Deserialize, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
-pub(super) enum Condition {
+pub(super) enum BatchCond {
     Ok { step: usize },
     Error { step: usize },
-    Not { cond: Box<Condition> },
-    And { conds: Vec<Condition> },
-    Or { conds: Vec<Condition> },
+    Not { cond: Box<BatchCond> },
+    And { conds: Vec<BatchCond> },
+    Or { conds: Vec<BatchCond> },
     IsAutocommit,
 }
 
-impl Condition {
+impl BatchCond {
     /// True when the condition names only steps before the step `at`.
     pub(super) fn looks_back_from(&self, at: usize) -> bool {
         match self {
-            Condition::Ok { step } | Condition::Error { step } => *step < at,
-            Condition::Not { cond } => cond.looks_back_from(at),
-            Condition::And { conds } | Condition::Or { conds } => {
+            BatchCond::Ok { step } | BatchCond::Error { step } => *step < at,
+            BatchCond::Not { cond } => cond.looks_back_from(at),
+            BatchCond::And { conds } | BatchCond::Or { conds } => {
                 conds.iter().all(|cond| cond.looks_back_from(at))
             }
-            Condition::IsAutocommit => true,
+            BatchCond::IsAutocommit => true,
         }
     }
 
     /// Evaluates the condition. `succeeded` has `None` for each step that was skipped.
     pub(super) fn holds(&self, succeeded: &[Option<bool>], is_autocommit: bool) -> bool {
-        let holds = |cond: &Condition| cond.holds(succeeded, is_autocommit);
+        let holds = |cond: &BatchCond| cond.holds(succeeded, is_autocommit);
         match self {
-            Condition::Ok { step } => succeeded.get(*step) == Some(&Some(true)),
-            Condition::Error { step } => succeeded.get(*step) == Some(&Some(false)),
-            Condition::Not { cond } => !holds(cond),
-            Condition::And { conds } => conds.iter().all(holds),
-            Condition::Or { conds } => conds.iter().any(holds),
-            Condition::IsAutocommit => is_autocommit,
+            BatchCond::Ok { step } => succeeded.get(*step) == Some(&Some(true)),
+            BatchCond::Error { step } => succeeded.get(*step) == Some(&Some(false)),
+            BatchCond::Not { cond } => !holds(cond),
+            BatchCond::And { conds } => conds.iter().all(holds),
+            BatchCond::Or { conds } => conds.iter().any(holds),
+            BatchCond::IsAutocommit => is_autocommit,
         }
     }
 }

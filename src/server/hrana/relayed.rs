@@ -5,25 +5,25 @@ use axum::response::Response;
 use hyper::body::Body as _;
 use serde::Deserialize;
 
-use crate::server::http::problem::{Answer, Problem};
+use crate::server::http::problem::{HttpResult, Problem};
 use crate::server::http::request::HttpRequest;
 
 use super::streams::Baton;
 
 /// The answer to a pipeline, or the first line of a cursor.
 #[derive(Deserialize)]
-struct WithBaton<'a> {
+struct BatonField<'a> {
     baton: Option<&'a str>,
 }
 
 /// Records whether `answer` leaves its stream in a transaction, and returns `answer`. `closes` is
 /// true if the request has ended the stream.
-pub(super) async fn follow(
+pub(super) async fn track(
     call: &HttpRequest,
     shown: Option<&Baton>,
     closes: bool,
-    answer: Answer,
-) -> Answer {
+    answer: HttpResult,
+) -> HttpResult {
     if call.is_forwarded || call.is_local() || call.member().leading_term().is_ok() {
         return answer;
     }
@@ -40,11 +40,11 @@ pub(super) async fn follow(
     let (head, body) = answer?.into_parts();
     let body = axum::body::to_bytes(body, length as usize).await.map_err(Problem::unknown)?;
     let first = serde_json::Deserializer::from_slice(&body).into_iter().next();
-    if let Some(Ok(WithBaton { baton: Some(text) })) = first
+    if let Some(Ok(BatonField { baton: Some(text) })) = first
         && let Ok(baton) = Baton::parse(text)
         && baton.carried.in_transaction
     {
-        call.services().relayed.note(baton.stream(), text, call);
+        call.services().relayed.record(baton.stream(), text, call);
     }
     Ok(Response::from_parts(head, Body::from(body)))
 }

@@ -1,34 +1,34 @@
 //! Lists the statements of a request with their conditions, so that a follower can judge whether
 //! the request may be sent again.
 //!
-//! *Invariant*: a statement gets a [`Needs`] only if it certainly does not run without that.
+//! *Invariant*: a statement gets a [`Precondition`] only if it certainly does not run without that.
 
 use std::collections::BTreeMap;
 
-use crate::server::http::relay::repeat::{Needs, Repeat};
+use crate::server::http::relay::repeat::{Precondition, RepeatRule};
 use quire_base::sql;
 
 use super::dialect::AlterColumn;
-use super::messages::{Batch, Condition, Cursor, Pipeline, RequestKind, Single};
+use super::messages::{Batch, BatchCond, CursorBody, PipelineBody, RequestKind, SingleBody};
 
 /// Table in which Turso's sync SDK records its pushes. So a push needs no request id.
 const PUSHES: &str = "turso_sync_last_change_id";
 
 /// The statements of a request. A method returns `None` if the request must not be sent again.
 #[derive(Default)]
-struct Statements<'a> {
-    all: Vec<(&'a str, Needs)>,
+struct SqlList<'a> {
+    all: Vec<(&'a str, Precondition)>,
     /// The texts that the request has stored so far.
     stored: BTreeMap<i32, &'a str>,
     describes: bool,
 }
 
-impl<'a> Statements<'a> {
+impl<'a> SqlList<'a> {
     fn text(&self, sql: Option<&'a str>, id: Option<i32>) -> Option<&'a str> {
         sql.or_else(|| self.stored.get(&id?).copied())
     }
 
-    fn add(&mut self, sql: &'a str, needs: Needs) -> Option<()> {
+    fn add(&mut self, sql: &'a str, needs: Precondition) -> Option<()> {
         // The node turns ALTER COLUMN into a transaction of its own.
         if AlterColumn::parse(sql).is_some() || sql.contains(PUSHES) {
             return None;
@@ -39,24 +39,24 @@ impl<'a> Statements<'a> {
 
     fn add_batch(&mut self, batch: &'a Batch) -> Option<()> {
         for (at, step) in batch.steps.iter().enumerate() {
-            let needs = step.condition.as_ref().map_or(Needs::Nothing, |it| needs_of(it, at));
+            let needs = step.condition.as_ref().map_or(Precondition::Nothing, |it| needs_of(it, at));
             self.add(self.text(step.stmt.sql.as_deref(), step.stmt.sql_id)?, needs)?;
         }
         Some(())
     }
 
-    fn add_pipeline(&mut self, pipeline: &'a Pipeline) -> Option<()> {
+    fn add_pipeline(&mut self, pipeline: &'a PipelineBody) -> Option<()> {
         for request in &pipeline.requests {
             match request.kind {
                 RequestKind::Execute => {
                     let stmt = request.stmt.as_ref()?;
-                    self.add(self.text(stmt.sql.as_deref(), stmt.sql_id)?, Needs::Nothing)?;
+                    self.add(self.text(stmt.sql.as_deref(), stmt.sql_id)?, Precondition::Nothing)?;
                 }
                 RequestKind::Batch => self.add_batch(request.batch.as_ref()?)?,
                 RequestKind::Sequence => {
                     let script = self.text(request.sql.as_deref(), request.sql_id)?;
                     for (at, piece) in sql::pieces(script).enumerate() {
-                        let needs = if at == 0 { Needs::Nothing } else { Needs::Success };
+                        let needs = if at == 0 { Precondition::Nothing } else { Precondition::Success };
                         self.add(piece.text, needs)?;
                     }
                 }
@@ -74,49 +74,49 @@ impl<'a> Statements<'a> {
         Some(())
     }
 
-    fn add_single(&mut self, single: &'a Single) -> Option<()> {
+    fn add_single(&mut self, single: &'a SingleBody) -> Option<()> {
         match (&single.stmt, &single.batch) {
-            (Some(stmt), None) => self.add(stmt.sql.as_deref()?, Needs::Nothing),
+            (Some(stmt), None) => self.add(stmt.sql.as_deref()?, Precondition::Nothing),
             (None, Some(batch)) => self.add_batch(batch),
             _ => None,
         }
     }
 
-    fn judge(add: impl FnOnce(&mut Statements<'a>) -> Option<()>) -> Repeat {
-        let mut statements = Statements::default();
+    fn judge(add: impl FnOnce(&mut SqlList<'a>) -> Option<()>) -> RepeatRule {
+        let mut statements = SqlList::default();
         if add(&mut statements).is_none() {
-            return Repeat::Never;
+            return RepeatRule::Never;
         }
-        match Repeat::of(statements.all) {
+        match RepeatRule::of(statements.all) {
             // A second description would see the schema after the write.
-            Repeat::WithId if statements.describes => Repeat::Never,
+            RepeatRule::WithId if statements.describes => RepeatRule::Never,
             repeat => repeat,
         }
     }
 }
 
 /// Returns what the condition of the step `at` demands at least.
-fn needs_of(condition: &Condition, at: usize) -> Needs {
+fn needs_of(condition: &BatchCond, at: usize) -> Precondition {
     match condition {
-        Condition::Ok { step } if at.checked_sub(1) == Some(*step) => Needs::Success,
-        Condition::Not { cond } if matches!(**cond, Condition::IsAutocommit) => Needs::Transaction,
-        Condition::And { conds } => {
-            let all: Vec<Needs> = conds.iter().map(|cond| needs_of(cond, at)).collect();
-            let strongest_first = [Needs::Transaction, Needs::Success];
-            strongest_first.into_iter().find(|needs| all.contains(needs)).unwrap_or(Needs::Nothing)
+        BatchCond::Ok { step } if at.checked_sub(1) == Some(*step) => Precondition::Success,
+        BatchCond::Not { cond } if matches!(**cond, BatchCond::IsAutocommit) => Precondition::Transaction,
+        BatchCond::And { conds } => {
+            let all: Vec<Precondition> = conds.iter().map(|cond| needs_of(cond, at)).collect();
+            let strongest_first = [Precondition::Transaction, Precondition::Success];
+            strongest_first.into_iter().find(|needs| all.contains(needs)).unwrap_or(Precondition::Nothing)
         }
-        _ => Needs::Nothing,
+        _ => Precondition::Nothing,
     }
 }
 
-pub(super) fn of_pipeline(pipeline: &Pipeline) -> Repeat {
-    Statements::judge(|statements| statements.add_pipeline(pipeline))
+pub(super) fn of_pipeline(pipeline: &PipelineBody) -> RepeatRule {
+    SqlList::judge(|statements| statements.add_pipeline(pipeline))
 }
 
-pub(super) fn of_cursor(cursor: &Cursor) -> Repeat {
-    Statements::judge(|statements| statements.add_batch(&cursor.batch))
+pub(super) fn of_cursor(cursor: &CursorBody) -> RepeatRule {
+    SqlList::judge(|statements| statements.add_batch(&cursor.batch))
 }
 
-pub(super) fn of_single(single: &Single) -> Repeat {
-    Statements::judge(|statements| statements.add_single(single))
+pub(super) fn of_single(single: &SingleBody) -> RepeatRule {
+    SqlList::judge(|statements| statements.add_single(single))
 }

@@ -8,17 +8,17 @@ use std::sync::Arc;
 use axum::response::Response;
 use futures::FutureExt as _;
 
-use super::keys::{Keyed, check_opening, executed};
-use super::messages::{Cursor, Pipeline, RequestKind, Single};
-use super::run::{self, Run};
-use super::streams::{Baton, Purpose, Stream, StreamEnd};
+use super::keys::{KeyedRequest, check_opening, executed};
+use super::messages::{CursorBody, PipelineBody, RequestKind, SingleBody};
+use super::run::{self, StreamRunner};
+use super::streams::{Baton, BatonUse, HranaStream, StreamEnd};
 use super::{relayed, repeat};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{
-    Answer, JSON, NOT_LEADER, OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST, typed,
+    HttpResult, JSON, NOT_LEADER, OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST, typed,
 };
-use crate::server::http::relay::forward::Unanswered;
-use crate::server::http::relay::repeat::Repeat;
+use crate::server::http::relay::forward::RelayError;
+use crate::server::http::relay::repeat::RepeatRule;
 use crate::server::http::request::{HttpRequest, KEY_HEADER};
 use crate::server::http::statement::JsonSession;
 use quire_base::sql::{self, Control};
@@ -27,16 +27,16 @@ use quire_base::sql::{self, Control};
 const CLOSED: &str =
     r#"{"results":[{"type":"ok","response":{"type":"close"}}],"baton":null,"base_url":null}"#;
 
-pub(in crate::server) async fn pipeline(call: HttpRequest) -> Answer {
+pub(in crate::server) async fn pipeline(call: HttpRequest) -> HttpResult {
     call.admit().await?;
-    let pipeline: Arc<Pipeline> = Arc::new(call.read_json().await?);
+    let pipeline: Arc<PipelineBody> = Arc::new(call.read_json().await?);
     let baton = pipeline.baton.as_deref().map(Baton::parse).transpose()?;
     let closes = pipeline.requests.iter().any(|request| request.kind == RequestKind::Close);
     let only_closes = closes && pipeline.requests.len() == 1;
     let judge = || repeat::of_pipeline(&pipeline);
     let surely_ends = closes && !may_refuse_close(&pipeline);
     let controls = || Controls::of(pipeline.statements());
-    let wanted = Wanted {
+    let wanted = WantedStream {
         baton: baton.as_ref(),
         only_closes,
         closes: surely_ends,
@@ -56,11 +56,11 @@ pub(in crate::server) async fn pipeline(call: HttpRequest) -> Answer {
         }
         (answer, _) => answer,
     };
-    relayed::follow(&call, baton.as_ref(), surely_ends, answer).await
+    relayed::track(&call, baton.as_ref(), surely_ends, answer).await
 }
 
 /// True when a failed COMMIT would keep the stream open, so that even a new stream needs a baton.
-fn may_refuse_close(pipeline: &Pipeline) -> bool {
+fn may_refuse_close(pipeline: &PipelineBody) -> bool {
     pipeline.requests.iter().any(|request| request.kind == RequestKind::GetAutocommit)
         && Controls::of(pipeline.statements()).has_commit
 }
@@ -109,7 +109,7 @@ fn is_loss(call: &HttpRequest, problem: &Problem) -> bool {
 /// 200, JavaScript's clients never use their stream again, and knex keeps that stream in its pool.
 fn fail_each(
     call: &HttpRequest,
-    pipeline: &Pipeline,
+    pipeline: &PipelineBody,
     baton: &Baton,
     problem: &Problem,
 ) -> Response {
@@ -126,15 +126,15 @@ fn fail_each(
     typed(JSON, format!(r#"{{"results":[{results}],"baton":"{baton}","base_url":null}}"#))
 }
 
-pub(in crate::server) async fn cursor(call: HttpRequest) -> Answer {
+pub(in crate::server) async fn cursor(call: HttpRequest) -> HttpResult {
     call.admit().await?;
-    let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
+    let cursor: Arc<CursorBody> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
     let judge = || repeat::of_cursor(&cursor);
     let steps = &cursor.batch.steps;
     let controls =
         || Controls::of(steps.iter().map(|step| step.stmt.sql.as_deref().unwrap_or_default()));
-    let wanted = Wanted {
+    let wanted = WantedStream {
         baton: baton.as_ref(),
         only_closes: false,
         closes: false,
@@ -145,16 +145,16 @@ pub(in crate::server) async fn cursor(call: HttpRequest) -> Answer {
         let cursor = cursor.clone();
         async move { run.cursor(&cursor.batch, out).await }
     });
-    relayed::follow(&call, baton.as_ref(), false, answer.await).await
+    relayed::track(&call, baton.as_ref(), false, answer.await).await
 }
 
 /// Serves `v1/execute` and `v1/batch`: one request on a stream of its own.
-pub(in crate::server) async fn single(call: HttpRequest) -> Answer {
+pub(in crate::server) async fn single(call: HttpRequest) -> HttpResult {
     call.admit().await?;
-    let single: Arc<Single> = Arc::new(call.read_json().await?);
+    let single: Arc<SingleBody> = Arc::new(call.read_json().await?);
     let judge = || repeat::of_single(&single);
     let controls = &Controls::default;
-    let wanted = Wanted { baton: None, only_closes: false, closes: true, judge: &judge, controls };
+    let wanted = WantedStream { baton: None, only_closes: false, closes: true, judge: &judge, controls };
     let answer = with_stream(&call, wanted, JSON, |run, out| {
         let single = single.clone();
         async move { run.single(&single, out).await }
@@ -163,14 +163,14 @@ pub(in crate::server) async fn single(call: HttpRequest) -> Answer {
 }
 
 /// The stream that a request wants.
-struct Wanted<'a> {
+struct WantedStream<'a> {
     /// `None` for a new stream.
     baton: Option<&'a Baton>,
     only_closes: bool,
     /// True when the stream ends with this request, whatever its statements do.
     closes: bool,
     /// Says whether the request may be sent again, if it runs on a new stream.
-    judge: &'a (dyn Fn() -> Repeat + Sync),
+    judge: &'a (dyn Fn() -> RepeatRule + Sync),
     controls: &'a (dyn Fn() -> Controls + Sync),
 }
 
@@ -178,10 +178,10 @@ struct Wanted<'a> {
 /// gone, the leader replaces it.
 async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'static>(
     call: &HttpRequest,
-    wanted: Wanted<'_>,
+    wanted: WantedStream<'_>,
     content_type: &'static str,
-    work: impl Fn(Run, Output) -> F,
-) -> Answer {
+    work: impl Fn(StreamRunner, Output) -> F,
+) -> HttpResult {
     let streams = &call.services().streams;
     let answer = |run| {
         // The request keeps its permit and its memory until a long answer has ended.
@@ -189,7 +189,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         respond(content_type, move |out| work(run, out).inspect(move |_| drop(call)))
     };
     let controls = wanted.baton.map(|_| (wanted.controls)()).unwrap_or_default();
-    let keyed = Keyed::of(call, wanted.baton, wanted.judge)?;
+    let keyed = KeyedRequest::of(call, wanted.baton, wanted.judge)?;
     // The key tells the outcome of a lost transaction, so its stream's member need not be asked.
     let decides = keyed.as_ref().filter(|it| it.is_in_transaction() && controls.may_store());
 
@@ -200,11 +200,11 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
             let has_key = call.header(KEY_HEADER).is_some()
                 && (keyed.is_some() || !baton.carried.in_transaction);
             let has_statements = controls.may_store() || controls.has_rollback;
-            let purpose = Purpose { only_closes: wanted.only_closes, has_statements, has_key };
+            let purpose = BatonUse { only_closes: wanted.only_closes, has_statements, has_key };
             match Box::pin(streams.take(&call.client, baton, purpose)).await? {
                 Ok(mut stream) => {
                     stream.session.serve(call);
-                    return answer(Run::new(stream, false).with_key(keyed.clone())).await;
+                    return answer(StreamRunner::new(stream, false).with_key(keyed.clone())).await;
                 }
                 Err(end) => end,
             }
@@ -213,18 +213,18 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         } else {
             match Box::pin(call.forward(call.recipient(baton.node))).await {
                 Ok(answer) => return Ok(answer),
-                Err(Unanswered::Lost) => return Err(run::unknown("the stream's member is gone")),
+                Err(RelayError::Lost) => return Err(run::unknown("the stream's member is gone")),
                 _ if call.is_local() => StreamEnd::MemberGone,
                 _ => StreamEnd::LeaderChanged,
             }
         };
 
         // Only this member knows that the baton was used. The next leader would report a rollback.
-        let must_tell_doubt = end == StreamEnd::AnswerLost
+        let must_report_unknown = end == StreamEnd::AnswerLost
             && decides.is_none()
             && call.member().leading_term().is_err()
             && controls.has_commit;
-        if wanted.only_closes || must_tell_doubt {
+        if wanted.only_closes || must_report_unknown {
             return Err(end.problem());
         }
         gone = Some((baton.carried, end));
@@ -238,10 +238,10 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         if let (Some(ticket), None) = (&ticket, wanted.baton)
             && let Some(key) = check_opening(call, &session)?
         {
-            ticket.note_key(key, call.is_repeat())?;
+            ticket.record_key(key, call.is_repeat())?;
         }
 
-        let mut stream = Stream::new(session, ticket);
+        let mut stream = HranaStream::new(session, ticket);
         match (gone, decides) {
             (Some((carried, end)), Some(keyed)) => {
                 if !Box::pin(keyed.is_stored()).await? {
@@ -257,12 +257,12 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         }
         stream.session.serve(call);
         let unused_key = keyed.clone().filter(|it| !it.is_in_transaction());
-        answer(Run::new(stream, true).with_key(unused_key)).await
+        answer(StreamRunner::new(stream, true).with_key(unused_key)).await
     };
 
     let judge = || match &keyed {
         // A baton works once, and its stream has state that the request does not show.
-        _ if wanted.baton.is_some() => Repeat::Never,
+        _ if wanted.baton.is_some() => RepeatRule::Never,
         Some(keyed) => keyed.repeat(),
         None => (wanted.judge)(),
     };

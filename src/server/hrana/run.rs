@@ -16,8 +16,8 @@ use std::sync::Arc;
 use hyper::http::StatusCode;
 
 use crate::member::Failure;
-use crate::member::session::Answer;
-use crate::server::client::lone::unused::Unused;
+use crate::member::session::QueryAnswer;
+use crate::server::client::lone::unused::UnusedStatements;
 use crate::server::client::{Client, ClientError};
 use crate::server::http::output::Output;
 use crate::server::http::problem::{
@@ -25,21 +25,21 @@ use crate::server::http::problem::{
 };
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{bind, changes, check_all_bound, check_script};
-use crate::sqlite::{Ran, Value, json};
+use crate::sqlite::{ExecSummary, Value, json};
 use quire_base::limits;
 use quire_base::sql::{self, Control, Verb};
 
-use super::carried::{Carried, reads_counters};
+use super::carried::{BatonState, reads_counters};
 use super::dialect::{AlterColumn, for_sqlite};
-use super::keys::Keyed;
-use super::messages::{Batch, Pipeline, RequestKind, Single, Stmt, StreamRequest};
-use super::streams::{Baton, Stream, StreamEnd, Ticket};
+use super::keys::KeyedRequest;
+use super::messages::{Batch, PipelineBody, RequestKind, SingleBody, Stmt, StreamRequest};
+use super::streams::{Baton, HranaStream, StreamEnd, StreamTicket};
 
 /// First line of a cursor that ends its stream.
 const NO_BATON: &str = "{\"baton\":null,\"base_url\":null}\n";
 
-pub(super) struct Run {
-    stream: Stream,
+pub(super) struct StreamRunner {
+    stream: HranaStream,
     /// True when this request has opened the stream.
     is_new: bool,
     /// Set once this request may have committed something.
@@ -51,13 +51,13 @@ pub(super) struct Run {
     /// Set if the client tracks its transaction itself, and has sent `get_autocommit` for that.
     has_asked_autocommit: bool,
     /// Statements that could have no effect, because this request closes the stream.
-    unused: Unused,
-    keyed: Option<Box<Keyed>>,
+    unused: UnusedStatements,
+    keyed: Option<Box<KeyedRequest>>,
 }
 
 /// How a statement's result is written into the answer.
 #[derive(Clone, Copy)]
-enum Shown<'a> {
+enum ResultForm<'a> {
     /// As an object, between these texts.
     Between(&'a str, &'a str),
     /// As the entries of this step of a cursor.
@@ -69,9 +69,9 @@ pub(super) fn unknown(why: &str) -> Problem {
     Problem { status: StatusCode::BAD_REQUEST, ..Problem::unknown(why) }
 }
 
-impl Run {
-    pub(super) fn new(stream: Stream, is_new: bool) -> Run {
-        Run {
+impl StreamRunner {
+    pub(super) fn new(stream: HranaStream, is_new: bool) -> StreamRunner {
+        StreamRunner {
             stream,
             is_new,
             has_committed: false,
@@ -79,23 +79,23 @@ impl Run {
             broken: None,
             failed_commit: None,
             has_asked_autocommit: false,
-            unused: Unused::default(),
+            unused: UnusedStatements::default(),
             keyed: None,
         }
     }
 
-    pub(super) fn with_key(mut self, keyed: Option<Keyed>) -> Run {
+    pub(super) fn with_key(mut self, keyed: Option<KeyedRequest>) -> StreamRunner {
         self.keyed = keyed.and_then(|keyed| keyed.serve(&mut self.stream.session));
         self
     }
 
     pub(super) async fn pipeline(
         mut self,
-        pipeline: &Pipeline,
+        pipeline: &PipelineBody,
         mut out: Output,
     ) -> Result<Output, Problem> {
         if pipeline.requests.iter().any(|request| request.kind == RequestKind::Close) {
-            self.unused = Unused::among(|| pipeline.statements());
+            self.unused = UnusedStatements::among(|| pipeline.statements());
         }
         self.announce_requests(&pipeline.requests);
         out.put("{\"results\":[");
@@ -162,16 +162,16 @@ impl Run {
     /// Runs the only request of a stream, for version 1.
     pub(super) async fn single(
         mut self,
-        single: &Single,
+        single: &SingleBody,
         mut out: Output,
     ) -> Result<Output, Problem> {
         let steps = single.batch.iter().flat_map(|batch| &batch.steps).map(|step| &step.stmt);
         let texts = single.stmt.iter().chain(steps).filter_map(|stmt| stmt.sql.as_deref());
-        self.unused = Unused::among(|| texts.clone());
+        self.unused = UnusedStatements::among(|| texts.clone());
         let around = (r#"{"result":"#, "}");
         let ran = match (&single.stmt, &single.batch) {
             (Some(stmt), None) => {
-                self.execute(stmt, Shown::Between(around.0, around.1), &mut out).await
+                self.execute(stmt, ResultForm::Between(around.0, around.1), &mut out).await
             }
             (None, Some(batch)) => {
                 self.announce_batch(batch);
@@ -186,14 +186,14 @@ impl Run {
 
     /// Runs one request of a WebSocket, and keeps the stream. The outer error ends the stream.
     /// `closes`: the stream's next request is `close_stream`.
-    pub(super) async fn alone(
+    pub(super) async fn socket_request(
         &mut self,
         request: &StreamRequest,
         closes: bool,
         out: &mut Output,
     ) -> Result<Result<(), Problem>, Problem> {
         if closes {
-            self.unused = Unused::among(|| request.statements(|_| None));
+            self.unused = UnusedStatements::among(|| request.statements(|_| None));
         }
         self.announce_requests(std::slice::from_ref(request));
         let ran = self.request(request, out).await;
@@ -220,7 +220,7 @@ impl Run {
     }
 
     /// Lets the stream wait for a request over HTTP.
-    pub(super) fn into_baton(mut self, ticket: Ticket) -> String {
+    pub(super) fn into_baton(mut self, ticket: StreamTicket) -> String {
         let baton = ticket.baton(self.stream.state());
         self.stream.ticket = Some(ticket);
         self.park();
@@ -236,14 +236,14 @@ impl Run {
     }
 
     /// Returns the first line of a cursor.
-    fn first_line(&self, carried: Carried) -> Vec<u8> {
+    fn first_line(&self, carried: BatonState) -> Vec<u8> {
         let mut line = b"{".to_vec();
         self.put_baton(carried, &mut line);
         line.extend_from_slice(b"}\n");
         line
     }
 
-    fn put_baton(&self, carried: Carried, out: &mut Vec<u8>) {
+    fn put_baton(&self, carried: BatonState, out: &mut Vec<u8>) {
         let ticket = self.stream.ticket.as_ref().filter(|_| !self.is_closed);
         out.extend_from_slice(b"\"baton\":");
         json::put(out, &ticket.map(|ticket| ticket.baton(carried)));
@@ -253,7 +253,7 @@ impl Run {
     /// Lets the stream wait for its next request, unless it has ended.
     fn park(mut self) {
         if self.is_closed {
-            self.stream.note_end(StreamEnd::Closed);
+            self.stream.set_end(StreamEnd::Closed);
         } else if self.broken.is_none() {
             let is_blank = self.is_blank();
             tokio::spawn(self.stream.wait(is_blank));
@@ -290,7 +290,7 @@ impl Run {
             let settled = Box::pin(keyed.conclude(&mut self.stream.session)).await;
             settled.map_err(|problem| self.fail(problem))?;
         }
-        let stored = self.stream.session.store_keys().await;
+        let stored = self.stream.session.store_foreign_keys().await;
         // libSQL's clients show the code only with status 400.
         stored.map_err(|problem| self.fail(Problem { status: StatusCode::BAD_REQUEST, ..problem }))
     }
@@ -326,7 +326,7 @@ impl Run {
             }
             return problem;
         }
-        self.stream.note_end(StreamEnd::LeaderChanged);
+        self.stream.set_end(StreamEnd::LeaderChanged);
         self.fail(if self.has_committed || matches!(failure, Failure::LeadershipLost) {
             unknown("the leader has changed")
         } else if self.is_new && !out.has_begun() {
@@ -354,7 +354,7 @@ impl Run {
         let missing = || Problem::bad_request("a request lacks a field that its type needs");
         match request.kind {
             RequestKind::Execute => {
-                let shown = Shown::Between(r#""response":{"type":"execute","result":"#, "},");
+                let shown = ResultForm::Between(r#""response":{"type":"execute","result":"#, "},");
                 self.execute(request.stmt.as_ref().ok_or_else(missing)?, shown, out).await?;
             }
             RequestKind::Batch => {
@@ -400,21 +400,21 @@ impl Run {
         Ok(())
     }
 
-    fn text<'a>(&self, sql: Option<&'a str>, id: Option<i32>) -> Result<Text<'a>, Problem> {
+    fn text<'a>(&self, sql: Option<&'a str>, id: Option<i32>) -> Result<SqlText<'a>, Problem> {
         match (sql, id) {
-            (Some(sql), None) => Ok(Text::Sent(sql)),
+            (Some(sql), None) => Ok(SqlText::Sent(sql)),
             (None, Some(id)) => {
                 let stored = self.stream.texts.get(&id).cloned();
                 let unknown = || Problem::bad_request("no SQL text is stored with this sql_id");
                 let lost = || self.stream.lost.map_or_else(unknown, StreamEnd::problem);
-                stored.map(Text::Stored).ok_or_else(lost)
+                stored.map(SqlText::Stored).ok_or_else(lost)
             }
             _ => Err(Problem::bad_request("a statement needs either sql or sql_id")),
         }
     }
 
     fn store(&mut self, id: i32, sql: &str) -> Result<(), Problem> {
-        let Stream { texts, texts_held, .. } = &mut self.stream;
+        let HranaStream { texts, texts_held, .. } = &mut self.stream;
         if texts.contains_key(&id) {
             // Later statements would run the wrong text.
             let why = "an SQL text is already stored with this sql_id";
@@ -433,38 +433,38 @@ impl Run {
     async fn execute(
         &mut self,
         stmt: &Stmt,
-        shown: Shown<'_>,
+        shown: ResultForm<'_>,
         out: &mut Output,
     ) -> Result<(), Problem> {
         let sql = self.text(stmt.sql.as_deref(), stmt.sql_id)?;
         let params = values_of(stmt, &sql)?;
         let form = match shown {
             _ if stmt.want_rows == Some(false) => RowForm::None,
-            Shown::Between(..) => RowForm::Hrana,
-            Shown::Entries(_) => RowForm::Cursor,
+            ResultForm::Between(..) => RowForm::Hrana,
+            ResultForm::Entries(_) => RowForm::Cursor,
         };
         let answer = self.start(&sql, params, form, out).await?;
         match shown {
-            Shown::Between(before, _) => {
+            ResultForm::Between(before, _) => {
                 out.put(before);
                 out.put("{\"cols\":[");
             }
-            Shown::Entries(step) => {
+            ResultForm::Entries(step) => {
                 out.put(&format!(r#"{{"type":"step_begin","step":{step},"cols":["#))
             }
         }
         out.bytes.extend_from_slice(&answer.sink().columns);
-        out.put(if let Shown::Between(..) = shown { "],\"rows\":[" } else { "]}\n" });
+        out.put(if let ResultForm::Between(..) = shown { "],\"rows\":[" } else { "]}\n" });
         let ran = self.stream.session.send_rows(answer, out).await;
         match (shown, &ran) {
-            (Shown::Between(..), Ok(ran)) => put_counts("],", &sql, ran, "}", out),
-            (Shown::Between(..), Err(_)) => out.put("]}"),
-            (Shown::Entries(_), Ok(ran)) => {
+            (ResultForm::Between(..), Ok(ran)) => put_counts("],", &sql, ran, "}", out),
+            (ResultForm::Between(..), Err(_)) => out.put("]}"),
+            (ResultForm::Entries(_), Ok(ran)) => {
                 put_counts("{\"type\":\"step_end\",", &sql, ran, "}\n", out)
             }
-            (Shown::Entries(_), Err(_)) => {}
+            (ResultForm::Entries(_), Err(_)) => {}
         }
-        if let Shown::Between(_, after) = shown {
+        if let ResultForm::Between(_, after) = shown {
             out.put(after);
         }
         let Err(problem) = ran else { return Ok(()) };
@@ -480,7 +480,7 @@ impl Run {
         params: Vec<Value>,
         form: RowForm,
         out: &Output,
-    ) -> Result<Answer<JsonSink>, Problem> {
+    ) -> Result<QueryAnswer<JsonSink>, Problem> {
         self.check_not_lost(sql)?;
         if self.unused.reach(sql) {
             let refusal = Box::pin(self.stream.session.refusal_of_unused(sql)).await;
@@ -495,7 +495,7 @@ impl Run {
         let answer = match AlterColumn::parse(sql) {
             Some(alter) => Box::pin(alter.run(session))
                 .await
-                .map(|()| Answer::Done(Ran::default(), session.sink(form))),
+                .map(|()| QueryAnswer::Done(ExecSummary::default(), session.sink(form))),
             None => {
                 let in_transaction = session.session.client_has_transaction();
                 session.start_for_client(&for_sqlite(sql), params, form, in_transaction).await
@@ -508,15 +508,15 @@ impl Run {
         // The stream refuses statements until its client ends a lost transaction. After a failed
         // COMMIT the session does that itself. But it would report a rollback, which is not certain
         // after a lost answer.
-        let is_in_doubt = lost == Some(StreamEnd::AnswerLost);
+        let is_outcome_unknown = lost == Some(StreamEnd::AnswerLost);
         let awaits_end =
-            in_transaction && (is_in_doubt || sql::control(sql) != Some(Control::Commit));
+            in_transaction && (is_outcome_unknown || sql::control(sql) != Some(Control::Commit));
         stream.carried.commit_takes_key &= in_transaction;
         stream.lost = lost.filter(|_| awaits_end || stream.carried.is_irreplaceable);
         if answer.is_ok() {
-            stream.carried.follow(sql, in_transaction);
+            stream.carried.update(sql, in_transaction);
             stream.carried.commit_takes_key |= sql::control(sql) == Some(Control::Begin);
-            stream.carried.has_chosen_keys = stream.session.session.has_chosen_foreign_keys();
+            stream.carried.chose_foreign_keys = stream.session.session.has_chosen_foreign_keys();
             stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
         }
 
@@ -623,18 +623,18 @@ impl Run {
 }
 
 /// SQL of a statement: from the request itself, or stored before.
-enum Text<'a> {
+enum SqlText<'a> {
     Sent(&'a str),
     Stored(Arc<str>),
 }
 
-impl std::ops::Deref for Text<'_> {
+impl std::ops::Deref for SqlText<'_> {
     type Target = str;
 
     fn deref(&self) -> &str {
         match self {
-            Text::Sent(text) => text,
-            Text::Stored(text) => text,
+            SqlText::Sent(text) => text,
+            SqlText::Stored(text) => text,
         }
     }
 }
@@ -646,7 +646,7 @@ fn values_of(stmt: &Stmt, sql: &str) -> Result<Vec<Value>, Problem> {
     check_all_bound(positional).map(|()| values)
 }
 
-fn put_counts(before: &str, sql: &str, ran: &Ran, after: &str, out: &mut Output) {
+fn put_counts(before: &str, sql: &str, ran: &ExecSummary, after: &str, out: &mut Output) {
     out.put(before);
     out.put_json("\"affected_row_count\":", &changes(sql, ran), "");
     out.put_json(

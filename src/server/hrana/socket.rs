@@ -20,19 +20,19 @@ use serde_json::json;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_websockets::Message;
 
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::server::client::memory::request_charge;
-use crate::server::http::problem::{Answer, Problem};
+use crate::server::http::problem::{HttpResult, Problem};
 use crate::server::http::request::HttpRequest;
-use quire_base::memory::{Account, Held};
+use quire_base::memory::{Account, Reservation};
 use quire_base::wake_self::polled_again;
 use quire_base::{Permission, limits};
 
 use super::messages::{RequestKind, StreamRequest};
-use crate::server::client::lone::late::{Lone, Lost};
-use crate::server::client::lone::order::{Order, Turn};
-use lane::{Job, Lane};
-use transport::{Closing, Reader, Reply};
+use crate::server::client::lone::late::{StreamLeftover, LostLeftover};
+use crate::server::client::lone::order::{RequestOrder, RequestTurn};
+use lane::{LaneJob, Lane};
+use transport::{SocketEnd, Reader, Reply};
 
 /// Limit of the unanswered requests of a socket. Each [`PERMIT_BYTES`] of a request count as one.
 const PERMITS: usize = 1024;
@@ -49,7 +49,7 @@ struct ClientMessage {
 
 /// A request without its SQL and values. It can be read even if one of those is bad.
 #[derive(Deserialize)]
-struct Envelope {
+struct RequestEnvelope {
     #[serde(rename = "type")]
     kind: MessageKind,
     request_id: i32,
@@ -72,7 +72,7 @@ enum MessageKind {
 }
 
 /// Upgrades the connection. The caller shows its token in its first message.
-pub(in crate::server) async fn upgrade(call: HttpRequest) -> Answer {
+pub(in crate::server) async fn upgrade(call: HttpRequest) -> HttpResult {
     call.database()?;
     let (response, upgraded) = transport::accept(&call)?;
     let serve = {
@@ -80,8 +80,8 @@ pub(in crate::server) async fn upgrade(call: HttpRequest) -> Answer {
         async move {
             let account = call.member().memory().open_account();
             let frame_bytes = call.context().frame_bytes_max;
-            let hello = async |first: Message| Socket::open(&call, &account, first).await;
-            let serve = |socket: Socket, reader, replies| socket.serve(reader, replies);
+            let hello = async |first: Message| HranaSocket::open(&call, &account, first).await;
+            let serve = |socket: HranaSocket, reader, replies| socket.serve(reader, replies);
             polled_again(pin!(transport::run(upgraded, &account, frame_bytes, hello, serve))).await;
         }
     };
@@ -91,13 +91,13 @@ pub(in crate::server) async fn upgrade(call: HttpRequest) -> Answer {
 
 /// A stream, as the reader of the socket knows it.
 struct OpenStream {
-    queue: mpsc::UnboundedSender<Job>,
-    lone: Lone,
+    queue: mpsc::UnboundedSender<LaneJob>,
+    one_shot: StreamLeftover,
     /// Set once the stream has had a request after its opening.
     has_request: bool,
 }
 
-struct Socket {
+struct HranaSocket {
     /// The request that has opened the socket, with the token of the last hello.
     call: HttpRequest,
     account: Arc<Account>,
@@ -105,34 +105,34 @@ struct Socket {
     permits: Arc<Semaphore>,
     open: BTreeMap<i32, OpenStream>,
     /// Session state that has ended, unused, with a closed stream.
-    lost: Lost,
-    order: Order,
+    lost: LostLeftover,
+    order: RequestOrder,
     /// The stream of each open cursor.
     cursors: BTreeMap<i32, i32>,
     /// The SQL texts that the client has stored, and the memory that is charged for them.
     texts: BTreeMap<i32, String>,
-    texts_held: Held,
+    texts_held: Reservation,
 }
 
-impl Socket {
+impl HranaSocket {
     /// Checks the first message, which must be a hello.
     async fn open(
         call: &HttpRequest,
         account: &Arc<Account>,
         first: Message,
-    ) -> Result<Socket, Closing> {
+    ) -> Result<HranaSocket, SocketEnd> {
         let hello = call.parse_message::<ClientMessage>(&first.into_payload().into()).await;
-        let (hello, _) = hello.map_err(|problem| Closing::Wrong(problem.message))?;
+        let (hello, _) = hello.map_err(|problem| SocketEnd::Wrong(problem.message))?;
         if hello.kind != MessageKind::Hello {
-            return Err(Closing::wrong("the first message must be a hello"));
+            return Err(SocketEnd::wrong("the first message must be a hello"));
         }
-        Ok(Socket {
+        Ok(HranaSocket {
             call: identify(call, hello.jwt).await?,
             account: account.clone(),
             permits: Arc::new(Semaphore::new(PERMITS)),
             open: BTreeMap::new(),
-            lost: Lost::default(),
-            order: Order::default(),
+            lost: LostLeftover::default(),
+            order: RequestOrder::default(),
             cursors: BTreeMap::new(),
             texts: BTreeMap::new(),
             texts_held: account.hold_nothing(),
@@ -140,7 +140,7 @@ impl Socket {
     }
 
     /// Serves until the socket must close. Its streams then end, and roll back.
-    async fn serve(mut self, mut reader: Reader, replies: mpsc::UnboundedSender<Reply>) -> Closing {
+    async fn serve(mut self, mut reader: Reader, replies: mpsc::UnboundedSender<Reply>) -> SocketEnd {
         let call = self.call.clone();
         let permits = self.permits.clone();
 
@@ -165,7 +165,7 @@ impl Socket {
                 let message = reader.next().await?;
                 let count = (1 + message.as_payload().len() / PERMIT_BYTES).min(PERMITS) as u32;
                 let permit = permits.clone().acquire_many_owned(count).await;
-                let permit = permit.map_err(|_| Closing::Gone)?;
+                let permit = permit.map_err(|_| SocketEnd::Gone)?;
 
                 let reply = if message.is_text() {
                     self.take(message, permit, &replies, &add).await?
@@ -178,13 +178,13 @@ impl Socket {
                 }
             }
         };
-        let read: BoxFuture<'_, Result<(), Closing>> = Box::pin(read);
+        let read: BoxFuture<'_, Result<(), SocketEnd>> = Box::pin(read);
 
         let closing = tokio::select! {
             biased;
-            read = read => return read.err().unwrap_or(Closing::Gone),
-            () = &mut run => return Closing::Gone,
-            closing = call.must_close() => Closing::Away(closing),
+            read = read => return read.err().unwrap_or(SocketEnd::Gone),
+            () = &mut run => return SocketEnd::Gone,
+            closing = call.must_close() => SocketEnd::Away(closing),
         };
 
         // The queues were dropped with `read`. The requests that have begun get a moment for their
@@ -200,7 +200,7 @@ impl Socket {
         mut permit: OwnedSemaphorePermit,
         replies: &mpsc::UnboundedSender<Reply>,
         lanes: &mpsc::UnboundedSender<BoxFuture<'static, ()>>,
-    ) -> Result<Option<Reply>, Closing> {
+    ) -> Result<Option<Reply>, SocketEnd> {
         let json = Bytes::from(message.into_payload());
         let (message, parsed) = match self.call.parse_message::<ClientMessage>(&json).await {
             Ok(parsed) => parsed,
@@ -215,7 +215,7 @@ impl Socket {
             return Ok(Some(Reply::new(HELLO_OK.into(), Some(permit))));
         }
         let Some((id, mut request)) = message.request_id.zip(message.request) else {
-            return Err(Closing::wrong("a request lacks its id or its content"));
+            return Err(SocketEnd::wrong("a request lacks its id or its content"));
         };
         let mut held = parsed.unwrap_or_else(|| self.account.hold_nothing());
 
@@ -234,19 +234,19 @@ impl Socket {
                 return Ok(Some(reply_to(id, request.kind, forgotten, permit)));
             }
             RequestKind::Close => {
-                return Err(Closing::wrong("a socket ends streams by close_stream"));
+                return Err(SocketEnd::wrong("a socket ends streams by close_stream"));
             }
             RequestKind::OpenStream => self.open_stream(&request, replies, lanes)?,
             _ => {}
         }
-        let (queue, lone) = self.stream_of(&request)?;
+        let (queue, one_shot) = self.stream_of(&request)?;
 
         let text_bytes = match self.resolve(&mut request, bytes, &mut held) {
             Ok(text_bytes) => text_bytes,
             Err(problem) => return Ok(Some(refusal(id, &problem, permit))),
         };
         // A write must not run without a setting that has ended, unused, with an earlier stream.
-        if let Err(missed) = self.lost.check(request.statements(|_| None), &lone) {
+        if let Err(missed) = self.lost.check(request.statements(|_| None), &one_shot) {
             return Ok(Some(refusal(id, &missed.into(), permit)));
         }
 
@@ -260,10 +260,10 @@ impl Socket {
         let turn = if is_first {
             self.order.add(|| request.statements(|_| None), request.leftovers())
         } else {
-            Turn::default()
+            RequestTurn::default()
         };
         // A stream reads its queue until the queue is closed.
-        let _ = queue.unbounded_send(Job { id, request, call, permit, held, turn });
+        let _ = queue.unbounded_send(LaneJob { id, request, call, permit, held, turn });
         Ok(None)
     }
 
@@ -274,11 +274,11 @@ impl Socket {
         json: &Bytes,
         problem: Problem,
         permit: OwnedSemaphorePermit,
-    ) -> Result<Reply, Closing> {
-        let envelope = self.call.parse_message::<Envelope>(json).await;
-        let Ok((Envelope { kind: MessageKind::Request, request_id, request: head }, _)) = envelope
+    ) -> Result<Reply, SocketEnd> {
+        let envelope = self.call.parse_message::<RequestEnvelope>(json).await;
+        let Ok((RequestEnvelope { kind: MessageKind::Request, request_id, request: head }, _)) = envelope
         else {
-            return Err(Closing::Wrong(problem.message));
+            return Err(SocketEnd::Wrong(problem.message));
         };
         match head.kind {
             RequestKind::Execute
@@ -293,7 +293,7 @@ impl Socket {
                 request.cursor_id = head.cursor_id;
                 self.stream_of(&request)?;
             }
-            _ => return Err(Closing::Wrong(problem.message)),
+            _ => return Err(SocketEnd::Wrong(problem.message)),
         }
         Ok(refusal(request_id, &problem, permit))
     }
@@ -304,21 +304,21 @@ impl Socket {
         request: &StreamRequest,
         replies: &mpsc::UnboundedSender<Reply>,
         lanes: &mpsc::UnboundedSender<BoxFuture<'static, ()>>,
-    ) -> Result<(), Closing> {
+    ) -> Result<(), SocketEnd> {
         let id = needed(request.stream_id)?;
         if self.open.len() >= limits::STREAMS_MAX {
-            return Err(Closing::wrong("too many streams are open: close each after its use"));
+            return Err(SocketEnd::wrong("too many streams are open: close each after its use"));
         }
 
         let (queue, jobs) = mpsc::unbounded();
-        let lone = Lone::default();
-        let stream = OpenStream { queue, lone: lone.clone(), has_request: false };
+        let one_shot = StreamLeftover::default();
+        let stream = OpenStream { queue, one_shot: one_shot.clone(), has_request: false };
         if self.open.insert(id, stream).is_some() {
-            return Err(Closing::wrong("a stream with this stream_id is open"));
+            return Err(SocketEnd::wrong("a stream with this stream_id is open"));
         }
 
-        let lane = Lane::new(self.call.clone(), self.account.clone(), lone);
-        lanes.unbounded_send(Box::pin(lane.run(jobs, replies.clone()))).map_err(|_| Closing::Gone)
+        let lane = Lane::new(self.call.clone(), self.account.clone(), one_shot);
+        lanes.unbounded_send(Box::pin(lane.run(jobs, replies.clone()))).map_err(|_| SocketEnd::Gone)
     }
 
     /// Returns the queue of the request's stream, and what that stream's first request has left.
@@ -326,42 +326,42 @@ impl Socket {
     fn stream_of(
         &mut self,
         request: &StreamRequest,
-    ) -> Result<(mpsc::UnboundedSender<Job>, Lone), Closing> {
+    ) -> Result<(mpsc::UnboundedSender<LaneJob>, StreamLeftover), SocketEnd> {
         let stream = match request.kind {
             RequestKind::FetchCursor => self.cursors.get(&needed(request.cursor_id)?).copied(),
             RequestKind::CloseCursor => self.cursors.remove(&needed(request.cursor_id)?),
             _ => Some(needed(request.stream_id)?),
         };
-        let stream = stream.ok_or_else(|| Closing::wrong("no cursor has this cursor_id"))?;
+        let stream = stream.ok_or_else(|| SocketEnd::wrong("no cursor has this cursor_id"))?;
         let open = self.open.get_mut(&stream);
-        let open = open.ok_or_else(|| Closing::wrong("no stream has this stream_id"))?;
-        let found = (open.queue.clone(), open.lone.clone());
+        let open = open.ok_or_else(|| SocketEnd::wrong("no stream has this stream_id"))?;
+        let found = (open.queue.clone(), open.one_shot.clone());
 
         match request.kind {
             RequestKind::OpenStream | RequestKind::FetchCursor | RequestKind::CloseCursor => {}
             RequestKind::CloseStream => {
-                self.lost.note_close(&open.lone);
+                self.lost.record_close(&open.one_shot);
                 self.cursors.retain(|_, of| *of != stream);
                 self.open.remove(&stream);
             }
-            _ if open.has_request => open.lone.note_use(),
+            _ if open.has_request => open.one_shot.mark_used(),
             _ => open.has_request = true,
         }
         if request.kind == RequestKind::OpenCursor {
             let has_cursor = self.cursors.values().any(|of| *of == stream);
             if has_cursor || self.cursors.insert(needed(request.cursor_id)?, stream).is_some() {
-                return Err(Closing::wrong("the stream or the cursor_id has a cursor already"));
+                return Err(SocketEnd::wrong("the stream or the cursor_id has a cursor already"));
             }
         }
         Ok(found)
     }
 
     /// Stores an SQL text. The outer error closes the socket, and the inner one fails the request.
-    fn store(&mut self, request: &mut StreamRequest) -> Result<Result<(), Problem>, Closing> {
+    fn store(&mut self, request: &mut StreamRequest) -> Result<Result<(), Problem>, SocketEnd> {
         let id = needed(request.sql_id)?;
         let sql = needed(request.sql.take())?;
         if self.texts.contains_key(&id) {
-            return Err(Closing::wrong("an SQL text is already stored with this sql_id"));
+            return Err(SocketEnd::wrong("an SQL text is already stored with this sql_id"));
         }
         if self.texts.len() >= limits::PREPARED_STATEMENTS_MAX {
             return Ok(Err(Problem::bad("SQL_STORE_TOO_MANY", "too many texts are stored")));
@@ -374,8 +374,8 @@ impl Socket {
         Ok(Ok(()))
     }
 
-    /// Removes a stored SQL text. The errors are those of [`Socket::store`].
-    fn forget(&mut self, request: &StreamRequest) -> Result<Result<(), Problem>, Closing> {
+    /// Removes a stored SQL text. The errors are those of [`HranaSocket::store`].
+    fn forget(&mut self, request: &StreamRequest) -> Result<Result<(), Problem>, SocketEnd> {
         let freed = self.texts.remove(&needed(request.sql_id)?).map_or(0, |sql| sql.len() as u64);
         Ok(self.texts_held.resize(self.texts_held.bytes() - freed).map_err(Problem::from))
     }
@@ -386,7 +386,7 @@ impl Socket {
         &self,
         request: &mut StreamRequest,
         bytes: usize,
-        held: &mut Held,
+        held: &mut Reservation,
     ) -> Result<usize, Problem> {
         let parsed = held.bytes();
         let mut charge = |bytes| held.resize(parsed + request_charge(bytes).unwrap_or(0));
@@ -426,18 +426,18 @@ fn refusal(id: i32, problem: &Problem, permit: OwnedSemaphorePermit) -> Reply {
     Reply::new(lane::failed(id, &json!(problem)), Some(permit))
 }
 
-fn needed<T>(field: Option<T>) -> Result<T, Closing> {
-    field.ok_or_else(|| Closing::wrong("a request lacks a field that its type needs"))
+fn needed<T>(field: Option<T>) -> Result<T, SocketEnd> {
+    field.ok_or_else(|| SocketEnd::wrong("a request lacks a field that its type needs"))
 }
 
 /// Returns the request with the token of a hello, if that token may read the database.
-async fn identify(call: &HttpRequest, token: Option<String>) -> Result<HttpRequest, Closing> {
+async fn identify(call: &HttpRequest, token: Option<String>) -> Result<HttpRequest, SocketEnd> {
     let call = call.with_token(token.as_deref());
-    match call.client.require(Need::On(call.database_text(), Permission::Read)).await {
+    match call.client.require(AccessNeed::On(call.database_text(), Permission::Read)).await {
         Ok(_) => Ok(call),
         Err(denied) => {
             let error = json!({ "type": "hello_error", "error": Problem::from(denied) });
-            Err(Closing::Refused(error.to_string()))
+            Err(SocketEnd::Refused(error.to_string()))
         }
     }
 }

@@ -27,47 +27,47 @@ use crate::server::http::problem::{
 };
 use crate::server::http::statement::JsonSession;
 use crate::tls::random_text;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 use quire_base::{NodeId, RequestId, limits};
 
-use super::carried::Carried;
+use super::carried::BatonState;
 
 /// Number of ended streams for which the reason is remembered.
 const ENDED_MAX: usize = 4096;
 
 const REPEATED_MAX: usize = 256;
 
-/// Position of the [`Carried`] state in a baton: the last two bytes of the sequence number.
+/// Position of the [`BatonState`] state in a baton: the last two bytes of the sequence number.
 const CARRIED_AT: usize = 22;
 
 pub(crate) struct Streams {
     node: NodeId,
     /// Key of this process. So a restart ends all batons.
     key: hmac::Key,
-    table: Mutex<Table>,
+    table: Mutex<StreamTable>,
     count: Gauge,
     ends: Series<Counter>,
 }
 
 #[derive(Default)]
-struct Table {
+struct StreamTable {
     last_id: u64,
-    open: BTreeMap<u64, Entry>,
+    open: BTreeMap<u64, StreamEntry>,
     /// The streams that ended last.
-    ended: VecDeque<Ended>,
+    ended: VecDeque<EndedStream>,
     /// The keys of the last repeats that have opened a stream.
     repeated: VecDeque<RequestId>,
 }
 
-struct Ended {
+struct EndedStream {
     id: u64,
-    /// As in [`Entry`].
+    /// As in [`StreamEntry`].
     sequence: u64,
     used_below: u64,
     end: StreamEnd,
 }
 
-impl Table {
+impl StreamTable {
     /// Ends the user's oldest stream that has no state. Turso's SDK never closes its streams.
     fn end_blank_stream(&mut self, user: &str) -> bool {
         let mut blank = self.open.values_mut().filter(|it| it.is_blank && it.user == user);
@@ -78,7 +78,7 @@ impl Table {
     }
 }
 
-struct Entry {
+struct StreamEntry {
     user: String,
     /// Key of the request that has opened the stream.
     key: Option<RequestId>,
@@ -86,29 +86,29 @@ struct Entry {
     sequence: u64,
     /// Each baton with a lower number came with a request that may have run statements.
     used_below: u64,
-    ask: mpsc::Sender<oneshot::Sender<Stream>>,
+    ask: mpsc::Sender<oneshot::Sender<HranaStream>>,
     /// Set while the stream waits, and a new one would behave like it.
     is_blank: bool,
     /// Set once the stream must make room for another one.
     is_ending: bool,
 }
 
-impl Entry {
+impl StreamEntry {
     /// Ends the stream once it waits, by asking for it on a channel whose receiver is dropped.
     fn end(&self) {
         let _ = self.ask.try_send(oneshot::channel().0);
     }
 }
 
-pub(super) struct Stream {
+pub(super) struct HranaStream {
     pub session: JsonSession,
     /// SQL texts that the client has stored, and their memory.
     pub texts: BTreeMap<i32, Arc<str>>,
-    pub texts_held: Held,
+    pub texts_held: Reservation,
     /// `None` if the stream ends with its first request.
-    pub ticket: Option<Ticket>,
+    pub ticket: Option<StreamTicket>,
     /// State for the next baton. Only the session knows whether a transaction is open.
-    pub carried: Carried,
+    pub carried: BatonState,
     /// Set while statements are refused, because they belong to a stream that ended this way.
     pub lost: Option<StreamEnd>,
     /// Set while `last_insert_rowid()` and `changes()` differ from those of the replaced stream.
@@ -116,10 +116,10 @@ pub(super) struct Stream {
 }
 
 /// A stream's entry in the table. Dropping it ends the stream's batons.
-pub(super) struct Ticket {
+pub(super) struct StreamTicket {
     streams: Arc<Streams>,
     id: u64,
-    asked: mpsc::Receiver<oneshot::Sender<Stream>>,
+    asked: mpsc::Receiver<oneshot::Sender<HranaStream>>,
     /// Reason to remember if the ticket is dropped now.
     pub end: StreamEnd,
 }
@@ -188,7 +188,7 @@ impl StreamEnd {
 
 /// What the request that shows a baton does.
 #[derive(Clone, Copy)]
-pub(super) struct Purpose {
+pub(super) struct BatonUse {
     pub only_closes: bool,
     pub has_statements: bool,
     /// Set if the request may be a repeat, which its key makes safe.
@@ -199,7 +199,7 @@ pub(super) struct Baton {
     pub node: NodeId,
     id: u64,
     sequence: u64,
-    pub carried: Carried,
+    pub carried: BatonState,
     signature: [u8; 16],
 }
 
@@ -211,7 +211,7 @@ impl Baton {
             return Err(Problem::bad("BATON_INVALID", "the baton is not one of this cluster"));
         };
         let [a, b, c, d, e, f, flags, settings] = *sequence;
-        let carried = Carried::decode([flags, settings]);
+        let carried = BatonState::decode([flags, settings]);
         let [node, id, sequence] = [*node, *id, [a, b, c, d, e, f, 0, 0]].map(u64::from_le_bytes);
         let signature = [*first, *second].as_flattened().try_into().unwrap_or_default();
         Ok(Baton { node, id, sequence, carried, signature })
@@ -228,14 +228,14 @@ impl Baton {
     }
 
     /// Returns a baton of no stream. The request that shows it gets a new stream with this state.
-    pub(super) fn without_stream(node: NodeId, mut carried: Carried) -> String {
+    pub(super) fn without_stream(node: NodeId, mut carried: BatonState) -> String {
         // Its transaction is known to be lost.
         carried.commit_takes_key = false;
         URL_SAFE_NO_PAD.encode([&unsigned(node, 0, 0, carried)[..], &[0; 16]].concat())
     }
 }
 
-fn unsigned(node: NodeId, id: u64, sequence: u64, carried: Carried) -> Vec<u8> {
+fn unsigned(node: NodeId, id: u64, sequence: u64, carried: BatonState) -> Vec<u8> {
     let numbers = [node, id, sequence].map(u64::to_le_bytes);
     [&numbers.as_flattened()[..CARRIED_AT], &carried.encode()].concat()
 }
@@ -249,14 +249,14 @@ impl Streams {
     }
 
     /// Returns the bytes of a baton: three numbers and their signature.
-    fn sign(&self, id: u64, sequence: u64, carried: Carried) -> Vec<u8> {
+    fn sign(&self, id: u64, sequence: u64, carried: BatonState) -> Vec<u8> {
         let mut bytes = unsigned(self.node, id, sequence, carried);
         bytes.extend_from_slice(&hmac::sign(&self.key, &bytes).as_ref()[..16]);
         bytes
     }
 
     /// Makes an entry for a new stream, before the stream runs anything.
-    pub(super) fn reserve(self: &Arc<Streams>, client: &Client) -> Result<Ticket, Problem> {
+    pub(super) fn reserve(self: &Arc<Streams>, client: &Client) -> Result<StreamTicket, Problem> {
         let user = client.context.access.rules().user_of(&client.caller).to_owned();
         let (mut table, share) = (self.table.lock(), limits::STREAMS_MAX / 4 * 3);
         let of_user = || table.open.values().filter(|entry| entry.user == user).count();
@@ -271,7 +271,7 @@ impl Streams {
         let now = client.member().env().clock.unix().as_micros();
         let id = u64::try_from(now).unwrap_or(0).max(table.last_id + 1);
         table.last_id = id;
-        let entry = Entry {
+        let entry = StreamEntry {
             user,
             key: None,
             sequence: 0,
@@ -282,7 +282,7 @@ impl Streams {
         };
         table.open.insert(id, entry);
         self.count.inc();
-        Ok(Ticket { streams: self.clone(), id, asked, end: StreamEnd::Broken })
+        Ok(StreamTicket { streams: self.clone(), id, asked, end: StreamEnd::Broken })
     }
 
     /// Takes the stream of a baton. Waits if the stream still sends the answer of a cursor.
@@ -291,8 +291,8 @@ impl Streams {
         &self,
         client: &Client,
         baton: &Baton,
-        Purpose { only_closes, has_statements, has_key }: Purpose,
-    ) -> Result<Result<Stream, StreamEnd>, Problem> {
+        BatonUse { only_closes, has_statements, has_key }: BatonUse,
+    ) -> Result<Result<HranaStream, StreamEnd>, Problem> {
         // The key changes with each start, so a baton from before a restart has a wrong signature.
         let signed = self.sign(baton.id, baton.sequence, baton.carried);
         if !bool::from(signed[24..].ct_eq(&baton.signature)) {
@@ -343,7 +343,7 @@ impl Streams {
         };
 
         if stream.session.session.has_lost_leader() {
-            stream.note_end(StreamEnd::LeaderChanged);
+            stream.set_end(StreamEnd::LeaderChanged);
             return Ok(Err(StreamEnd::LeaderChanged));
         }
         stream.session.session.authenticate(client);
@@ -351,13 +351,13 @@ impl Streams {
     }
 }
 
-impl Ticket {
+impl StreamTicket {
     /// Records the key of the stream's first request. An earlier attempt's stream may hold the
     /// write slot, and nobody has its baton. So a repeat ends it, and a late attempt is refused.
-    pub(super) fn note_key(&self, key: RequestId, is_repeat: bool) -> Result<(), Problem> {
-        let Table { open, repeated, .. } = &mut *self.streams.table.lock();
+    pub(super) fn record_key(&self, key: RequestId, is_repeat: bool) -> Result<(), Problem> {
+        let StreamTable { open, repeated, .. } = &mut *self.streams.table.lock();
         if is_repeat {
-            open.values().filter(|entry| entry.key == Some(key)).for_each(Entry::end);
+            open.values().filter(|entry| entry.key == Some(key)).for_each(StreamEntry::end);
             repeated.truncate(REPEATED_MAX - 1);
             repeated.push_front(key);
         } else if repeated.contains(&key) {
@@ -368,13 +368,13 @@ impl Ticket {
     }
 
     /// Returns the baton for the next request.
-    pub(super) fn baton(&self, carried: Carried) -> String {
+    pub(super) fn baton(&self, carried: BatonState) -> String {
         let sequence = self.streams.table.lock().open.get(&self.id).map_or(0, |it| it.sequence);
         URL_SAFE_NO_PAD.encode(self.streams.sign(self.id, sequence, carried))
     }
 }
 
-impl Drop for Ticket {
+impl Drop for StreamTicket {
     fn drop(&mut self) {
         self.streams.count.dec();
         series(&self.streams.ends, &[("reason", self.end.label_and_reason().0)]).inc();
@@ -384,21 +384,21 @@ impl Drop for Ticket {
         if table.ended.len() == ENDED_MAX {
             table.ended.pop_front();
         }
-        table.ended.push_back(Ended { id: self.id, sequence, used_below, end: self.end });
+        table.ended.push_back(EndedStream { id: self.id, sequence, used_below, end: self.end });
     }
 }
 
-impl Stream {
-    pub(super) fn new(session: JsonSession, ticket: Option<Ticket>) -> Stream {
+impl HranaStream {
+    pub(super) fn new(session: JsonSession, ticket: Option<StreamTicket>) -> HranaStream {
         let texts_held = session.session.record.account().hold_nothing();
-        let (texts, carried) = (BTreeMap::new(), Carried::default());
-        Stream { session, texts, texts_held, ticket, carried, lost: None, has_lost_counters: false }
+        let (texts, carried) = (BTreeMap::new(), BatonState::default());
+        HranaStream { session, texts, texts_held, ticket, carried, lost: None, has_lost_counters: false }
     }
 
     /// Gives this new stream the state of a stream that is gone.
     pub(super) async fn replace(
         &mut self,
-        carried: Carried,
+        carried: BatonState,
         end: StreamEnd,
     ) -> Result<(), Problem> {
         for pragma in carried.pragmas() {
@@ -414,11 +414,11 @@ impl Stream {
         Ok(())
     }
 
-    /// Like [`Stream::replace`], for a stream whose transaction is stored. The new stream has an
+    /// Like [`HranaStream::replace`], for a stream whose transaction is stored. The new stream has an
     /// empty transaction, so the repeated COMMIT gets the answer of the first.
     pub(super) async fn replace_committed(
         &mut self,
-        carried: Carried,
+        carried: BatonState,
         end: StreamEnd,
     ) -> Result<(), Problem> {
         let mut outside = carried;
@@ -432,14 +432,14 @@ impl Stream {
     }
 
     /// Returns the state that the next baton carries.
-    pub(super) fn state(&self) -> Carried {
+    pub(super) fn state(&self) -> BatonState {
         let mut carried = self.carried;
         carried.in_transaction = self.session.session.client_has_transaction();
         carried.commit_takes_key &= carried.in_transaction;
         carried
     }
 
-    pub(super) fn note_end(&mut self, end: StreamEnd) {
+    pub(super) fn set_end(&mut self, end: StreamEnd) {
         self.ticket.iter_mut().for_each(|ticket| ticket.end = end);
     }
 
@@ -465,6 +465,6 @@ impl Stream {
             () = self.session.session.supervise_idle() => StreamEnd::ByOperator,
             () = tokio::time::sleep(limits::STREAM_IDLE_MAX) => StreamEnd::Idle,
         };
-        self.note_end(end);
+        self.set_end(end);
     }
 }

@@ -16,13 +16,13 @@ use rusqlite::ffi;
 
 use crate::member::Failure;
 use crate::member::events::values;
-use crate::member::session::Answer;
-use crate::server::client::{ClientError, Once, SessionOptions};
+use crate::member::session::QueryAnswer;
+use crate::server::client::{ClientError, ClientRequestId, SessionOptions};
 use crate::sqlite::BatchStatement;
 use quire_base::{DatabaseName, ReadLevel};
 use quire_client::wire::code;
 
-use super::once::Key;
+use super::once::RequestKey;
 use super::problem::Problem;
 use super::request::HttpRequest;
 use super::statement::JsonSession;
@@ -31,7 +31,7 @@ use super::value_sink::ValueSink;
 pub(super) struct SessionDatabase {
     pub state: tokio::sync::Mutex<State>,
     /// The request's `Idempotency-Key`.
-    once: Option<Once>,
+    once: Option<ClientRequestId>,
 }
 
 pub(super) struct State {
@@ -47,7 +47,7 @@ impl SessionDatabase {
         call: &HttpRequest,
         name: &DatabaseName,
         options: SessionOptions,
-        key: Option<&Key>,
+        key: Option<&RequestKey>,
     ) -> Result<Arc<SessionDatabase>, Problem> {
         let json = JsonSession::open(&call.client, name, options).await?;
         let once = key.map(|key| key.once(call, json.session.database_id())).transpose()?;
@@ -108,7 +108,7 @@ impl Database for SessionDatabase {
         let sink = ValueSink::new(query.bytes_max, state.json.session.record.account());
         let answer = state.json.start_into(&query.sql, values(query.params), sink).await;
         let (has_more, mut sink) = match answer {
-            Ok(answer) => (matches!(answer, Answer::More(_)), answer.into_sink()),
+            Ok(answer) => (matches!(answer, QueryAnswer::More(_)), answer.into_sink()),
             Err(error) => return Err(state.fail(error)),
         };
         let rows = std::mem::take(&mut sink.rows);

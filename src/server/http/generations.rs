@@ -2,7 +2,7 @@
 //! frames in that generation. When the leader names a later generation, the replica empties its
 //! write-ahead log, and goes on with the next number, at frame 1. See docs/decisions/0068.
 //!
-//! Only the leader that began a generation has its [`Log`]. A leader that cannot repeat a frame
+//! Only the leader that began a generation has its [`FrameLog`]. A leader that cannot repeat a frame
 //! begins a new generation, three numbers later. On its way there, a replica passes *bridges*:
 //!
 //! | Number | Frames |
@@ -27,14 +27,14 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use crate::member::replicas::{self, Issued};
+use crate::member::replicas::{self, IssuedGenerations};
 use crate::member::{Failure, Member};
 use crate::server::http::request::ConnectionId;
 use quire_base::DatabaseName;
 use quire_client::wire::pull::Revision;
 use quire_store::pages::Store;
 
-pub(super) use self::log::{Content, Lack, Log, Part};
+pub(super) use self::log::{PartContent, FrameGap, FrameLog, LogPart};
 
 /// Distances from the current generation.
 const BRIDGE: u32 = 2;
@@ -48,17 +48,17 @@ const FRAMES_EXTRA: u32 = 4096;
 /// Limit of the copied pages of all logs of a node. Further parts keep snapshots.
 const COPIED_PAGES_MAX: usize = 32_768;
 
-/// After a repair or a detour (see [`Ending`]), replicas get all pages. So the next one waits this
+/// After a repair or a detour (see [`GenerationEnd`]), replicas get all pages. So the next one waits this
 /// long for each page.
 const PAUSE_PER_PAGE: Duration = Duration::from_millis(100);
 
 /// The leader looks this often for pages that it need not keep.
 const SWEEP: Duration = Duration::from_secs(10);
 
-type Slot = tokio::sync::Mutex<Option<Generation>>;
+type GenerationSlot = tokio::sync::Mutex<Option<Generation>>;
 
 pub(crate) struct Generations {
-    slots: Mutex<BTreeMap<DatabaseName, Arc<Slot>>>,
+    slots: Mutex<BTreeMap<DatabaseName, Arc<GenerationSlot>>>,
     /// One permit for each copied page.
     room: Arc<Semaphore>,
 }
@@ -95,7 +95,7 @@ impl Generations {
 }
 
 /// The applied version of a database.
-pub(super) struct Present<'a> {
+pub(super) struct AppliedRevision<'a> {
     pub member: &'a Arc<Member>,
     pub name: &'a DatabaseName,
     pub store: &'a Arc<Store>,
@@ -103,19 +103,19 @@ pub(super) struct Present<'a> {
     pub page_count: u32,
 }
 
-impl Present<'_> {
+impl AppliedRevision<'_> {
     /// Returns the version of `revision`, if this member knows that the database has had it.
     pub(super) fn version_of(&self, revision: Option<Revision>) -> Option<u64> {
         let revision = revision.filter(|it| it.history == self.revision.history)?;
         let has_had = revision.version <= self.revision.version
-            && self.store.had(revision.version, revision.digest);
+            && self.store.had_digest(revision.version, revision.digest);
         has_had.then_some(revision.version)
     }
 }
 
 /// Why a generation ends before its time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Ending {
+enum GenerationEnd {
     /// A replica lacks frames that the leader cannot repeat.
     Forgotten,
     /// A replica's file has other frames than the log. It may also have other pages.
@@ -132,8 +132,8 @@ pub(super) struct Generation {
     history: u64,
     store: Weak<Store>,
     /// By their numbers.
-    logs: BTreeMap<u32, Log>,
-    ending: Option<Ending>,
+    logs: BTreeMap<u32, FrameLog>,
+    ending: Option<GenerationEnd>,
     /// When the last repair began, also in an earlier generation.
     repaired: Option<Instant>,
     /// The same for the last detour.
@@ -144,7 +144,7 @@ impl Generation {
     /// On the leader: returns the current generation. Begins one if the known one is over.
     pub(super) async fn current<'a>(
         known: &'a mut OwnedMutexGuard<Option<Generation>>,
-        now: &Present<'_>,
+        now: &AppliedRevision<'_>,
     ) -> Result<&'a mut Generation, Failure> {
         let term = now.member.leading_term()?;
         if !known.as_ref().is_some_and(|it| it.lasts(term, now)) {
@@ -160,7 +160,7 @@ impl Generation {
         known.as_mut().ok_or(Failure::NotLeader)
     }
 
-    fn lasts(&self, term: u64, now: &Present<'_>) -> bool {
+    fn lasts(&self, term: u64, now: &AppliedRevision<'_>) -> bool {
         let frames_max = now.page_count.saturating_mul(2).saturating_add(FRAMES_EXTRA);
         self.term == term
             && self.history == now.revision.history
@@ -171,29 +171,29 @@ impl Generation {
     async fn begin(
         before: Option<Generation>,
         term: u64,
-        now: &Present<'_>,
+        now: &AppliedRevision<'_>,
     ) -> Result<Generation, Failure> {
         let last = replicas::issued(now.member, now.name).await?;
         // A replica of another cluster must not find its number here.
         let first = last.as_ref().map_or_else(|| rand::random_range(1..1 << 30), |it| it.first);
         let current =
             last.as_ref().map_or(first, |it| it.current.saturating_add(GENERATION_BEFORE));
-        let issued = Issued { first, current, start: now.revision.to_string() };
+        let issued = IssuedGenerations { first, current, start: now.revision.to_string() };
         replicas::issue(now.member, now.name, &issued).await?;
         if now.member.leading_term()? != term {
             return Err(Failure::NotLeader);
         }
 
-        let is_repair = before.as_ref().is_some_and(|it| it.ending == Some(Ending::Repair));
+        let is_repair = before.as_ref().is_some_and(|it| it.ending == Some(GenerationEnd::Repair));
         let start_before = last.and_then(|last| Revision::parse(&last.start));
         let base = now.version_of(start_before).filter(|_| !is_repair);
-        let mut logs = BTreeMap::from([(current, Log::new(Some(now.revision.version)))]);
+        let mut logs = BTreeMap::from([(current, FrameLog::new(Some(now.revision.version)))]);
         if current > first {
-            logs.insert(current - BRIDGE, Log::new(base));
+            logs.insert(current - BRIDGE, FrameLog::new(base));
         }
         // A bridge without a base has all pages, so no replica needs the full one.
         if base.is_some() && current - first >= FULL_BRIDGE {
-            logs.insert(current - FULL_BRIDGE, Log::new(None));
+            logs.insert(current - FULL_BRIDGE, FrameLog::new(None));
         }
 
         let mut generation = Generation {
@@ -208,9 +208,9 @@ impl Generation {
             detoured: before.as_ref().and_then(|it| it.detoured),
         };
         match before.and_then(|it| it.ending) {
-            Some(Ending::Repair) => generation.repaired = Some(Instant::now()),
-            Some(Ending::Detour) => generation.detoured = Some(Instant::now()),
-            Some(Ending::Forgotten) | None => {}
+            Some(GenerationEnd::Repair) => generation.repaired = Some(Instant::now()),
+            Some(GenerationEnd::Detour) => generation.detoured = Some(Instant::now()),
+            Some(GenerationEnd::Forgotten) | None => {}
         }
         Ok(generation)
     }
@@ -220,40 +220,40 @@ impl Generation {
     }
 
     /// Returns what a replica lacks that has `has` frames of the generation `number`. After
-    /// [`Lack::Forgotten`] this generation is over.
-    pub(super) fn lack(
+    /// [`FrameGap::Forgotten`] this generation is over.
+    pub(super) fn missing(
         &mut self,
         number: u32,
         has: u32,
-        now: &Present<'_>,
+        now: &AppliedRevision<'_>,
         connection: ConnectionId,
-    ) -> Lack {
+    ) -> FrameGap {
         if !self.has_issued(number) {
-            return Lack::Unknown;
+            return FrameGap::Unknown;
         }
-        let Some(log) = self.logs.get_mut(&number) else { return Lack::Nothing };
+        let Some(log) = self.logs.get_mut(&number) else { return FrameGap::Nothing };
         let is_bridge = number != self.current;
         if is_bridge && has > 0 {
             // One answer is enough to cross a bridge.
-            log.note_stored(has);
-            return Lack::Nothing;
+            log.record_stored(has);
+            return FrameGap::Nothing;
         }
 
         let has_stopped_here = is_bridge && !log.receive_replica();
-        let lack = log.lack(has, now.revision.version, connection);
+        let missing = log.missing(has, now.revision.version, connection);
         let pause = PAUSE_PER_PAGE * now.page_count;
         let has_paused = |last: Option<Instant>| last.is_none_or(|at| at.elapsed() >= pause);
-        self.ending = match lack {
-            Lack::Frames(_) if log.is_stuck(has) && has_paused(self.repaired) => {
-                Some(Ending::Repair)
+        self.ending = match missing {
+            FrameGap::Frames(_) if log.is_stuck(has) && has_paused(self.repaired) => {
+                Some(GenerationEnd::Repair)
             }
-            Lack::Frames(_) if has_stopped_here && has_paused(self.detoured) => {
-                Some(Ending::Detour)
+            FrameGap::Frames(_) if has_stopped_here && has_paused(self.detoured) => {
+                Some(GenerationEnd::Detour)
             }
-            Lack::Forgotten => Some(Ending::Forgotten),
-            _ => return lack,
+            FrameGap::Forgotten => Some(GenerationEnd::Forgotten),
+            _ => return missing,
         };
-        Lack::Forgotten
+        FrameGap::Forgotten
     }
 
     /// Records that a replica gets no frames of the generation `number`, and so goes on.
@@ -263,13 +263,13 @@ impl Generation {
         }
     }
 
-    pub(super) fn log(&mut self, number: u32) -> Option<&mut Log> {
+    pub(super) fn log(&mut self, number: u32) -> Option<&mut FrameLog> {
         self.logs.get_mut(&number)
     }
 }
 
 /// Frees the pages of the generation `number` as they get old, even if no replica asks again.
-async fn sweep(slot: Weak<Slot>, member: Weak<Member>, name: DatabaseName, number: u32) {
+async fn sweep(slot: Weak<GenerationSlot>, member: Weak<Member>, name: DatabaseName, number: u32) {
     loop {
         tokio::time::sleep(SWEEP).await;
         let Some(slot) = slot.upgrade() else { return };
@@ -284,6 +284,6 @@ async fn sweep(slot: Weak<Slot>, member: Weak<Member>, name: DatabaseName, numbe
             *known = None;
             return;
         }
-        generation.logs.values_mut().for_each(Log::forget_old_parts);
+        generation.logs.values_mut().for_each(FrameLog::forget_old_parts);
     }
 }

@@ -56,10 +56,10 @@ use quire_base::limits;
 
 use super::context::ConnectionContext;
 use super::hrana::Streams;
-use super::net::accepted::{Accepted, Counted, Origin};
+use super::net::accepted::{NewConnection, GaugeGuard, CallerOrigin};
 use super::net::sockets::{CLOSED_FOR_ANOTHER, WatchedStream};
-use request::{Arrival, HttpConnection, Services, UnreadBody};
-use router::{FinalSlashes, RanSql};
+use request::{RequestSource, HttpConnection, Services, UnreadBody};
+use router::{FinalSlashes, SqlMarker};
 
 /// Bytes of a request that a client of HTTP/2 may send before the node reads them.
 const WINDOW_BYTES: u32 = 256 << 10;
@@ -107,10 +107,10 @@ impl Http {
     }
 
     /// Serves one connection until it ends.
-    pub(super) async fn serve(self: Arc<Http>, accepted: Accepted) -> Option<()> {
-        let Accepted { stream, permit, caller, origin } = accepted;
-        let _counted = Counted::connection(&self.services.context.member, "http");
-        permit.state().keep(origin == Origin::Member);
+    pub(super) async fn serve(self: Arc<Http>, accepted: NewConnection) -> Option<()> {
+        let NewConnection { stream, permit, caller, origin } = accepted;
+        let _counted = GaugeGuard::connection(&self.services.context.member, "http");
+        permit.state().keep(origin == CallerOrigin::Member);
 
         let services = self.services.clone();
         let (next, mut upgraded) = mpsc::channel(1);
@@ -160,9 +160,9 @@ impl Http {
         tokio::select! {
             biased;
             served = &mut serving => return served.ok(),
-            () = state.closed() => context.closings.note(CLOSED_FOR_ANOTHER),
+            () = state.closed() => context.closings.record(CLOSED_FOR_ANOTHER),
             true = is_too_slow => {
-                context.closings.note("the head of an HTTP request did not arrive in time");
+                context.closings.record("the head of an HTTP request did not arrive in time");
             }
             _ = stop => {
                 serving.as_mut().graceful_shutdown();
@@ -181,7 +181,7 @@ impl Http {
         let context = &self.services.context;
         let clock = &context.member.env().clock;
         let began = clock.monotonic();
-        FinalSlashes::note(&mut request);
+        FinalSlashes::record(&mut request);
         if let Err(problem) = router::skip_empty_parts(request.uri_mut(), routes::routes) {
             return Ok(problem.into_response());
         }
@@ -192,7 +192,7 @@ impl Http {
         let is_from_console = origins::is_from_console(&head.headers);
         let body = UnreadBody::new(Body::new(body));
         let socket = (version == Version::HTTP_10).then(|| connection.permit.state().clone());
-        head.extensions.insert(Arrival { connection, body: body.clone() });
+        head.extensions.insert(RequestSource { connection, body: body.clone() });
 
         let mut response = self.route(hyper::Request::from_parts(head, Body::empty())).await?;
         body.discard(&context.access, version).await;
@@ -200,7 +200,7 @@ impl Http {
             origins::ask_for_no_password(response.headers_mut());
         }
 
-        let has_run_sql = response.extensions().get::<RanSql>().is_some();
+        let has_run_sql = response.extensions().get::<SqlMarker>().is_some();
         if let Some(socket) = socket {
             let held = context.member.memory().open_account().hold_nothing();
             let plain = is_plain_tcp.then_some(&*socket);
@@ -226,14 +226,14 @@ impl Http {
     }
 }
 
-fn builder(origin: Origin) -> Builder<TokioExecutor> {
+fn builder(origin: CallerOrigin) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(limits::HTTP_IDLE_MAX);
     builder.http1().max_buf_size(limits::HTTP_HEAD_BYTES_MAX);
     let mut http2 = builder.http2();
     http2.timer(TokioTimer::new()).keep_alive_interval(Duration::from_secs(60));
     http2.initial_stream_window_size(WINDOW_BYTES);
-    if origin == Origin::Member {
+    if origin == CallerOrigin::Member {
         // One connection carries the requests of all clients of a follower.
         http2
             .max_concurrent_streams(None)

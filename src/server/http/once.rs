@@ -14,8 +14,8 @@ use hyper::http::StatusCode;
 
 use crate::member::{Failure, Session};
 use crate::server::admin::tables;
-use crate::server::client::Once;
-use crate::sqlite::{AllRows, Cancel, Request, Retention, Value};
+use crate::server::client::ClientRequestId;
+use crate::sqlite::{AllRows, Cancel, OnceRequest, Retention, Value};
 use quire_base::{DatabaseId, DatabaseName, RequestId, limits};
 
 use super::problem::{KEY_INVALID, Problem};
@@ -27,33 +27,33 @@ const KEY_BYTES_MAX: usize = 255;
 
 /// An offset in a table that only grows at its end. As text: `HISTORY-OFFSET`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Position {
+pub(super) struct TablePosition {
     /// Changes when offsets begin again: after a restore, an import or a recovery.
     pub history: u64,
     pub offset: i64,
 }
 
-impl Position {
+impl TablePosition {
     pub(super) fn new(
         call: &HttpRequest,
         database: DatabaseId,
         recording: i64,
         offset: i64,
-    ) -> Position {
+    ) -> TablePosition {
         let parts = [call.context().peers.identity.cluster(), database, recording.cast_unsigned()];
         // The hash is cut from SHA-256, because it must not reveal the cluster's id.
         let [a, b, c, d, e, f, g, h, ..] = hash(parts.map(u64::to_le_bytes).as_flattened());
-        Position { history: u64::from_le_bytes([a, b, c, d, e, f, g, h]), offset }
+        TablePosition { history: u64::from_le_bytes([a, b, c, d, e, f, g, h]), offset }
     }
 
-    pub(super) fn parse(text: &str) -> Option<Position> {
+    pub(super) fn parse(text: &str) -> Option<TablePosition> {
         let (history, offset) = text.split_once('-').filter(|(history, _)| history.len() == 16)?;
         let history = u64::from_str_radix(history, 16).ok()?;
-        Some(Position { history, offset: offset.parse().ok()? })
+        Some(TablePosition { history, offset: offset.parse().ok()? })
     }
 }
 
-impl fmt::Display for Position {
+impl fmt::Display for TablePosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}-{}", self.history, self.offset)
     }
@@ -71,37 +71,37 @@ pub(crate) fn reused() -> Problem {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Key {
+pub(crate) struct RequestKey {
     id: RequestId,
-    after: Option<Position>,
+    after: Option<TablePosition>,
     retention: Retention,
 }
 
-impl fmt::Display for Key {
+impl fmt::Display for RequestKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:032x}", self.after.unwrap_or_default(), u128::from_be_bytes(self.id.0))
     }
 }
 
-impl Key {
-    fn of_follower(id: RequestId, after: Position) -> Key {
-        Key { id, after: Some(after), retention: Retention::OF_FOLLOWERS }
+impl RequestKey {
+    fn of_follower(id: RequestId, after: TablePosition) -> RequestKey {
+        RequestKey { id, after: Some(after), retention: Retention::OF_FOLLOWERS }
     }
 
     /// Makes the key of a follower. No client can guess it.
-    pub(super) fn random(after: Position) -> Key {
-        Key::of_follower(RequestId(rand::random()), after)
+    pub(super) fn random(after: TablePosition) -> RequestKey {
+        RequestKey::of_follower(RequestId(rand::random()), after)
     }
 
     /// Reads the key of a follower: `POSITION.ID`.
-    pub(super) fn parse(text: &str) -> Option<Key> {
+    pub(super) fn parse(text: &str) -> Option<RequestKey> {
         let (position, id) = text.split_once('.')?;
         let id = RequestId(u128::from_str_radix(id, 16).ok()?.to_be_bytes());
-        Some(Key::of_follower(id, Position::parse(position)?))
+        Some(RequestKey::of_follower(id, TablePosition::parse(position)?))
     }
 
     /// Returns the key of a client.
-    pub(crate) fn of(call: &HttpRequest) -> Result<Option<Key>, Problem> {
+    pub(crate) fn of(call: &HttpRequest) -> Result<Option<RequestKey>, Problem> {
         let Some(key) = call.head.headers.get(KEY_HEADER) else { return Ok(None) };
         let key = key.to_str().unwrap_or_default().trim_matches('"');
         if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
@@ -110,22 +110,22 @@ impl Key {
         }
         // The user is part of the id, because a repeat gets the stored answer.
         let id = format!("{}\0{key}", call.context().access.rules().user_of(&call.client.caller));
-        let after = key.split_once('.').and_then(|(position, _)| Position::parse(position));
-        Ok(Some(Key { id: RequestId(hash(id.as_bytes())), after, retention: Retention::default() }))
+        let after = key.split_once('.').and_then(|(position, _)| TablePosition::parse(position));
+        Ok(Some(RequestKey { id: RequestId(hash(id.as_bytes())), after, retention: Retention::default() }))
     }
 
     /// Returns the key as a request id for `database`.
-    pub(crate) fn once(&self, call: &HttpRequest, database: DatabaseId) -> Result<Once, Problem> {
-        let history = || Position::new(call, database, 0, 0).history;
+    pub(crate) fn once(&self, call: &HttpRequest, database: DatabaseId) -> Result<ClientRequestId, Problem> {
+        let history = || TablePosition::new(call, database, 0, 0).history;
         if self.after.is_some_and(|after| after.history != history()) {
-            return Err(Request::forgotten().into());
+            return Err(OnceRequest::forgotten().into());
         }
         Ok(self.unchecked())
     }
 
     /// Returns the key as a request id that is only stored, and never looked up.
-    pub(crate) fn unchecked(&self) -> Once {
-        Once {
+    pub(crate) fn unchecked(&self) -> ClientRequestId {
+        ClientRequestId {
             id: self.id,
             age: Duration::ZERO,
             sent_after: None,
@@ -141,11 +141,11 @@ pub(super) async fn position(
     call: &HttpRequest,
     name: &DatabaseName,
     retention: Retention,
-) -> Option<Position> {
+) -> Option<TablePosition> {
     let mut session = tables::reader(call.member(), name)?;
     let offset = end_of(&mut session, retention.table_name()).await;
     // An earlier position is always safe.
-    Some(Position::new(call, session.database_id(), 0, offset.unwrap_or(0)))
+    Some(TablePosition::new(call, session.database_id(), 0, offset.unwrap_or(0)))
 }
 
 /// Reads the end of a table of requests, once for each version of the database.

@@ -15,9 +15,9 @@ use tokio::sync::mpsc;
 use crate::server::client::memory::charge_result;
 use crate::sqlite::json;
 use quire_base::limits;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 
-use super::problem::{Answer, Problem, typed};
+use super::problem::{HttpResult, Problem, typed};
 
 /// Size of the pieces of a long answer.
 pub(crate) const PIECE_BYTES: usize = 64 << 10;
@@ -28,26 +28,26 @@ const BREAK_AFTER: Duration = Duration::from_millis(50);
 pub(crate) struct Output {
     /// Bytes that are not sent yet.
     pub bytes: Vec<u8>,
-    to: Destination,
+    to: OutputTarget,
     has_begun: bool,
 }
 
-enum Destination {
+enum OutputTarget {
     /// An empty piece means that the answer is complete.
     Pieces(mpsc::Sender<Bytes>),
     /// The answer stays in memory, and is charged.
-    Whole(Held),
+    Whole(Reservation),
 }
 
 impl Output {
     /// Makes an output for one message of a WebSocket.
-    pub(crate) fn whole(held: Held) -> Output {
-        Output { bytes: Vec::with_capacity(512), to: Destination::Whole(held), has_begun: false }
+    pub(crate) fn whole(held: Reservation) -> Output {
+        Output { bytes: Vec::with_capacity(512), to: OutputTarget::Whole(held), has_begun: false }
     }
 
     /// Returns all bytes, and the memory that is charged for them.
-    pub(crate) fn into_whole(self) -> Result<(Vec<u8>, Option<Held>), Problem> {
-        let Destination::Whole(mut held) = self.to else { return Ok((self.bytes, None)) };
+    pub(crate) fn into_whole(self) -> Result<(Vec<u8>, Option<Reservation>), Problem> {
+        let OutputTarget::Whole(mut held) = self.to else { return Ok((self.bytes, None)) };
         charge_result(&mut held, self.bytes.len())?;
         Ok((self.bytes, Some(held)))
     }
@@ -75,7 +75,7 @@ impl Output {
 
     /// Sends all bytes. Waits while the client does not read.
     pub(crate) async fn flush(&mut self) -> Result<(), Problem> {
-        if let Destination::Whole(held) = &mut self.to {
+        if let OutputTarget::Whole(held) = &mut self.to {
             return Ok(charge_result(held, self.bytes.capacity())?);
         }
         // Each piece is a copy. A waiting piece must not keep a large buffer alive.
@@ -86,7 +86,7 @@ impl Output {
     }
 
     async fn send(&mut self, piece: Bytes) -> Result<(), Problem> {
-        let Destination::Pieces(pieces) = &self.to else { return Ok(()) };
+        let OutputTarget::Pieces(pieces) = &self.to else { return Ok(()) };
         self.has_begun = true;
         let sent = pieces.send_timeout(piece, limits::WRITE_STALL_MAX).await;
         sent.map_err(|_| Problem::not_read())
@@ -95,8 +95,8 @@ impl Output {
     /// Waits until the client has gone.
     pub(crate) async fn closed(&self) {
         match &self.to {
-            Destination::Pieces(pieces) => pieces.closed().await,
-            Destination::Whole(_) => std::future::pending().await,
+            OutputTarget::Pieces(pieces) => pieces.closed().await,
+            OutputTarget::Whole(_) => std::future::pending().await,
         }
     }
 }
@@ -108,12 +108,12 @@ pub(super) async fn break_off() -> io::Result<Bytes> {
 }
 
 /// Answers with what `work` writes. `work` returns its output when it is done.
-pub(crate) async fn respond<F>(content_type: &'static str, work: impl FnOnce(Output) -> F) -> Answer
+pub(crate) async fn respond<F>(content_type: &'static str, work: impl FnOnce(Output) -> F) -> HttpResult
 where
     F: Future<Output = Result<Output, Problem>> + Send + 'static,
 {
     let (pieces, received) = mpsc::channel(1);
-    let to = Destination::Pieces(pieces);
+    let to = OutputTarget::Pieces(pieces);
     let work = work(Output { bytes: Vec::with_capacity(512), to, has_begun: false });
     send_while_made(content_type, Box::pin(work), received).await
 }
@@ -122,7 +122,7 @@ async fn send_while_made(
     content_type: &'static str,
     work: BoxFuture<'static, Result<Output, Problem>>,
     mut received: mpsc::Receiver<Bytes>,
-) -> Answer {
+) -> HttpResult {
     let mut work = Box::pin(async move {
         let mut output = work.await?;
         if output.has_begun {

@@ -8,12 +8,12 @@ use hyper::http::{HeaderValue, StatusCode};
 use rusqlite::ffi;
 use serde::Serialize;
 
-use crate::access::Denied;
+use crate::access::Denial;
 use crate::member::Failure;
 use crate::server::client::ClientError;
-use crate::server::client::lone::unused::Missed;
-use crate::sqlite::{Request, SqlError};
-use quire_base::memory::Exhausted;
+use crate::server::client::lone::unused::LostStateError;
+use crate::sqlite::{OnceRequest, SqlError};
+use quire_base::memory::MemoryExhausted;
 
 /// libSQL's clients read an error only with exactly this content type.
 pub(crate) const JSON: &str = "application/json";
@@ -44,7 +44,7 @@ const CONSTRAINT_CODES: &str = "SQLITE_CONSTRAINT_CHECK SQLITE_CONSTRAINT_COMMIT
     SQLITE_CONSTRAINT_VTAB SQLITE_CONSTRAINT_ROWID SQLITE_CONSTRAINT_PINNED \
     SQLITE_CONSTRAINT_DATATYPE";
 
-pub(crate) type Answer = Result<Response, Problem>;
+pub(crate) type HttpResult = Result<Response, Problem>;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Problem {
@@ -100,7 +100,7 @@ impl Problem {
 
 impl From<SqlError> for Problem {
     fn from(error: SqlError) -> Problem {
-        if error.code == Request::FORGOTTEN {
+        if error.code == OnceRequest::FORGOTTEN {
             return Problem::new(StatusCode::GONE, KEY_FORGOTTEN, error);
         }
         if error.is_id_reused() {
@@ -152,13 +152,13 @@ impl From<Failure> for Problem {
     }
 }
 
-impl From<Denied> for Problem {
-    fn from(denied: Denied) -> Problem {
+impl From<Denial> for Problem {
+    fn from(denied: Denial) -> Problem {
         let (status, code) = match denied {
-            Denied::PlainText => (StatusCode::FORBIDDEN, "TLS_REQUIRED"),
-            Denied::Anonymous | Denied::Invalid => (StatusCode::UNAUTHORIZED, "UNAUTHORIZED"),
-            Denied::Lacks(_) => (StatusCode::FORBIDDEN, "FORBIDDEN"),
-            Denied::Outdated => (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE"),
+            Denial::PlainText => (StatusCode::FORBIDDEN, "TLS_REQUIRED"),
+            Denial::Anonymous | Denial::Invalid => (StatusCode::UNAUTHORIZED, "UNAUTHORIZED"),
+            Denial::Lacks(_) => (StatusCode::FORBIDDEN, "FORBIDDEN"),
+            Denial::Outdated => (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE"),
         };
         Problem::new(status, code, denied)
     }
@@ -175,14 +175,14 @@ impl From<ClientError> for Problem {
     }
 }
 
-impl From<Missed> for Problem {
-    fn from(missed: Missed) -> Problem {
+impl From<LostStateError> for Problem {
+    fn from(missed: LostStateError) -> Problem {
         Problem::bad("SQL_INPUT_ERROR", missed.to_string())
     }
 }
 
-impl From<Exhausted> for Problem {
-    fn from(exhausted: Exhausted) -> Problem {
+impl From<MemoryExhausted> for Problem {
+    fn from(exhausted: MemoryExhausted) -> Problem {
         Problem::unavailable("SQLITE_NOMEM", exhausted)
     }
 }

@@ -32,7 +32,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
-use crate::access::{Access, Caller, Need};
+use crate::access::{Access, Caller, AccessNeed};
 use crate::member::events::lags::Lags;
 use crate::member::{Failure, Member};
 use crate::metrics::series;
@@ -40,10 +40,10 @@ use crate::server::client::records::SessionRecord;
 use crate::server::client::{Client, Protocol, memory};
 use crate::server::context::ConnectionContext;
 use crate::server::hrana::Streams;
-use crate::server::net::accepted::Origin;
+use crate::server::net::accepted::CallerOrigin;
 use crate::server::net::sockets::ConnectionPermit;
 use quire_backup::owner::cluster_name;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 use quire_base::{DatabaseName, Freshness, Permission, limits};
 use quire_client::wire::CLUSTER_HEADER;
 
@@ -99,7 +99,7 @@ pub(crate) struct HttpConnection {
     pub permit: ConnectionPermit,
     /// The caller, as far as the connection proves it.
     pub caller: Caller,
-    pub origin: Origin,
+    pub origin: CallerOrigin,
     /// Gets the work that serves the connection after an upgrade.
     pub next: mpsc::Sender<BoxFuture<'static, ()>>,
     /// Tells a WebSocket that one of its requests has given up waiting for a leader.
@@ -112,7 +112,7 @@ pub(crate) struct UnreadBody(Arc<Mutex<Option<Body>>>);
 
 /// What the node adds to a request before the router gets it.
 #[derive(Clone)]
-pub(super) struct Arrival {
+pub(super) struct RequestSource {
     pub connection: Arc<HttpConnection>,
     pub body: UnreadBody,
 }
@@ -120,20 +120,20 @@ pub(super) struct Arrival {
 /// What the table of routes says about its requests.
 #[derive(Clone, Copy)]
 pub(crate) struct Traits {
-    pub(super) resend: Resend,
+    pub(super) resend: ResendRule,
     pub(super) runs_sql: bool,
     pub(super) options: &'static Options,
 }
 
 impl Default for Traits {
     fn default() -> Traits {
-        Traits { resend: Resend::AsHandlerSays, runs_sql: false, options: &options::OF_CHANGE }
+        Traits { resend: ResendRule::AsHandlerSays, runs_sql: false, options: &options::OF_CHANGE }
     }
 }
 
 /// Whether a follower may send a request again, after the leader's answer was lost.
 #[derive(Clone, Copy)]
-pub(super) enum Resend {
+pub(super) enum ResendRule {
     Always,
     /// If it has the header `Idempotency-Key`. Otherwise as the handler says.
     WithKey,
@@ -151,12 +151,12 @@ pub(crate) struct RequestParts {
     pub client: Client,
     /// The variable `{name}` of the route's path, if it has one.
     name: Option<String>,
-    resend: Resend,
+    resend: ResendRule,
     pub is_forwarded: bool,
     unread: UnreadBody,
     body: OnceLock<Bytes>,
     /// Memory of a large body, before and after it is parsed.
-    held: Mutex<Option<Held>>,
+    held: Mutex<Option<Reservation>>,
     /// Set once the request counts as a client. A client of the control socket needs no permit.
     permit: OnceLock<Option<ConnectionPermit>>,
     /// Entry in the list of sessions. A request that runs SQL here has the entry of its session.
@@ -186,11 +186,11 @@ impl UnreadBody {
         let Some(mut body) = self.0.lock().take().filter(|it| !it.is_end_stream()) else { return };
         let read = async move { while let Some(Ok(_)) = body.frame().await {} };
         if version == Version::HTTP_2 {
-            Box::pin(access.let_stranger_wait(DISCARD_BEFORE_MAX, read)).await;
+            Box::pin(access.wait_unadmitted(DISCARD_BEFORE_MAX, read)).await;
         } else {
             // The answer goes first, or `Expect: 100-continue` would ask the client for the body.
             let access = access.clone();
-            tokio::spawn(async move { access.let_stranger_wait(DISCARD_AFTER_MAX, read).await });
+            tokio::spawn(async move { access.wait_unadmitted(DISCARD_AFTER_MAX, read).await });
         }
     }
 }
@@ -204,7 +204,7 @@ impl FromRequestParts<Traits> for Arc<ConnectionContext> {
     type Rejection = Problem;
 
     async fn from_request_parts(head: &mut Parts, _: &Traits) -> Result<Self, Problem> {
-        let arrival = head.extensions.get::<Arrival>().ok_or_else(no_connection)?;
+        let arrival = head.extensions.get::<RequestSource>().ok_or_else(no_connection)?;
         Ok(arrival.connection.services.context.clone())
     }
 }
@@ -214,7 +214,7 @@ impl FromRequest<Traits> for HttpRequest {
 
     async fn from_request(request: Request, traits: &Traits) -> Result<HttpRequest, Problem> {
         let (mut head, _) = request.into_parts();
-        let arrival = head.extensions.remove::<Arrival>().ok_or_else(no_connection)?;
+        let arrival = head.extensions.remove::<RequestSource>().ok_or_else(no_connection)?;
         let Ok(variables) = RawPathParams::from_request_parts(&mut head, traits).await else {
             return Err(Problem::bad_request("the path is not UTF-8"));
         };
@@ -227,7 +227,7 @@ impl FromRequest<Traits> for HttpRequest {
 impl HttpRequest {
     /// Checks the head of a request, and identifies its caller.
     async fn new(
-        arrival: Arrival,
+        arrival: RequestSource,
         head: Parts,
         name: Option<String>,
         traits: Traits,
@@ -235,7 +235,7 @@ impl HttpRequest {
         // Only a member may name the caller. It has made the checks before forwarding the request.
         let connection = &arrival.connection;
         let forwarded =
-            head.headers.get(CALLER_HEADER).filter(|_| connection.origin == Origin::Member);
+            head.headers.get(CALLER_HEADER).filter(|_| connection.origin == CallerOrigin::Member);
         let is_forwarded = forwarded.is_some();
         let caller: Caller = match forwarded {
             Some(caller) => serde_json::from_slice(caller.as_bytes()).map_err(malformed)?,
@@ -250,8 +250,8 @@ impl HttpRequest {
 
         let origin = match connection.origin {
             // A member passes requests on. Those of its control socket have a trusted caller.
-            Origin::Member if caller.is_trusted() => Origin::Control,
-            Origin::Member => Origin::Client,
+            CallerOrigin::Member if caller.is_trusted() => CallerOrigin::Control,
+            CallerOrigin::Member => CallerOrigin::Client,
             origin => origin,
         };
         let context = connection.services.context.clone();
@@ -262,14 +262,14 @@ impl HttpRequest {
 }
 
 impl RequestParts {
-    fn new(arrival: Arrival, head: Parts, client: Client, name: Option<String>) -> RequestParts {
+    fn new(arrival: RequestSource, head: Parts, client: Client, name: Option<String>) -> RequestParts {
         RequestParts {
             unread: arrival.body,
             connection: arrival.connection,
             head,
             client,
             name,
-            resend: Resend::AsHandlerSays,
+            resend: ResendRule::AsHandlerSays,
             is_forwarded: false,
             body: OnceLock::new(),
             held: Mutex::default(),
@@ -284,7 +284,7 @@ impl RequestParts {
 /// Returns a body as text. The error names the first line that is not UTF-8.
 pub(super) fn as_text(body: &[u8]) -> Result<&str, Problem> {
     str::from_utf8(body).map_err(|error| {
-        let mut line = quire_base::text::Line::default();
+        let mut line = quire_base::text::LineCounter::default();
         line.pass(body.get(..error.valid_up_to()).unwrap_or_default());
         let why = format!("the body: line {} is not UTF-8: save the text as UTF-8", line.number());
         Problem::bad_request(why)
@@ -442,7 +442,7 @@ impl RequestParts {
     /// Returns the database of the path. Fails unless the client has `role` on it.
     pub(crate) async fn require_role(&self, role: Permission) -> Result<DatabaseName, Problem> {
         let name = self.database()?;
-        self.client.require(Need::On(name.as_str(), role)).await?;
+        self.client.require(AccessNeed::On(name.as_str(), role)).await?;
         Ok(name)
     }
 
@@ -467,7 +467,7 @@ impl RequestParts {
         self.permit.get()?;
         let add = || {
             let record = self.client.register();
-            record.note_database(self.database().as_ref().map_or("", DatabaseName::as_str));
+            record.set_database(self.database().as_ref().map_or("", DatabaseName::as_str));
             record.begin(&format!("{} {}", self.head.method, self.head.uri.path()));
             record
         };
@@ -561,7 +561,7 @@ impl RequestParts {
     }
 
     /// Decodes a body that begins with a byte order mark.
-    pub(crate) async fn unmark<'a>(&self, body: &'a Bytes) -> Result<Cow<'a, Bytes>, Problem> {
+    pub(crate) async fn decode_if_bom<'a>(&self, body: &'a Bytes) -> Result<Cow<'a, Bytes>, Problem> {
         if quire_base::text::Encoding::for_bom(body).is_none() {
             return Ok(Cow::Borrowed(body));
         }
@@ -620,7 +620,7 @@ impl RequestParts {
     pub(crate) async fn read_json<T: DeserializeOwned + Send + 'static>(
         &self,
     ) -> Result<T, Problem> {
-        self.parse(&*self.unmark(self.read_body().await?).await?).await
+        self.parse(&*self.decode_if_bom(self.read_body().await?).await?).await
     }
 }
 

@@ -16,77 +16,77 @@ use serde::de::DeserializeOwned;
 
 use super::options::{self, Options};
 use super::problem::Problem;
-use super::request::{Resend, Traits};
+use super::request::{ResendRule, Traits};
 
 /// A path, such as `/db/{name}`, with its methods.
-pub(super) type Route = (String, Vec<Operation>);
+pub(super) type HttpRoute = (String, Vec<RouteMethod>);
 
-type Responding = BoxFuture<'static, Response>;
+type BoxResponse = BoxFuture<'static, Response>;
 
 /// One method of a path. Its handler's type is erased at once. Otherwise the compiler would prove
 /// for each of axum's layers that the handler's future is `Send`, which slows the node's build.
-pub(super) struct Operation {
+pub(super) struct RouteMethod {
     traits: Traits,
     method: MethodFilter,
-    handler: Arc<dyn Fn(Request, Traits) -> Responding + Send + Sync>,
+    handler: Arc<dyn Fn(Request, Traits) -> BoxResponse + Send + Sync>,
 }
 
 /// Marks the response of an operation that runs SQL, for the metric of durations.
 #[derive(Clone, Copy)]
-pub(super) struct RanSql;
+pub(super) struct SqlMarker;
 
-pub(super) fn get<T>(handler: impl Handler<T, Traits, Future = Responding>) -> Operation {
-    Operation::new(MethodFilter::GET, handler).only_reads().options(&options::OF_READ)
+pub(super) fn get<T>(handler: impl Handler<T, Traits, Future = BoxResponse>) -> RouteMethod {
+    RouteMethod::new(MethodFilter::GET, handler).only_reads().options(&options::OF_READ)
 }
 
-pub(super) fn put<T>(handler: impl Handler<T, Traits, Future = Responding>) -> Operation {
-    Operation::new(MethodFilter::PUT, handler)
+pub(super) fn put<T>(handler: impl Handler<T, Traits, Future = BoxResponse>) -> RouteMethod {
+    RouteMethod::new(MethodFilter::PUT, handler)
 }
 
-pub(super) fn post<T>(handler: impl Handler<T, Traits, Future = Responding>) -> Operation {
-    Operation::new(MethodFilter::POST, handler)
+pub(super) fn post<T>(handler: impl Handler<T, Traits, Future = BoxResponse>) -> RouteMethod {
+    RouteMethod::new(MethodFilter::POST, handler)
 }
 
-pub(super) fn delete<T>(handler: impl Handler<T, Traits, Future = Responding>) -> Operation {
-    Operation::new(MethodFilter::DELETE, handler).options(&options::OF_REMOVAL)
+pub(super) fn delete<T>(handler: impl Handler<T, Traits, Future = BoxResponse>) -> RouteMethod {
+    RouteMethod::new(MethodFilter::DELETE, handler).options(&options::OF_REMOVAL)
 }
 
-impl Operation {
+impl RouteMethod {
     fn new<T>(
         method: MethodFilter,
-        handler: impl Handler<T, Traits, Future = Responding>,
-    ) -> Operation {
+        handler: impl Handler<T, Traits, Future = BoxResponse>,
+    ) -> RouteMethod {
         let handler = Arc::new(move |request, traits| handler.clone().call(request, traits));
-        Operation { traits: Traits::default(), method, handler }
+        RouteMethod { traits: Traits::default(), method, handler }
     }
 
     /// The request changes nothing, so a follower may always send it again.
-    pub(super) fn only_reads(mut self) -> Operation {
-        self.traits.resend = Resend::Always;
+    pub(super) fn only_reads(mut self) -> RouteMethod {
+        self.traits.resend = ResendRule::Always;
         self
     }
 
     /// The handler honours `Idempotency-Key`, so a follower may send a request with one again.
-    pub(super) fn takes_key(mut self) -> Operation {
-        self.traits.resend = Resend::WithKey;
+    pub(super) fn takes_key(mut self) -> RouteMethod {
+        self.traits.resend = ResendRule::WithKey;
         self
     }
 
-    pub(super) fn runs_sql(mut self) -> Operation {
+    pub(super) fn runs_sql(mut self) -> RouteMethod {
         self.traits.runs_sql = true;
         self
     }
 
-    pub(super) fn options(mut self, options: &'static Options) -> Operation {
+    pub(super) fn options(mut self, options: &'static Options) -> RouteMethod {
         self.traits.options = options;
         self
     }
 }
 
-async fn serve(responding: Responding, runs_sql: bool) -> Response {
+async fn serve(responding: BoxResponse, runs_sql: bool) -> Response {
     let mut response = responding.await;
     if runs_sql {
-        response.extensions_mut().insert(RanSql);
+        response.extensions_mut().insert(SqlMarker);
     }
     response
 }
@@ -105,11 +105,11 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Variabl
     }
 }
 
-pub(super) fn build(routes: Vec<Route>) -> axum::Router {
+pub(super) fn build(routes: Vec<HttpRoute>) -> axum::Router {
     let mut router = axum::Router::new();
     for (path, operations) in routes {
         let mut methods = MethodRouter::new();
-        for Operation { traits, method, handler } in operations {
+        for RouteMethod { traits, method, handler } in operations {
             methods = methods.on(method, move |request: Request| {
                 serve(handler(request, traits), traits.runs_sql)
             });
@@ -140,7 +140,7 @@ async fn no_route(uri: Uri) -> Response {
 pub(super) struct FinalSlashes(pub usize);
 
 impl FinalSlashes {
-    pub(super) fn note<B>(request: &mut hyper::Request<B>) {
+    pub(super) fn record<B>(request: &mut hyper::Request<B>) {
         let count = request.uri().path().bytes().rev().take_while(|byte| *byte == b'/').count();
         if count > 0 {
             request.extensions_mut().insert(FinalSlashes(count));
@@ -149,7 +149,7 @@ impl FinalSlashes {
 }
 
 /// Removes the empty parts of a path. libSQL's Rust client sends `/db/NAME//v3/pipeline`.
-pub(super) fn skip_empty_parts(uri: &mut Uri, routes: fn() -> Vec<Route>) -> Result<(), Problem> {
+pub(super) fn skip_empty_parts(uri: &mut Uri, routes: fn() -> Vec<HttpRoute>) -> Result<(), Problem> {
     let path = uri.path();
     if !path.contains("//") && (path == "/" || !path.ends_with('/')) {
         return Ok(());

@@ -30,13 +30,13 @@ mod supervised;
 use crate::server::hrana;
 
 use super::options::{self, Options};
-use super::router::{Operation, Route, delete, get, post, put};
+use super::router::{RouteMethod, HttpRoute, delete, get, post, put};
 
 const DATABASE: &str = "/db/{name}";
 
-type Rows = Vec<(&'static str, Vec<Operation>)>;
+type RouteRows = Vec<(&'static str, Vec<RouteMethod>)>;
 
-pub(super) fn routes() -> Vec<Route> {
+pub(super) fn routes() -> Vec<HttpRoute> {
     let groups = [
         ("", of_node()),
         ("", of_cluster()),
@@ -61,7 +61,7 @@ pub fn paths() -> Vec<String> {
     routes().into_iter().map(|(path, _)| path).collect()
 }
 
-fn of_node() -> Rows {
+fn of_node() -> RouteRows {
     vec![
         (
             "/",
@@ -83,7 +83,7 @@ fn of_node() -> Rows {
     ]
 }
 
-fn of_cluster() -> Rows {
+fn of_cluster() -> RouteRows {
     vec![
         ("/cluster", vec![get(state::cluster)]),
         ("/cluster/name", vec![get(naming::describe), put(naming::set)]),
@@ -117,7 +117,7 @@ fn of_cluster() -> Rows {
     ]
 }
 
-fn of_users() -> Rows {
+fn of_users() -> RouteRows {
     vec![
         ("/caller", vec![get(lists::caller)]),
         ("/users", vec![get(admin::list_users)]),
@@ -133,7 +133,7 @@ fn of_users() -> Rows {
 }
 
 /// These follow `/db/{name}`.
-fn of_database() -> Rows {
+fn of_database() -> RouteRows {
     vec![
         (
             "",
@@ -197,7 +197,7 @@ fn of_database() -> Rows {
 }
 
 /// These follow `/db/{name}`.
-fn of_events() -> Rows {
+fn of_events() -> RouteRows {
     use options::{OF_CHECKPOINT_READ, OF_CHECKPOINT_WRITE, OF_LEASE, OF_LOG_READ, OF_LOG_WRITE};
     vec![
         ("/logs", vec![get(events::list_logs).runs_sql()]),
@@ -237,7 +237,7 @@ fn of_events() -> Rows {
 
 /// The routes of libSQL's and Turso's clients. Without `/db/{name}`, they mean the database `main`.
 /// Whether a request with SQL may be sent again depends on that SQL.
-fn of_libsql(of_sql: &'static Options, of_replica: &'static Options) -> Rows {
+fn of_libsql(of_sql: &'static Options, of_replica: &'static Options) -> RouteRows {
     use replicas::{libsql, pull};
     vec![
         ("/v1/execute", vec![post(hrana::single).runs_sql().options(of_sql)]),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::server::client::memory::{RESULT_BYTES_FREE, charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef, json};
-use quire_base::memory::{Account, Held};
+use quire_base::memory::{Account, Reservation};
 
 use super::output::PIECE_BYTES;
 
@@ -52,7 +52,7 @@ pub(crate) struct JsonSink {
     pub needs_stored_rows: bool,
     rows_written: u64,
     delivery: Delivery,
-    held: Held,
+    held: Reservation,
 }
 
 impl JsonSink {

@@ -11,10 +11,10 @@ use std::pin::pin;
 use serde::de::DeserializeOwned;
 
 use crate::member::Failure;
-use crate::member::session::Answer;
-use crate::server::client::{Client, ClientError, ClientSession, Once, Replica, SessionOptions};
-use crate::sqlite::connection::foreign_keys::Actions;
-use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, SqlError, Value};
+use crate::member::session::QueryAnswer;
+use crate::server::client::{Client, ClientError, ClientSession, ClientRequestId, ReplicaChoice, SessionOptions};
+use crate::sqlite::connection::foreign_keys::KeyActions;
+use crate::sqlite::{BatchStatement, Cancel, ExecSummary, RowSink, SqlError, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission};
 
@@ -24,20 +24,20 @@ use super::relay::attempt::runner::AttemptRunner;
 use super::request::HttpRequest;
 use super::sink::{Excerpt, JsonSink, RowForm};
 use super::value_sink::ValueSink;
-use crate::server::client::lone::counters::Counters;
-use crate::server::client::lone::foreign_keys::{ClientKeys, Naming};
+use crate::server::client::lone::counters::CounterCheck;
+use crate::server::client::lone::foreign_keys::{ClientKeys, TableNaming};
 
 /// The next rows of a statement.
-pub(super) type Slice<S = JsonSink> = Result<Answer<S>, ClientError>;
+pub(super) type NextRows<S = JsonSink> = Result<QueryAnswer<S>, ClientError>;
 
 pub(crate) struct JsonSession {
     pub session: ClientSession,
     /// Request id for the next statement.
-    pub once: Option<Once>,
+    pub once: Option<ClientRequestId>,
     /// Shortens the results of all further statements.
     pub excerpt: Option<Excerpt>,
     pub(super) keys: ClientKeys,
-    counters: Counters,
+    counters: CounterCheck,
     /// Stops the running statement.
     cancel: Option<Cancel>,
     /// Set while the session serves a request whose answer is stored under an id.
@@ -72,7 +72,7 @@ pub(crate) fn bind(
         // A client may leave out the sign before a name.
         let found = named.get(name).or_else(|| named.get(name.get(1..)?));
         match (found, values.get_mut(number.wrapping_sub(1))) {
-            (Some(value), Some(place)) => *place = (*value).clone(),
+            (Some(value), Some(slot)) => *slot = (*value).clone(),
             (None, Some(_)) if number > given => {
                 return Err(wrong(format!("parameter {number} ({name}) has no value")));
             }
@@ -95,7 +95,7 @@ pub(crate) fn check_script(script: &str) -> Result<(), Problem> {
 }
 
 /// Returns the number of rows that a statement has changed.
-pub(crate) fn changes(sql: &str, ran: &Ran) -> u64 {
+pub(crate) fn changes(sql: &str, ran: &ExecSummary) -> u64 {
     if Verb::of(sql).counts_changes() { ran.changes } else { 0 }
 }
 
@@ -111,7 +111,7 @@ impl JsonSession {
             once: None,
             excerpt: None,
             keys: ClientKeys::default(),
-            counters: Counters::default(),
+            counters: CounterCheck::default(),
             cancel: None,
             attempt: None,
             wants_extended_codes: false,
@@ -142,7 +142,7 @@ impl JsonSession {
     }
 
     /// Begins a statement. [`JsonSession::send_rows`] must follow, unless the answer is `Done`.
-    pub(crate) async fn start(&mut self, sql: &str, params: Vec<Value>, form: RowForm) -> Slice {
+    pub(crate) async fn start(&mut self, sql: &str, params: Vec<Value>, form: RowForm) -> NextRows {
         let sink = self.sink(form);
         let Some(mut attempt) = self.attempt.take() else {
             return self.start_into(sql, params, sink).await;
@@ -160,40 +160,40 @@ impl JsonSession {
         params: Vec<Value>,
         form: RowForm,
         in_transaction: bool,
-    ) -> Slice {
+    ) -> NextRows {
         self.counters.admit(sql).map_err(Failure::from)?;
         self.keys.follow(sql, in_transaction);
         let actions = self.key_actions(sql).await?;
 
         self.session.set_key_actions(actions);
         let answer = self.start(sql, params, form).await;
-        self.session.set_key_actions(Actions::AsSet);
+        self.session.set_key_actions(KeyActions::AsSet);
 
         // A script stops at its first error, before its writes and its final `foreign_keys = ON`.
         if answer.is_err() {
-            self.keys.note_use();
+            self.keys.mark_used();
         }
         answer
     }
 
     /// Tracks the rebuild of a table. Decides whether `sql` may fire actions of foreign keys, after
     /// an earlier session has sent `PRAGMA foreign_keys = OFF`.
-    async fn key_actions(&mut self, sql: &str) -> Result<Actions, Failure> {
+    async fn key_actions(&mut self, sql: &str) -> Result<KeyActions, Failure> {
         let in_transaction = self.session.client_has_transaction();
         if !in_transaction {
-            self.keys.note_no_transaction();
+            self.keys.end_transaction();
         }
         let may_define = self.session.permission() >= Permission::Schema;
         let (client, database) = (self.session.client(), self.session.database());
-        if may_define && let Some(naming) = Naming::of(sql) {
-            Box::pin(self.keys.note_naming(client, database, naming, in_transaction)).await?;
+        if may_define && let Some(naming) = TableNaming::of(sql) {
+            Box::pin(self.keys.record_naming(client, database, naming, in_transaction)).await?;
         }
         // If the rows cannot be read, only the writes that fire an action must wait for a repair.
-        Ok(self.keys.actions(client, database, sql).await.unwrap_or(Actions::Refused))
+        Ok(self.keys.actions(client, database, sql).await.unwrap_or(KeyActions::Refused))
     }
 
     /// Stores what the client has said about foreign keys. Call it before a request ends.
-    pub(crate) async fn store_keys(&mut self) -> Result<(), Problem> {
+    pub(crate) async fn store_foreign_keys(&mut self) -> Result<(), Problem> {
         // A caller that cannot write must not hold up the writes of its user.
         if self.session.permission() == Permission::Read {
             return Ok(());
@@ -210,7 +210,7 @@ impl JsonSession {
         sql: &str,
         params: Vec<Value>,
         sink: S,
-    ) -> Slice<S> {
+    ) -> NextRows<S> {
         // Statements in a transaction may never wait. Other tasks must get their turn.
         tokio::task::coop::consume_budget().await;
         let (record, once) = (self.session.record.clone(), self.once.take());
@@ -226,7 +226,7 @@ impl JsonSession {
         &mut self,
         statements: Vec<BatchStatement>,
         texts: &[Cow<'static, str>],
-    ) -> Slice<ValueSink> {
+    ) -> NextRows<ValueSink> {
         let record = self.session.record.clone();
         let sink = ValueSink::new(usize::MAX, record.account());
         let once = self.once.take();
@@ -258,16 +258,16 @@ impl JsonSession {
     /// Writes the rows of `answer`, and all further rows of its statement.
     pub(crate) async fn send_rows(
         &mut self,
-        mut answer: Answer<JsonSink>,
+        mut answer: QueryAnswer<JsonSink>,
         out: &mut Output,
-    ) -> Result<Ran, Problem> {
+    ) -> Result<ExecSummary, Problem> {
         loop {
-            let (Answer::Done(_, sink) | Answer::More(sink)) = &mut answer;
+            let (QueryAnswer::Done(_, sink) | QueryAnswer::More(sink)) = &mut answer;
             out.bytes.append(&mut sink.rows);
             self.flush_if_full(out).await?;
             let sink = match answer {
-                Answer::Done(ran, _) => return Ok(ran),
-                Answer::More(sink) => sink,
+                QueryAnswer::Done(ran, _) => return Ok(ran),
+                QueryAnswer::More(sink) => sink,
             };
             answer = Box::pin(self.read_on(sink)).await?;
         }
@@ -276,12 +276,12 @@ impl JsonSession {
     /// Reads all further rows of `answer` into its sink.
     pub(crate) async fn hold_rows(
         &mut self,
-        mut answer: Answer<JsonSink>,
-    ) -> Result<(Ran, JsonSink), ClientError> {
+        mut answer: QueryAnswer<JsonSink>,
+    ) -> Result<(ExecSummary, JsonSink), ClientError> {
         loop {
             answer = match answer {
-                Answer::Done(ran, sink) => return Ok((ran, sink)),
-                Answer::More(mut sink) => {
+                QueryAnswer::Done(ran, sink) => return Ok((ran, sink)),
+                QueryAnswer::More(mut sink) => {
                     sink.begin_holding();
                     self.read_on(sink).await?
                 }
@@ -289,7 +289,7 @@ impl JsonSession {
         }
     }
 
-    pub(super) async fn read_on<S: RowSink + Send + 'static>(&mut self, sink: S) -> Slice<S> {
+    pub(super) async fn read_on<S: RowSink + Send + 'static>(&mut self, sink: S) -> NextRows<S> {
         let cancel = &*self.cancel.get_or_insert_default();
         let record = self.session.record.clone();
         let next = record.supervise(cancel, pin!(self.session.next_rows(cancel, sink))).await;
@@ -312,15 +312,15 @@ impl JsonSession {
         Box::pin(flush).await
     }
 
-    fn after_slice<S>(&mut self, answer: Slice<S>) -> Slice<S> {
-        if !matches!(answer, Ok(Answer::More(_))) {
+    fn after_slice<S>(&mut self, answer: NextRows<S>) -> NextRows<S> {
+        if !matches!(answer, Ok(QueryAnswer::More(_))) {
             self.cancel = None;
             if self.session.record.is_asked_to_end() {
                 self.session.end_for_operator(true);
             }
             self.session.finish();
         }
-        let is_local = self.session.replica == Replica::ReadOnly;
+        let is_local = self.session.replica == ReplicaChoice::ReadOnly;
         match answer {
             Err(ClientError::Failed(Failure::NotLeader)) if is_local => {
                 let why = "@local only reads, and has no transactions: leave it out of the URL";

@@ -13,7 +13,7 @@ use hyper::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use hyper::http::response::Parts;
 
 use crate::server::net::sockets::SocketState;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 
 use super::output::break_off;
 use super::problem::{BACKUP, EVENTS, Problem};
@@ -28,7 +28,7 @@ const TOO_LONG: &str = "the answer is too long for HTTP/1.0. Use HTTP/1.1: in ng
 /// body. `plain` is the connection, if it is TCP without TLS: nginx ignores a reset under TLS.
 pub(super) async fn show_end(
     response: Response,
-    mut held: Held,
+    mut held: Reservation,
     plain: Option<&SocketState>,
 ) -> Response {
     let headers = response.headers();
@@ -83,7 +83,7 @@ fn with_late_ends(
 }
 
 /// Answers with the `bytes` that came before a failure.
-fn broken_off(mut head: Parts, bytes: Vec<u8>, held: Held) -> Response {
+fn broken_off(mut head: Parts, bytes: Vec<u8>, held: Reservation) -> Response {
     // Turso's SDK takes any number of whole pages for all, whatever the length says.
     if !is_json(&head) {
         let why = "the answer has broken off: try again";
@@ -97,15 +97,15 @@ fn broken_off(mut head: Parts, bytes: Vec<u8>, held: Held) -> Response {
 }
 
 /// Keeps the charge until the bytes are sent.
-fn charged(bytes: Vec<u8>, held: Held) -> Bytes {
-    struct Charged {
+fn charged(bytes: Vec<u8>, held: Reservation) -> Bytes {
+    struct ChargedBytes {
         bytes: Vec<u8>,
-        _held: Held,
+        _held: Reservation,
     }
-    impl AsRef<[u8]> for Charged {
+    impl AsRef<[u8]> for ChargedBytes {
         fn as_ref(&self) -> &[u8] {
             &self.bytes
         }
     }
-    Bytes::from_owner(Charged { bytes, _held: held })
+    Bytes::from_owner(ChargedBytes { bytes, _held: held })
 }

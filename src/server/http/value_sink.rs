@@ -10,7 +10,7 @@ use rusqlite::ffi;
 use crate::member::events::owned;
 use crate::server::client::memory::{charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
-use quire_base::memory::{Account, Held};
+use quire_base::memory::{Account, Reservation};
 
 use super::output::PIECE_BYTES;
 
@@ -22,7 +22,7 @@ pub(super) struct ValueSink {
     /// The sink is full at this size, and refuses a further row.
     bytes_max: usize,
     delivery: Delivery,
-    held: Held,
+    held: Reservation,
 }
 
 impl ValueSink {

@@ -6,16 +6,16 @@ use crate::metrics::{Gauge, series};
 
 use super::sockets::{ConnectionPermit, WatchedStream};
 
-pub(crate) struct Accepted {
+pub(crate) struct NewConnection {
     pub stream: WatchedStream,
     pub permit: ConnectionPermit,
     pub caller: Caller,
-    pub origin: Origin,
+    pub origin: CallerOrigin,
 }
 
 /// Kind of the connection's other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub(crate) enum CallerOrigin {
     /// A client. It cannot open or dump a database while this node refuses clients.
     Client,
     /// A client of the control socket.
@@ -24,29 +24,29 @@ pub(crate) enum Origin {
     Member,
 }
 
-impl Origin {
+impl CallerOrigin {
     /// True if a token that the caller shows decides what it may do. An application that embeds a
     /// node is trusted only until then.
     pub(crate) fn heeds_token_of(self, caller: &Caller) -> bool {
-        self == Origin::Client || !caller.is_trusted()
+        self == CallerOrigin::Client || !caller.is_trusted()
     }
 }
 
 /// Adds 1 to a gauge while it lives.
-pub(crate) struct Counted(Gauge);
+pub(crate) struct GaugeGuard(Gauge);
 
-impl Counted {
-    pub(crate) fn new(gauge: &Gauge) -> Counted {
+impl GaugeGuard {
+    pub(crate) fn new(gauge: &Gauge) -> GaugeGuard {
         gauge.inc();
-        Counted(gauge.clone())
+        GaugeGuard(gauge.clone())
     }
 
-    pub(crate) fn connection(member: &Member, protocol: &str) -> Counted {
-        Counted::new(&series(&member.metrics().connections, &[("door", protocol)]))
+    pub(crate) fn connection(member: &Member, protocol: &str) -> GaugeGuard {
+        GaugeGuard::new(&series(&member.metrics().connections, &[("door", protocol)]))
     }
 }
 
-impl Drop for Counted {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.dec();
     }

@@ -33,7 +33,7 @@ use quire_base::{address, limits};
 use quire_client::wire::Handshake;
 use quire_config::local::TUNNEL;
 
-use super::accepted::{Accepted, Counted, Origin};
+use super::accepted::{NewConnection, GaugeGuard, CallerOrigin};
 use super::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream, unbox};
 
 const PROTOCOLS: &str = "This is Quire. This port speaks HTTP and the dqlite protocol, with TLS if \
@@ -91,7 +91,7 @@ impl Dispatcher {
     }
 
     /// Serves a connection from its first bytes on.
-    pub(crate) async fn dispatch(self: Arc<Dispatcher>, mut accepted: Accepted) -> Option<()> {
+    pub(crate) async fn dispatch(self: Arc<Dispatcher>, mut accepted: NewConnection) -> Option<()> {
         let from_network =
             accepted.permit.address().is_some_and(|from: IpAddr| !from.is_loopback());
         if from_network && self.is_only_for_loopback() {
@@ -105,7 +105,7 @@ impl Dispatcher {
                 accepted.stream.unread(&word);
                 self.on_clients(accepted, |dispatcher, accepted| dispatcher.shake_hands(accepted));
             }
-            TUNNEL if accepted.origin == Origin::Control => {
+            TUNNEL if accepted.origin == CallerOrigin::Control => {
                 self.on_clients(accepted, Dispatcher::tunnel)
             }
             word => self.serve_unproven(accepted, word).await?,
@@ -116,7 +116,7 @@ impl Dispatcher {
     /// Serves a connection that has shown no certificate of a peer.
     async fn serve_unproven(
         self: Arc<Dispatcher>,
-        mut accepted: Accepted,
+        mut accepted: NewConnection,
         word: Word,
     ) -> Option<()> {
         if word != PREAMBLE {
@@ -131,8 +131,8 @@ impl Dispatcher {
         self.serve_peer(accepted, None).await
     }
 
-    async fn shake_hands(self: Arc<Dispatcher>, accepted: Accepted) -> Option<()> {
-        let Accepted { stream, permit, mut caller, origin } = accepted;
+    async fn shake_hands(self: Arc<Dispatcher>, accepted: NewConnection) -> Option<()> {
+        let NewConnection { stream, permit, mut caller, origin } = accepted;
         let accept = self.context.tls.as_ref()?.accept(stream);
         let shaken = self.in_time(permit.state(), Box::pin(accept), "a TLS handshake").await;
         if let Some(Err(error)) = &shaken
@@ -149,7 +149,7 @@ impl Dispatcher {
         };
         caller.is_exposed = false;
         let stream = WatchedStream::new(Box::new(stream), &permit);
-        let mut accepted = Accepted { stream, permit, caller, origin };
+        let mut accepted = NewConnection { stream, permit, caller, origin };
         match visitor {
             Visitor::Peer { name } => {
                 self.consensus.clone().spawn(async move {
@@ -171,11 +171,11 @@ impl Dispatcher {
     /// Serves a peer. `name` is the name in its certificate, if that name tells members apart.
     async fn serve_peer(
         self: Arc<Dispatcher>,
-        accepted: Accepted,
+        accepted: NewConnection,
         name: Option<String>,
     ) -> Option<()> {
-        let Accepted { stream, permit, mut caller, .. } = accepted;
-        let counted = Counted::connection(&self.context.member, "peer");
+        let NewConnection { stream, permit, mut caller, .. } = accepted;
+        let counted = GaugeGuard::connection(&self.context.member, "peer");
         let screen = |hello: &Hello| {
             name.iter().try_for_each(|name| self.context.access.check_peer(hello.from, name))?;
             caller.trust(&format!("node {}", hello.from));
@@ -183,10 +183,10 @@ impl Dispatcher {
         };
         // Connections for log entries and snapshots are never closed to make room, because only
         // members open them. Other kinds may come from nodes that are not members.
-        let mut origin = Origin::Member;
+        let mut origin = CallerOrigin::Member;
         let admitted = |channel| {
             if channel == Channel::Application {
-                origin = Origin::Client;
+                origin = CallerOrigin::Client;
             }
             permit.state().keep(matches!(channel, Channel::Append | Channel::Snapshot));
         };
@@ -198,17 +198,17 @@ impl Dispatcher {
         let stream = *unbox::<WatchedStream>(served.ok()??).ok()?;
         drop(counted);
         caller.is_exposed = false;
-        let mut accepted = Accepted { stream, permit, caller, origin };
+        let mut accepted = NewConnection { stream, permit, caller, origin };
         let word = self.first_word(&mut accepted).await?;
         self.serve_client(accepted, word).await
     }
 
-    async fn serve_client(self: Arc<Dispatcher>, mut accepted: Accepted, word: Word) -> Option<()> {
+    async fn serve_client(self: Arc<Dispatcher>, mut accepted: NewConnection, word: Word) -> Option<()> {
         // The upgrade fails if the node is stopping and no longer waits for clients.
         let serving = self.serving.upgrade()?;
         // dqlite has no HTTP, so a host program does not guard against web pages.
         let has_http =
-            accepted.origin != Origin::Client || self.context.member.config().hosted.is_none();
+            accepted.origin != CallerOrigin::Client || self.context.member.config().hosted.is_none();
         if let Some(handshake) = Handshake::from_word(u64::from_le_bytes(word)) {
             let (context, stopping) = (self.context.clone(), self.stopping.clone());
             gateway::serve(accepted, handshake, context, stopping, serving).await;
@@ -231,13 +231,13 @@ impl Dispatcher {
             // text for a frame.
             (has_http && u64::from_le_bytes(word) > u64::from(u8::MAX)).then_some(())?;
             accepted.stream.write_all(PROTOCOLS.as_bytes()).await.ok()?;
-            self.unless_closed(accepted.permit.state(), accepted.stream.let_read()).await?;
+            self.unless_closed(accepted.permit.state(), accepted.stream.linger_close()).await?;
         }
         Some(())
     }
 
-    async fn serve_joiner(&self, accepted: Accepted) -> Option<()> {
-        let Accepted { mut stream, permit, caller, .. } = accepted;
+    async fn serve_joiner(&self, accepted: NewConnection) -> Option<()> {
+        let NewConnection { mut stream, permit, caller, .. } = accepted;
         let request = self.in_time(permit.state(), join::read_line(&mut stream), "an invitation");
         let request = request.await?.ok()?;
         let reply = self.context.access.redeem(&request, &caller).await;
@@ -246,8 +246,8 @@ impl Dispatcher {
 
     /// Connects the control socket to another member, which then trusts the connection. So a
     /// command on any member's machine reaches the leader without a token.
-    async fn tunnel(self: Arc<Dispatcher>, accepted: Accepted) -> Option<()> {
-        let Accepted { mut stream, permit, .. } = accepted;
+    async fn tunnel(self: Arc<Dispatcher>, accepted: NewConnection) -> Option<()> {
+        let NewConnection { mut stream, permit, .. } = accepted;
         let read = async {
             let mut wanted = vec![0; usize::from(stream.read_u8().await.ok()?)];
             stream.read_exact(&mut wanted).await.ok()?;
@@ -268,8 +268,8 @@ impl Dispatcher {
     /// Continues with `serve` on the clients' threads.
     fn on_clients<F>(
         self: Arc<Dispatcher>,
-        mut accepted: Accepted,
-        serve: impl FnOnce(Arc<Dispatcher>, Accepted) -> F + Send + 'static,
+        mut accepted: NewConnection,
+        serve: impl FnOnce(Arc<Dispatcher>, NewConnection) -> F + Send + 'static,
     ) where
         F: Future<Output = Option<()>> + Send + 'static,
     {
@@ -281,7 +281,7 @@ impl Dispatcher {
     }
 
     /// Reads the eight bytes that name the protocol. `None` if they do not come.
-    async fn first_word(&self, accepted: &mut Accepted) -> Option<Word> {
+    async fn first_word(&self, accepted: &mut NewConnection) -> Option<Word> {
         let mut word = Word::default();
         let read = accepted.stream.read_exact(&mut word);
         self.in_time(accepted.permit.state(), read, "a protocol number").await?.ok()?;
@@ -327,7 +327,7 @@ impl Dispatcher {
     ) -> Option<()> {
         series(&self.context.member.metrics().refused, &[("door", protocol), ("reason", reason)])
             .inc();
-        self.context.closings.note(why);
+        self.context.closings.record(why);
         None
     }
 }

@@ -25,21 +25,21 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{mpsc, watch};
 
 use crate::access::Caller;
-use crate::raft::connection::{Identity, prepare_tcp};
-use crate::raft::frames::{Admission, PREAMBLE};
+use crate::raft::connection::{LocalIdentity, prepare_tcp};
+use crate::raft::frames::{HelloAnswer, PREAMBLE};
 use crate::raft::messages::PeerRefusal;
 use crate::raft::peers;
 use crate::server::context::ConnectionContext;
 use crate::tls::{Tls, Visitor};
-use quire_base::address::Kind;
+use quire_base::address::AddressKind;
 use quire_base::limits;
 use quire_client::Stream;
 use quire_client::wire::Handshake;
 use quire_config::Config;
 
-use super::accepted::{Accepted, Origin};
+use super::accepted::{NewConnection, CallerOrigin};
 use super::dispatch::Dispatcher;
-use super::own_name::{self, OwnName};
+use super::own_name::{self, NameWatcher};
 use super::sockets::WatchedStream;
 
 /// Pause after a failed accept.
@@ -87,7 +87,7 @@ impl Callers {
     }
 }
 
-struct Incoming {
+struct IncomingSocket {
     stream: Box<dyn Stream>,
     /// Address of the other side. `None` for Unix sockets and streams from the application.
     from: Option<IpAddr>,
@@ -123,14 +123,14 @@ impl Listener {
     /// Listens at `address`. Replaces a Unix socket file that a crashed node has left behind.
     #[allow(clippy::disallowed_methods, reason = "a socket has no data")]
     pub async fn bind(address: &str) -> io::Result<Listener> {
-        match Kind::of(address) {
-            Kind::Tcp => {
+        match AddressKind::of(address) {
+            AddressKind::Tcp => {
                 let listener = TcpListener::bind(address).await?;
                 // The socket already listens. This call only makes its accept queue longer.
                 rustix::net::listen(&listener, limits::CONNECTING_MAX)?;
                 Ok(Listener::Tcp(listener))
             }
-            Kind::Path(path) => {
+            AddressKind::Path(path) => {
                 if UnixStream::connect(path).await.is_ok() {
                     return Err(io::ErrorKind::AddrInUse.into());
                 }
@@ -140,7 +140,7 @@ impl Listener {
                 }
                 Ok(Listener::Unix(UnixListener::bind(path)?))
             }
-            Kind::Abstract(name) => Ok(Listener::Unix(UnixListener::bind(format!("\0{name}"))?)),
+            AddressKind::Abstract(name) => Ok(Listener::Unix(UnixListener::bind(format!("\0{name}"))?)),
         }
     }
 
@@ -158,7 +158,7 @@ impl Listener {
     pub(crate) async fn lend_entries(
         &mut self,
         callers: Callers,
-        identity: &Identity,
+        identity: &LocalIdentity,
         tls: Option<&Tls>,
         read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
     ) -> Infallible {
@@ -183,7 +183,7 @@ impl Listener {
         }
     }
 
-    async fn accept(&mut self, callers: Callers) -> io::Result<Incoming> {
+    async fn accept(&mut self, callers: Callers) -> io::Result<IncomingSocket> {
         match self {
             Listener::Tcp(listener) => {
                 let (stream, from) = loop {
@@ -195,7 +195,7 @@ impl Listener {
                 };
                 let descriptors = Descriptors::at(&stream);
                 let from = Some(from.ip().to_canonical());
-                Ok(Incoming { stream: Box::new(stream), from, descriptors })
+                Ok(IncomingSocket { stream: Box::new(stream), from, descriptors })
             }
             Listener::Unix(listener) => {
                 let stream = loop {
@@ -205,11 +205,11 @@ impl Listener {
                     }
                 };
                 let descriptors = Descriptors::at(&stream);
-                Ok(Incoming { stream: Box::new(stream), from: None, descriptors })
+                Ok(IncomingSocket { stream: Box::new(stream), from: None, descriptors })
             }
             Listener::Streams(streams) => match streams.recv().await {
                 Some(stream) => {
-                    Ok(Incoming { stream, from: None, descriptors: Descriptors::Plenty })
+                    Ok(IncomingSocket { stream, from: None, descriptors: Descriptors::Plenty })
                 }
                 None => std::future::pending().await,
             },
@@ -219,7 +219,7 @@ impl Listener {
 
 /// Reads the start of a peer's connection, with the same demand for TLS as the dispatcher has.
 async fn accept_peer(stream: Box<dyn Stream>, tls: Option<&Tls>) -> Option<Box<dyn Stream>> {
-    let (mut stream, mut word) = (WatchedStream::alone(stream), [0; Handshake::BYTES]);
+    let (mut stream, mut word) = (WatchedStream::without_permit(stream), [0; Handshake::BYTES]);
     stream.read_exact(&mut word).await.ok()?;
     if word == PREAMBLE {
         return tls.is_none_or(|tls| !tls.demands_peers()).then_some(Box::new(stream));
@@ -234,10 +234,10 @@ async fn accept_peer(stream: Box<dyn Stream>, tls: Option<&Tls>) -> Option<Box<d
 pub(crate) async fn refuse_plain_peer(stream: &mut WatchedStream) {
     let why = "its cluster demands TLS, and this node has shown no certificate: start this node \
                with the cluster's --secret-file, with an --invite-file, or with a --peer-cert-file";
-    let refusal = Admission::Refused(why.to_owned().into()).encode().to_bytes();
+    let refusal = HelloAnswer::Refused(why.to_owned().into()).encode().to_bytes();
     let sent = tokio::time::timeout(limits::REFUSAL_READ_MAX, stream.write_all(&refusal)).await;
     if let Ok(Ok(())) = sent {
-        stream.let_read().await;
+        stream.linger_close().await;
     }
 }
 
@@ -258,14 +258,14 @@ fn name_of(stream: &dyn Stream) -> String {
 pub(crate) struct Listeners {
     pub public: Listener,
     /// The name whose address `public` follows.
-    pub name: OwnName,
+    pub name: NameWatcher,
     /// Connections of the application that embeds the node. They are trusted.
     pub in_process: Listener,
     /// The control socket. Its connections are trusted if they come from this user or from root.
     pub control: Option<UnixListener>,
 }
 
-async fn accept_if_any(listener: &mut Option<Listener>, callers: Callers) -> io::Result<Incoming> {
+async fn accept_if_any(listener: &mut Option<Listener>, callers: Callers) -> io::Result<IncomingSocket> {
     let Some(listener) = listener else { return std::future::pending().await };
     listener.accept(callers).await
 }
@@ -315,16 +315,16 @@ pub(crate) async fn serve(
                 own_name::follow(&mut public, &addresses).await;
                 continue;
             }
-            incoming = in_process.accept(Callers::Any) => (incoming, Origin::Client, Some("this process")),
+            incoming = in_process.accept(Callers::Any) => (incoming, CallerOrigin::Client, Some("this process")),
             incoming = accept_if_any(&mut control, Callers::ThisUserOrRoot) => {
-                (incoming, Origin::Control, Some("control socket"))
+                (incoming, CallerOrigin::Control, Some("control socket"))
             }
-            incoming = accept_if_any(&mut public, callers) => (incoming, Origin::Client, None),
-            incoming = accept_if_any(&mut loopback, callers) => (incoming, Origin::Client, None),
+            incoming = accept_if_any(&mut public, callers) => (incoming, CallerOrigin::Client, None),
+            incoming = accept_if_any(&mut loopback, callers) => (incoming, CallerOrigin::Client, None),
         };
 
         match incoming {
-            Ok(Incoming { stream, from, descriptors }) => {
+            Ok(IncomingSocket { stream, from, descriptors }) => {
                 // The node needs the last descriptors for its files. So it closes the least
                 // recently active socket. No minimum idle time applies here.
                 if let Descriptors::Last(max) = descriptors
@@ -342,10 +342,10 @@ pub(crate) async fn serve(
 
                 let is_last = matches!(descriptors, Descriptors::Last(_));
                 permit.state().is_last.store(is_last, Ordering::Relaxed);
-                let mut caller = Caller::stranger(&name_of(&*stream));
+                let mut caller = Caller::anonymous(&name_of(&*stream));
                 trusted_as.inspect(|name| caller.trust(name));
                 let stream = WatchedStream::new(stream, &permit);
-                tokio::spawn(dispatcher.clone().dispatch(Accepted {
+                tokio::spawn(dispatcher.clone().dispatch(NewConnection {
                     stream,
                     permit,
                     caller,
@@ -354,12 +354,12 @@ pub(crate) async fn serve(
             }
             Err(error) => {
                 // The usual reason is a lack of file descriptors.
-                context.closings.note(format!(
+                context.closings.record(format!(
                     "accept failed: {error}. If file descriptors ran out, raise their limit \
                      (ulimit -n)"
                 ));
                 // Frees a file descriptor, because more connections may be waiting.
-                let closed = context.sockets.close_silent();
+                let closed = context.sockets.close_idle();
                 tokio::time::sleep(if closed { CLOSE_PAUSE } else { ACCEPT_PAUSE }).await;
             }
         }

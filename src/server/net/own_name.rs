@@ -8,26 +8,26 @@ use std::time::Duration;
 use futures::stream::{self, BoxStream, StreamExt as _};
 
 use super::listen::Listener;
-use crate::raft::names::Names;
+use crate::raft::names::HostNames;
 use quire_base::address::has_host_name;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const LOOKUP_EVERY: Duration = Duration::from_secs(2);
 
 /// The IP addresses of the name at which a node listens, again and again.
-pub(crate) struct OwnName(BoxStream<'static, Vec<SocketAddr>>);
+pub(crate) struct NameWatcher(BoxStream<'static, Vec<SocketAddr>>);
 
-impl OwnName {
+impl NameWatcher {
     /// Yields nothing if `address` has no name, or without `names`.
-    pub(crate) fn watch(address: &str, names: Option<Names>) -> OwnName {
+    pub(crate) fn watch(address: &str, names: Option<HostNames>) -> NameWatcher {
         let Some(names) = names.filter(|_| has_host_name(address)) else {
-            return OwnName(stream::pending().boxed());
+            return NameWatcher(stream::pending().boxed());
         };
         let found = stream::unfold((names, address.to_owned()), async |(names, address)| {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(LOOKUP_EVERY).await;
             let found = names.look_up_again(&address).await.unwrap_or_default();
             Some((found, (names, address)))
         });
-        OwnName(found.boxed())
+        NameWatcher(found.boxed())
     }
 
     /// Cancelling this loses nothing.

@@ -35,11 +35,11 @@ pub struct Sockets {
     clients_max: usize,
     clients_per_address_max: usize,
     began: Instant,
-    taken: Mutex<Taken>,
+    taken: Mutex<PermitTable>,
 }
 
 #[derive(Default)]
-struct Taken {
+struct PermitTable {
     next_id: u64,
     sockets: BTreeMap<u64, Arc<SocketState>>,
     clients: usize,
@@ -119,13 +119,13 @@ impl Sockets {
         let mut taken = self.taken.lock();
         let now_ms = millis(self.began.elapsed());
         if taken.sockets.len() >= self.clients_max.saturating_add(limits::SOCKETS_SPARE) {
-            if !taken.close_silent(now_ms, false) {
+            if !taken.close_idle(now_ms, false) {
                 return None;
             }
         } else if scarce {
-            // Closes a socket only if it has been idle for `SOCKET_SILENCE_MIN`. If there is no
+            // Closes a socket only if it has been idle for `SOCKET_IDLE_MIN`. If there is no
             // such socket, the new socket is still accepted.
-            taken.close_silent(now_ms.saturating_sub(millis(limits::SOCKET_SILENCE_MIN)), false);
+            taken.close_idle(now_ms.saturating_sub(millis(limits::SOCKET_IDLE_MIN)), false);
         }
         let state = SocketState::new(self.began);
         let id = taken.next_id;
@@ -136,23 +136,23 @@ impl Sockets {
     }
 
     /// Closes the longest idle socket that is not kept. Returns false if there is none.
-    pub(crate) fn close_silent(&self) -> bool {
-        self.taken.lock().close_silent(u64::MAX, false)
+    pub(crate) fn close_idle(&self) -> bool {
+        self.taken.lock().close_idle(u64::MAX, false)
     }
 
-    /// Like [`Sockets::close_silent`]. If `max` idle sockets have one of the last file descriptors,
+    /// Like [`Sockets::close_idle`]. If `max` idle sockets have one of the last file descriptors,
     /// closes one of those: a lower descriptor would only go to the next socket.
     pub(super) fn free_last(&self, max: u64) -> bool {
         let mut taken = self.taken.lock();
         let idle = taken.sockets.values().filter(|it| !it.is_kept());
         let last: u64 = idle.map(|it| u64::from(it.is_last.load(Ordering::Relaxed))).sum();
-        taken.close_silent(u64::MAX, last >= max)
+        taken.close_idle(u64::MAX, last >= max)
     }
 }
 
-impl Taken {
-    /// Like [`Sockets::close_silent`], but only for sockets with no activity after `heard_ms`.
-    fn close_silent(&mut self, heard_ms: u64, only_last: bool) -> bool {
+impl PermitTable {
+    /// Like [`Sockets::close_idle`], but only for sockets with no activity after `heard_ms`.
+    fn close_idle(&mut self, heard_ms: u64, only_last: bool) -> bool {
         let heard = |state: &SocketState| state.heard_ms.load(Ordering::Relaxed);
         let others = self.sockets.iter().filter(|(_, state)| !state.is_kept());
         let others = others.filter(|(_, it)| !only_last || it.is_last.load(Ordering::Relaxed));
@@ -282,7 +282,7 @@ impl WatchedStream {
     }
 
     /// Wraps a stream that has no permit.
-    pub(crate) fn alone(stream: Box<dyn Stream>) -> WatchedStream {
+    pub(crate) fn without_permit(stream: Box<dyn Stream>) -> WatchedStream {
         WatchedStream { stream, state: SocketState::new(Instant::now()), unread: Bytes::new() }
     }
 
@@ -299,7 +299,7 @@ impl WatchedStream {
     /// A lingering close: lets the other side read why it was refused. A client reads only after it
     /// has sent its whole request. If the node closed earlier, the client's write would fail and it
     /// would miss the answer. So the node reads and drops the rest.
-    pub(crate) async fn let_read(&mut self) {
+    pub(crate) async fn linger_close(&mut self) {
         let until_closed = async {
             self.shutdown().await?;
             tokio::io::copy(self, &mut tokio::io::sink()).await
@@ -462,7 +462,7 @@ mod tests {
     async fn few_descriptors_are_left_to_those_who_need_no_database() {
         let sockets = Sockets::new(100, 0);
         let idle = sockets.admit(None, false).unwrap();
-        tokio::time::advance(limits::SOCKET_SILENCE_MIN).await;
+        tokio::time::advance(limits::SOCKET_IDLE_MIN).await;
         let permit = sockets.admit(None, true).unwrap();
         assert!(idle.state().closed().now_or_never().is_some());
         assert_eq!(permit.for_request().err(), Some(LimitReached::Descriptors));

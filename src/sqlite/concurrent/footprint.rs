@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::sqlite::layout::Layout;
 use crate::sqlite::program::{Instruction, any_instruction};
-use keyed::Keyed;
+use keyed::KeyedLookup;
 
 /// A longer statement or program is not examined.
 const SQL_BYTES_MAX: usize = 64 << 10;
@@ -63,7 +63,7 @@ pub(crate) struct Footprint {
     /// rowids that it computes.
     pub scanned: BTreeSet<TableId>,
     /// Set if the only scan is that of one key in an index.
-    pub keyed: Option<Keyed>,
+    pub keyed: Option<KeyedLookup>,
     /// The table of an UPDATE that only adds to one row. It depends on whether that row exists.
     pub added_to: Option<TableId>,
     pub may_read_clock: bool,
@@ -161,7 +161,7 @@ impl Footprint {
             footprint.added_to = footprint.written.first().copied();
         }
         if footprint.written.is_empty() && footprint.scanned.len() == 1 && !has_virtual_table {
-            footprint.keyed = Keyed::read(raw, roots, &program)?;
+            footprint.keyed = KeyedLookup::read(raw, roots, &program)?;
         }
         Ok(Some(footprint))
     }

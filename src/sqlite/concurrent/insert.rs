@@ -17,17 +17,17 @@ use quire_base::sql;
 /// A list in parentheses, as ranges of the statement's text. No item is empty.
 type List = Vec<Range<usize>>;
 
-pub(crate) struct Insert<'a> {
+pub(crate) struct InsertOutline<'a> {
     sql: &'a str,
     pub schema: Option<String>,
     pub table: String,
     columns: Option<List>,
     /// Where the text goes on after the table and its columns.
     source_at: usize,
-    source: Source,
+    source: InsertSource,
 }
 
-enum Source {
+enum InsertSource {
     /// DEFAULT VALUES, and where it ends.
     Defaults(usize),
     Values(Vec<List>),
@@ -35,7 +35,7 @@ enum Source {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Rewrite {
+pub(crate) enum InsertRewrite {
     /// The client has given the rowids, as far as the text tells.
     Needless,
     /// SQLite will choose rowids.
@@ -87,22 +87,22 @@ impl<'a, T: Iterator<Item = &'a str>> Reader<'a, T> {
     }
 
     /// Returns `None` for a query, and for VALUES that are a part of one.
-    fn source(&mut self) -> Option<Source> {
+    fn source(&mut self) -> Option<InsertSource> {
         if self.takes("DEFAULT") {
             let is_whole = self.takes("VALUES") && self.ends_or_has(&["RETURNING"]);
-            return is_whole.then_some(Source::Defaults(self.end));
+            return is_whole.then_some(InsertSource::Defaults(self.end));
         }
         let mut rows = Vec::new();
         while self.takes(if rows.is_empty() { "VALUES" } else { "," }) {
             rows.push(self.takes("(").then(|| self.list())??);
         }
-        (!rows.is_empty() && self.ends_or_has(&["ON", "RETURNING"])).then_some(Source::Values(rows))
+        (!rows.is_empty() && self.ends_or_has(&["ON", "RETURNING"])).then_some(InsertSource::Values(rows))
     }
 }
 
-impl Insert<'_> {
+impl InsertOutline<'_> {
     /// Returns `None` for another kind of statement.
-    pub(crate) fn parse(sql: &str) -> Option<Insert<'_>> {
+    pub(crate) fn parse(sql: &str) -> Option<InsertOutline<'_>> {
         let mut reader = Reader { sql, tokens: tokens(sql).peekable(), end: 0 };
         while !is_any(reader.next()?, &["INTO"]) {}
         let (mut schema, mut table) = (None, unquote(reader.next()?));
@@ -114,8 +114,8 @@ impl Insert<'_> {
         }
         let columns = if reader.takes("(") { Some(reader.list()?) } else { None };
         let source_at = reader.end;
-        let source = reader.source().unwrap_or(Source::Query);
-        Some(Insert { sql, schema, table, columns, source_at, source })
+        let source = reader.source().unwrap_or(InsertSource::Query);
+        Some(InsertOutline { sql, schema, table, columns, source_at, source })
     }
 
     pub(crate) fn has_word(&self, word: &str) -> bool {
@@ -123,7 +123,7 @@ impl Insert<'_> {
     }
 
     /// Gives a rowid to each row, if no row has one.
-    pub(crate) fn rewrite(&self, layout: &Layout, params: &[Value]) -> Rewrite {
+    pub(crate) fn rewrite(&self, layout: &Layout, params: &[Value]) -> InsertRewrite {
         let stored = layout.columns.iter().filter(|(_, is_stored)| *is_stored);
         let names: Vec<String> = match &self.columns {
             Some(listed) => listed.iter().map(|name| unquote(&self.sql[name.clone()])).collect(),
@@ -131,20 +131,20 @@ impl Insert<'_> {
         };
         let is_key = |at: &usize| layout.rowid_names().any(|it| is_any(it, &[&names[*at]]));
         let keys: Vec<usize> = (0..names.len()).filter(is_key).collect();
-        let Some(rowid) = layout.rowid() else { return Rewrite::Impossible };
+        let Some(rowid) = layout.rowid() else { return InsertRewrite::Impossible };
         let number = |row: usize| format!("{}({row})", ROWID_FUNCTION.to_string_lossy());
         let before = |at: usize, text: String| (at..at, text);
 
         // `keys` has the indexes of the listed columns that name the rowid.
         match (&self.source, &keys[..]) {
-            (Source::Defaults(end), _) if self.columns.is_none() => self
+            (InsertSource::Defaults(end), _) if self.columns.is_none() => self
                 .edited([(self.source_at..*end, format!(" ({rowid}) VALUES ({})", number(0)))], 1),
             // SQLite refuses such a statement. Its message must not count a column of ours.
-            (Source::Values(rows), _) if rows.iter().any(|row| row.len() != names.len()) => {
-                Rewrite::Needless
+            (InsertSource::Values(rows), _) if rows.iter().any(|row| row.len() != names.len()) => {
+                InsertRewrite::Needless
             }
             // No column names the rowid: add one, with a value in each row.
-            (Source::Values(rows), []) => {
+            (InsertSource::Values(rows), []) => {
                 let columns = match self.columns.as_ref().and_then(|listed| listed.last()) {
                     Some(last) => before(last.end, format!(", {rowid}")),
                     None => {
@@ -157,7 +157,7 @@ impl Insert<'_> {
                 self.edited([columns].into_iter().chain(values), rows.len())
             }
             // One column names it: fill it in, if it is NULL in all rows.
-            (Source::Values(rows), [key]) => {
+            (InsertSource::Values(rows), [key]) => {
                 let parameters = sql::parameter_list(self.sql);
                 let keys = rows.iter().map(|row| row[*key].clone());
                 let is_null =
@@ -167,13 +167,13 @@ impl Insert<'_> {
                     (key.clone(), format!("ifnull({}, {})", &self.sql[key], number(row)))
                 };
                 match keys.clone().filter(is_null).count() {
-                    0 => Rewrite::Needless,
+                    0 => InsertRewrite::Needless,
                     all if all == rows.len() => self.edited(keys.enumerate().map(filled), all),
-                    _ => Rewrite::Impossible,
+                    _ => InsertRewrite::Impossible,
                 }
             }
-            (_, []) => Rewrite::Impossible,
-            _ => Rewrite::Needless,
+            (_, []) => InsertRewrite::Impossible,
+            _ => InsertRewrite::Needless,
         }
     }
 
@@ -182,21 +182,21 @@ impl Insert<'_> {
         &self,
         edits: impl IntoIterator<Item = (Range<usize>, String)>,
         rows: usize,
-    ) -> Rewrite {
+    ) -> InsertRewrite {
         let (mut sql, mut copied) = (String::new(), 0);
         for (replaced, text) in edits {
             sql.extend([&self.sql[copied..replaced.start], &text]);
             copied = replaced.end;
         }
-        Rewrite::Done { sql: sql + &self.sql[copied..], rows }
+        InsertRewrite::Done { sql: sql + &self.sql[copied..], rows }
     }
 }
 
 /// True for NULL, and for a parameter that is NULL or missing. `parameters` are sorted by their
 /// position in the text, of which `value` is a slice.
 fn is_null(value: &str, parameters: &[(&str, usize)], params: &[Value]) -> bool {
-    let by_place = parameters.binary_search_by_key(&value.as_ptr(), |(name, _)| name.as_ptr());
-    let found = match by_place {
+    let by_position = parameters.binary_search_by_key(&value.as_ptr(), |(name, _)| name.as_ptr());
+    let found = match by_position {
         Ok(at) => parameters.get(at),
         Err(_) if value.starts_with(['?', ':', '@', '$']) => {
             parameters.iter().find(|it| it.0 == value)
@@ -217,11 +217,11 @@ mod tests {
     use super::*;
 
     /// Rewrites a statement for `t(id, a, generated)`, where `id` may be the INTEGER PRIMARY KEY.
-    fn rewrite(sql: &str, has_key: bool, params: &[Value]) -> Rewrite {
+    fn rewrite(sql: &str, has_key: bool, params: &[Value]) -> InsertRewrite {
         let columns = [("id", true), ("a", true), ("generated", false)];
         let columns = columns.map(|(name, is_stored)| (name.to_owned(), is_stored)).into();
         let layout = Layout { columns, key: has_key.then(|| "id".to_owned()) };
-        Insert::parse(sql).unwrap().rewrite(&layout, params)
+        InsertOutline::parse(sql).unwrap().rewrite(&layout, params)
     }
 
     #[test]
@@ -249,25 +249,25 @@ mod tests {
         ] {
             let sql = after.replace("#0", "quire_rowid(0)").replace("#1", "quire_rowid(1)");
             let rows = after.matches('#').count();
-            assert_eq!(rewrite(before, has_key, &[1.into()]), Rewrite::Done { sql, rows });
+            assert_eq!(rewrite(before, has_key, &[1.into()]), InsertRewrite::Done { sql, rows });
         }
     }
 
     #[test]
     fn other_statements_stay_as_they_are() {
         for (sql, expected) in [
-            ("INSERT INTO t VALUES(7, 1)", Rewrite::Needless),
-            ("INSERT INTO t VALUES(?, 1)", Rewrite::Needless),
-            ("INSERT INTO t VALUES(?2 + 1, 1)", Rewrite::Needless),
-            ("INSERT INTO t SELECT * FROM u", Rewrite::Needless),
-            ("INSERT INTO t(a) VALUES(1, 2)", Rewrite::Needless),
-            ("INSERT INTO t VALUES(?, 1), (?, 2)", Rewrite::Impossible),
-            ("INSERT INTO t(a) SELECT 1", Rewrite::Impossible),
-            ("INSERT INTO t(a) VALUES(1) UNION ALL SELECT 2", Rewrite::Impossible),
-            ("INSERT INTO t(a) VALUES()", Rewrite::Impossible),
+            ("INSERT INTO t VALUES(7, 1)", InsertRewrite::Needless),
+            ("INSERT INTO t VALUES(?, 1)", InsertRewrite::Needless),
+            ("INSERT INTO t VALUES(?2 + 1, 1)", InsertRewrite::Needless),
+            ("INSERT INTO t SELECT * FROM u", InsertRewrite::Needless),
+            ("INSERT INTO t(a) VALUES(1, 2)", InsertRewrite::Needless),
+            ("INSERT INTO t VALUES(?, 1), (?, 2)", InsertRewrite::Impossible),
+            ("INSERT INTO t(a) SELECT 1", InsertRewrite::Impossible),
+            ("INSERT INTO t(a) VALUES(1) UNION ALL SELECT 2", InsertRewrite::Impossible),
+            ("INSERT INTO t(a) VALUES()", InsertRewrite::Impossible),
         ] {
             assert_eq!(rewrite(sql, true, &[1.into()]), expected, "{sql}");
         }
-        assert!(Insert::parse("WITH a AS (SELECT 'INTO') UPDATE t SET a = 1").is_none());
+        assert!(InsertOutline::parse("WITH a AS (SELECT 'INTO') UPDATE t SET a = 1").is_none());
     }
 }

@@ -18,11 +18,11 @@ const PAGES_MAX: usize = 1024;
 pub(crate) struct LoadedPages(Mutex<Option<Vec<PageNo>>>);
 
 impl LoadedPages {
-    pub(crate) fn note_emptied(&self) {
+    pub(crate) fn clear(&self) {
         self.0.lock().get_or_insert_default().clear();
     }
 
-    pub(crate) fn note_loaded(&self, page: PageNo) {
+    pub(crate) fn add_loaded(&self, page: PageNo) {
         let mut loaded = self.0.lock();
         match &mut *loaded {
             Some(pages) if pages.len() < PAGES_MAX => pages.push(page),
@@ -31,9 +31,9 @@ impl LoadedPages {
     }
 
     /// A page that SQLite writes stays in its cache, and may never have been loaded.
-    pub(crate) fn note_written(&self, page: PageNo) {
+    pub(crate) fn add_written(&self, page: PageNo) {
         if !planted(Bug::WrittenPageUnlisted) {
-            self.note_loaded(page);
+            self.add_loaded(page);
         }
     }
 

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use super::footprint::{Footprint, Rowid, TableId};
 use crate::sqlite::{Value, ValueRef};
 use keys::KeyUse;
-pub(crate) use keys::Search;
+pub(crate) use keys::KeySearch;
 
 /// Limit of each of the two generations of rows.
 const ROWS_MAX: usize = 4096;
@@ -59,7 +59,7 @@ struct TableUse {
     /// The last version that has changed rows of the table.
     writer: u64,
     /// The last other version that has read such a row, or has changed one that `writer` has read.
-    rival: u64,
+    contender: u64,
 }
 
 /// The versions of the last two transactions with some kind of use.
@@ -70,7 +70,7 @@ struct Uses {
 }
 
 impl Uses {
-    fn note(&mut self, version: u64) {
+    fn record(&mut self, version: u64) {
         if self.last != version {
             *self = Uses { last: version, earlier: self.last };
         }
@@ -83,7 +83,7 @@ impl Uses {
 }
 
 impl RecentUse {
-    pub(crate) fn note_statement(&mut self, footprint: &Footprint, params: &[Value], version: u64) {
+    pub(crate) fn record_statement(&mut self, footprint: &Footprint, params: &[Value], version: u64) {
         // An addition that has found no row may have missed one that an overtaken transaction
         // inserts.
         if let Some((table, version)) = self.unmatched_addition {
@@ -92,49 +92,49 @@ impl RecentUse {
         self.unmatched_addition = footprint.added_to.map(|table| (table, version));
 
         if footprint.may_read_clock {
-            self.clock.note(version);
+            self.clock.record(version);
         }
         for table in &footprint.written {
-            self.table(*table, version).writes.note(version);
+            self.table(*table, version).writes.record(version);
         }
         if footprint.has_hidden_effects {
             // A DELETE of all rows shows only as a scan.
             let changed =
                 if footprint.written.is_empty() { &footprint.scanned } else { &footprint.written };
             for table in changed {
-                self.keys.note_write(*table, None, version);
+                self.keys.record_write(*table, None, version);
             }
         }
         if let Some(search) = search_of(footprint, params, version) {
             self.table(search.table, version).searched = version;
-            return self.keys.note_search(search);
+            return self.keys.record_search(search);
         }
         for (table, rowid) in reads_of(footprint, params) {
             match rowid {
-                Some(rowid) => self.note_read(table, rowid, version),
+                Some(rowid) => self.record_read(table, rowid, version),
                 None => self.table(table, version).scanned = version,
             }
         }
     }
 
     /// Records that a row was read or overwritten.
-    pub(super) fn note_read(&mut self, table: TableId, rowid: i64, version: u64) {
-        self.note_row(table, rowid, version, |row| &mut row.reads);
+    pub(super) fn record_read(&mut self, table: TableId, rowid: i64, version: u64) {
+        self.record_row(table, rowid, version, |row| &mut row.reads);
     }
 
-    pub(super) fn note_write(&mut self, table: TableId, rowid: i64, version: u64) {
+    pub(super) fn record_write(&mut self, table: TableId, rowid: i64, version: u64) {
         if self.unmatched_addition == Some((table, version)) {
             self.unmatched_addition = None;
         }
-        self.note_row(table, rowid, version, |row| &mut row.writes);
+        self.record_row(table, rowid, version, |row| &mut row.writes);
     }
 
     /// Records that the transaction of this version may have used any table in any way.
-    pub(super) fn note_unknown(&mut self, version: u64) {
+    pub(super) fn record_unknown(&mut self, version: u64) {
         self.unknown_until = self.unknown_until.max(version);
     }
 
-    fn note_row(
+    fn record_row(
         &mut self,
         table: TableId,
         rowid: i64,
@@ -142,13 +142,13 @@ impl RecentUse {
         kind: fn(&mut RowUse) -> &mut Uses,
     ) {
         if self.rows.len() >= ROWS_MAX {
-            self.note_unknown(self.older_until);
+            self.record_unknown(self.older_until);
             self.older_rows = std::mem::take(&mut self.rows);
             self.older_until = version;
         }
         let older = || self.older_rows.get(&(table, rowid)).copied().unwrap_or_default();
         let row = self.rows.entry((table, rowid)).or_insert_with(older);
-        kind(row).note(version);
+        kind(row).record(version);
         let RowUse { reads, writes } = *row;
         if writes.last != version {
             return;
@@ -156,16 +156,16 @@ impl RecentUse {
 
         // Two additions to a value that neither transaction reads are no conflict.
         let seen_writer = if reads.last == version { writes.earlier } else { 0 };
-        let rival = reads.other_than(version).max(seen_writer);
+        let contender = reads.other_than(version).max(seen_writer);
         let used = self.table(table, version);
-        used.rival = if used.writer == version { used.rival.max(rival) } else { rival };
+        used.contender = if used.writer == version { used.contender.max(contender) } else { contender };
         used.writer = version;
     }
 
     fn table(&mut self, table: TableId, version: u64) -> &mut TableUse {
         if self.tables.len() >= TABLES_MAX && !self.tables.contains_key(&table) {
             self.tables.clear();
-            self.note_unknown(version);
+            self.record_unknown(version);
         }
         self.tables.entry(table).or_default()
     }
@@ -216,14 +216,14 @@ impl RecentUse {
         let is_scanned = used.scanned > snapshot
             || used.searched > snapshot && !self.keys.is_whole_since(snapshot);
         // One transaction has seen a row that the other has changed, but in the opposite order.
-        let shares_a_row = used.writer == version && used.rival > snapshot;
+        let shares_a_row = used.writer == version && used.contender > snapshot;
         is_scanned || shares_a_row
     }
 }
 
-fn search_of(footprint: &Footprint, params: &[Value], version: u64) -> Option<Search> {
+fn search_of(footprint: &Footprint, params: &[Value], version: u64) -> Option<KeySearch> {
     let keyed = footprint.keyed.as_ref()?;
-    Some(Search { table: keyed.table, test: keyed.test.clone(), key: keyed.key(params)?, version })
+    Some(KeySearch { table: keyed.table, test: keyed.test.clone(), key: keyed.key(params)?, version })
 }
 
 /// Returns the rows that a statement reads or overwrites. `None` stands for any row of the table.
@@ -261,10 +261,10 @@ mod tests {
             Footprint { looked_up: vec![(account, Rowid::Literal(1))], ..Footprint::default() };
         for bulk in [0, 5000, 20_000] {
             let mut recent = RecentUse::default();
-            recent.note_write(account, 1, 11);
-            (0..bulk).for_each(|rowid| recent.note_write(TableId::of("bulk"), rowid, 12));
-            recent.note_statement(&reads, &[], 13);
-            recent.note_write(account, 1, 13);
+            recent.record_write(account, 1, 11);
+            (0..bulk).for_each(|rowid| recent.record_write(TableId::of("bulk"), rowid, 12));
+            recent.record_statement(&reads, &[], 13);
+            recent.record_write(account, 1, 13);
             assert!(recent.shows_order(account, 10, 13), "{bulk}");
             assert!(!recent.shows_order(account, 12, 13), "{bulk}");
         }

@@ -13,20 +13,20 @@ use parking_lot::Mutex;
 use rusqlite::ffi;
 
 use super::footprint::Footprint;
-use super::rowids::{Period, Rowids, Write};
+use super::rowids::{BusyPeriod, Rowids, RowWrite};
 use crate::sqlite::Value;
-use crate::sqlite::link::Link;
+use crate::sqlite::link::VfsLink;
 
 pub(crate) struct Reporter {
     pub rowids: Arc<Rowids>,
-    link: Arc<Link>,
+    link: Arc<VfsLink>,
     transaction: Mutex<Transaction>,
 }
 
 /// What is known about the connection's open transaction.
 #[derive(Default)]
 struct Transaction {
-    reported: Reported,
+    reported: ReportCoverage,
     /// The largest rowid that it has inserted into each table.
     inserted: BTreeMap<Box<str>, i64>,
     /// Set once some of its statements were rolled back. Any of those rows may be gone.
@@ -34,10 +34,10 @@ struct Transaction {
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Reported {
+enum ReportCoverage {
     #[default]
     NoStatement,
-    AllStatements(Period),
+    AllStatements(BusyPeriod),
     NotAll,
 }
 
@@ -45,7 +45,7 @@ impl Reporter {
     /// Sets the update hook. The result must outlive the connection.
     pub(crate) fn hook(
         connection: &rusqlite::Connection,
-        link: Arc<Link>,
+        link: Arc<VfsLink>,
         rowids: Arc<Rowids>,
     ) -> Arc<Reporter> {
         let reporter = Arc::new(Reporter { rowids, link, transaction: Mutex::default() });
@@ -68,17 +68,17 @@ impl Reporter {
 
     /// Reports a statement of the open transaction. `None` if it is not known how it uses the
     /// tables.
-    pub(crate) fn note_statement(&self, footprint: Option<&Footprint>, params: &[Value]) {
+    pub(crate) fn report_statement(&self, footprint: Option<&Footprint>, params: &[Value]) {
         let period =
-            footprint.map(|it| self.rowids.note_statement(it, params, self.next_version()));
+            footprint.map(|it| self.rowids.record_statement(it, params, self.next_version()));
         let reported = &mut self.transaction.lock().reported;
-        *reported = match period.map(Reported::AllStatements) {
-            Some(all) if *reported == all || *reported == Reported::NoStatement => all,
-            _ => Reported::NotAll,
+        *reported = match period.map(ReportCoverage::AllStatements) {
+            Some(all) if *reported == all || *reported == ReportCoverage::NoStatement => all,
+            _ => ReportCoverage::NotAll,
         };
-        if *reported == Reported::NotAll && self.is_reporting() {
+        if *reported == ReportCoverage::NotAll && self.is_reporting() {
             let version = self.next_version();
-            self.rowids.recent().note_unknown(version);
+            self.rowids.recent().record_unknown(version);
         }
     }
 
@@ -87,17 +87,17 @@ impl Reporter {
         self.transaction.lock().inserted.get(table).copied()
     }
 
-    pub(crate) fn note_undone(&self) {
+    pub(crate) fn mark_undone(&self) {
         self.transaction.lock().has_undone = true;
     }
 
-    pub(crate) fn note_commit(&self) {
+    pub(crate) fn report_commit(&self) {
         let transaction = self.transaction.lock();
         if transaction.has_undone {
             return;
         }
         for (table, rowid) in &transaction.inserted {
-            self.rowids.note_committed(table, *rowid);
+            self.rowids.raise_counter(table, *rowid);
         }
     }
 
@@ -105,7 +105,7 @@ impl Reporter {
         *self.transaction.lock() = Transaction::default();
     }
 
-    fn note_row(&self, operation: c_int, table: &str, rowid: i64) {
+    fn report_row(&self, operation: c_int, table: &str, rowid: i64) {
         let mut transaction = self.transaction.lock();
         let is_insert = operation == ffi::SQLITE_INSERT;
         if is_insert {
@@ -117,10 +117,10 @@ impl Reporter {
         if self.link.may_write() {
             let is_delete = operation == ffi::SQLITE_DELETE;
             let version = self.next_version();
-            self.rowids.note_write(&Write { table, rowid, is_insert, is_delete, version });
+            self.rowids.record_write(&RowWrite { table, rowid, is_insert, is_delete, version });
             // The statement may have begun before any concurrent transaction did.
-            if transaction.reported == Reported::NotAll {
-                self.rowids.recent().note_unknown(version);
+            if transaction.reported == ReportCoverage::NotAll {
+                self.rowids.recent().record_unknown(version);
             }
         }
     }
@@ -143,6 +143,6 @@ unsafe extern "C" fn report(
     // SAFETY: SQLite passes two C strings that outlive this call.
     let (database, table) = unsafe { (CStr::from_ptr(database), CStr::from_ptr(table)) };
     if let Some(table) = table.to_str().ok().filter(|_| database == c"main") {
-        reporter.note_row(operation, table, rowid);
+        reporter.report_row(operation, table, rowid);
     }
 }

@@ -6,7 +6,7 @@
 //! work here. All of this exists only while a concurrent transaction is open, so an idle database
 //! has SQLite's own rowids.
 //!
-//! *Invariant*: no number is reserved twice. [`Reserved::claim`] fails for a number that a holder
+//! *Invariant*: no number is reserved twice. [`ReservedRowids::claim`] fails for a number that a holder
 //! of the write slot has written since it was reserved.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,13 +23,13 @@ use crate::sqlite::Value;
 /// Once this many tables have counters, a new one drops all counters without reserved numbers.
 const TABLES_MAX: usize = 1024;
 
-/// Limit of [`Counter::written`]. Beyond it, the last range grows to hold each further number.
+/// Limit of [`RowidCounter::written`]. Beyond it, the last range grows to hold each further number.
 const RANGES_MAX: usize = 32;
 
 /// The counters of one database.
 #[derive(Default)]
 pub(crate) struct Rowids {
-    /// Number of [`Counting`] values. It changes under the lock of `state`.
+    /// Number of [`RowidsGuard`] values. It changes under the lock of `state`.
     users: AtomicUsize,
     /// Set if holders of the write slot take their rowids from the counters, too.
     is_for_all: AtomicBool,
@@ -38,18 +38,18 @@ pub(crate) struct Rowids {
 
 #[derive(Default)]
 struct State {
-    period: Period,
-    counters: BTreeMap<Box<str>, Counter>,
+    period: BusyPeriod,
+    counters: BTreeMap<Box<str>, RowidCounter>,
     recent: RecentUse,
 }
 
 /// Numbers a span of time in which at least one concurrent transaction was always open. All is
 /// forgotten at its end.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Period(u64);
+pub(crate) struct BusyPeriod(u64);
 
 #[derive(Default)]
-struct Counter {
+struct RowidCounter {
     /// Largest number that was given out or committed.
     last: i64,
     /// Higher numbers that holders of the slot have written, and perhaps rolled back. They are left
@@ -64,7 +64,7 @@ struct Counter {
 
 /// The largest numbers of a table, as a transaction sees them.
 #[derive(Clone, Copy)]
-pub(crate) struct Largest {
+pub(crate) struct LargestRowids {
     pub rowid: i64,
     /// 0 without AUTOINCREMENT.
     pub sequence: i64,
@@ -73,7 +73,7 @@ pub(crate) struct Largest {
 }
 
 /// A row that the holder of the write slot has changed.
-pub(crate) struct Write<'a> {
+pub(crate) struct RowWrite<'a> {
     pub table: &'a str,
     pub rowid: i64,
     pub is_insert: bool,
@@ -84,18 +84,18 @@ pub(crate) struct Write<'a> {
 
 /// Keeps the counters alive. A transaction has it until its commit is applied: a transaction that
 /// begins earlier does not see its rows.
-pub(crate) struct Counting(Arc<Rowids>);
+pub(crate) struct RowidsGuard(Arc<Rowids>);
 
-pub(crate) struct Reserved {
+pub(crate) struct ReservedRowids {
     rowids: Arc<Rowids>,
     table: Box<str>,
     pub numbers: RangeInclusive<i64>,
     is_claimed: bool,
 }
 
-impl Counter {
+impl RowidCounter {
     /// Returns `None` if SQLite should choose the numbers.
-    fn draw(&mut self, largest: Largest, count: i64) -> Option<RangeInclusive<i64>> {
+    fn draw(&mut self, largest: LargestRowids, count: i64) -> Option<RangeInclusive<i64>> {
         let seen = largest.rowid.max(largest.sequence);
         if seen > self.last && largest.own == Some(seen) {
             // The counter must not follow a number that may be rolled back.
@@ -118,7 +118,7 @@ impl Counter {
         self.written.retain(|range| *range.end() > self.last);
     }
 
-    fn note_written(&mut self, rowid: i64) {
+    fn mark_written(&mut self, rowid: i64) {
         self.free.remove(&rowid);
         if rowid <= self.last || self.written.iter().any(|range| range.contains(&rowid)) {
             return;
@@ -134,22 +134,22 @@ impl Counter {
 }
 
 impl State {
-    fn counter(&mut self, table: &str) -> Option<&mut Counter> {
+    fn counter(&mut self, table: &str) -> Option<&mut RowidCounter> {
         if !self.counters.contains_key(table) {
             if self.counters.len() >= TABLES_MAX {
                 self.counters.retain(|_, counter| !counter.free.is_empty());
             }
-            self.counters.insert(table.into(), Counter::default());
+            self.counters.insert(table.into(), RowidCounter::default());
         }
         self.counters.get_mut(table)
     }
 }
 
 impl Rowids {
-    pub(crate) fn count(self: &Arc<Rowids>) -> Counting {
+    pub(crate) fn count(self: &Arc<Rowids>) -> RowidsGuard {
         let _state = self.state.lock();
         self.users.fetch_add(1, Ordering::SeqCst);
-        Counting(self.clone())
+        RowidsGuard(self.clone())
     }
 
     /// Returns the number of concurrent transactions, with those that wait for their quorum.
@@ -174,7 +174,7 @@ impl Rowids {
 
     /// Returns the first of `count` numbers for the holder of the slot. `None` if SQLite should
     /// choose them.
-    pub(crate) fn take(&self, table: &str, largest: Largest, count: i64) -> Option<i64> {
+    pub(crate) fn take(&self, table: &str, largest: LargestRowids, count: i64) -> Option<i64> {
         let mut state = self.state.lock();
         let counter = state.counters.get_mut(table)?;
         counter.floor.get_or_insert(largest.sequence);
@@ -185,28 +185,28 @@ impl Rowids {
     pub(crate) fn reserve(
         self: &Arc<Rowids>,
         table: &str,
-        largest: Largest,
+        largest: LargestRowids,
         count: i64,
-    ) -> Option<Reserved> {
+    ) -> Option<ReservedRowids> {
         let mut state = self.state.lock();
         let counter = state.counter(table)?;
         let numbers = counter.draw(largest, count)?;
         counter.free.extend(numbers.clone());
-        Some(Reserved { rowids: self.clone(), table: table.into(), numbers, is_claimed: false })
+        Some(ReservedRowids { rowids: self.clone(), table: table.into(), numbers, is_claimed: false })
     }
 
-    pub(crate) fn note_statement(
+    pub(crate) fn record_statement(
         &self,
         footprint: &Footprint,
         params: &[Value],
         version: u64,
-    ) -> Period {
+    ) -> BusyPeriod {
         let mut state = self.state.lock();
-        state.recent.note_statement(footprint, params, version);
+        state.recent.record_statement(footprint, params, version);
         state.period
     }
 
-    pub(super) fn note_write(&self, write: &Write<'_>) {
+    pub(super) fn record_write(&self, write: &RowWrite<'_>) {
         let mut state = self.state.lock();
         if self.users() == 0 {
             return;
@@ -214,16 +214,16 @@ impl Rowids {
         let table = TableId::of(write.table);
         if write.is_insert {
             // An insert sets all values, so an addition to this row must not seem to precede it.
-            state.recent.note_read(table, write.rowid, write.version);
+            state.recent.record_read(table, write.rowid, write.version);
         }
-        state.recent.note_write(table, write.rowid, write.version);
-        state.recent.keys.note_write(table, write.is_insert.then_some(write.rowid), write.version);
+        state.recent.record_write(table, write.rowid, write.version);
+        state.recent.keys.record_write(table, write.is_insert.then_some(write.rowid), write.version);
         if let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) {
-            counter.note_written(write.rowid);
+            counter.mark_written(write.rowid);
         }
     }
 
-    pub(super) fn note_committed(&self, table: &str, rowid: i64) {
+    pub(super) fn raise_counter(&self, table: &str, rowid: i64) {
         if let Some(counter) = self.state.lock().counters.get_mut(table) {
             counter.raise(rowid);
         }
@@ -235,7 +235,7 @@ impl Rowids {
     }
 }
 
-impl Reserved {
+impl ReservedRowids {
     /// Returns true if the holder of the slot may use the numbers. `sequence` is AUTOINCREMENT's,
     /// or 0.
     pub(crate) fn claim(&mut self, sequence: i64) -> bool {
@@ -254,7 +254,7 @@ impl Reserved {
     }
 }
 
-impl Drop for Reserved {
+impl Drop for ReservedRowids {
     fn drop(&mut self) {
         if let Some(counter) = self.rowids.state.lock().counters.get_mut(&self.table) {
             for number in self.numbers.clone() {
@@ -264,11 +264,11 @@ impl Drop for Reserved {
     }
 }
 
-impl Drop for Counting {
+impl Drop for RowidsGuard {
     fn drop(&mut self) {
         let mut state = self.0.state.lock();
         if self.0.users.fetch_sub(1, Ordering::SeqCst) == 1 {
-            *state = State { period: Period(state.period.0 + 1), ..State::default() };
+            *state = State { period: BusyPeriod(state.period.0 + 1), ..State::default() };
         }
     }
 }

@@ -7,8 +7,8 @@ use quire_client::wire::code;
 use rusqlite::ffi;
 
 use super::{
-    Column, Columns, Connection, Ran, Request, RowSink, SqlError, SqlText, Statement, Surplus,
-    Value, ValueRef, note_blocking,
+    Column, Columns, Connection, ExecSummary, OnceRequest, RowSink, SqlError, SqlText, Statement, ExtraParams,
+    Value, ValueRef, check_may_block,
 };
 
 /// Columns of the answer, which has a row for each statement. The last one exists only in a batch
@@ -57,11 +57,11 @@ impl RowSink for BatchSink {
 impl Connection {
     pub(super) fn batch(
         &self,
-        request: Option<&Request>,
+        request: Option<&OnceRequest>,
         batch: &[BatchStatement],
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        note_blocking();
+    ) -> Result<ExecSummary, SqlError> {
+        check_may_block();
         let mut running = None;
         let texts = batch.iter().map(|statement| (&*statement.sql, &*statement.params));
         let run = |sink: &mut dyn RowSink| self.run_each(batch, &mut running, sink);
@@ -78,10 +78,10 @@ impl Connection {
         batch: &[BatchStatement],
         running: &mut Option<u32>,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
+    ) -> Result<ExecSummary, SqlError> {
         let columns = if batch.iter().any(|statement| statement.may_return) { 3 } else { 2 };
         sink.columns(Columns::listed(&COLUMNS[..columns]))?;
-        let mut all = Ran { wrote: true, ..Ran::default() };
+        let mut all = ExecSummary { wrote: true, ..ExecSummary::default() };
         let mut number = 0;
         // Consecutive statements with the same SQL text are prepared only once.
         for same in batch.chunk_by(|one, next| one.sql == next.sql) {
@@ -94,7 +94,7 @@ impl Connection {
                     number += 1;
                     *running = Some(number);
                     let mut rows = BatchSink { may_return: *may_return, first: None };
-                    let ran = self.step(sql, prepared, params, Surplus::Refused, &mut rows)?;
+                    let ran = self.step(sql, prepared, params, ExtraParams::Refused, &mut rows)?;
                     let changed = if counts { ran.changes } else { ran.rows };
                     let verb = if ran.wrote { "changed" } else { "returned" };
                     check(verb, changed, *changes, self.guard.keeps_connection())?;

@@ -17,11 +17,11 @@ use std::sync::Arc;
 use rusqlite::{OptionalExtension as _, ffi, params};
 
 use super::super::guard::{is_key_table, is_reserved};
-use super::super::preupdate::{self, Collector, Record, Records};
+use super::super::preupdate::{self, PreupdateCollector, ChangedRow, ChangedRows};
 use super::super::tokens::is_any;
 use super::super::{SqlText, json};
 use super::{
-    Connection, Ran, RefusalNotingSink, RowSink, SqlError, Statement, Verb, View, insert_bounded,
+    Connection, ExecSummary, WatchedSink, RowSink, SqlError, Statement, Verb, DatabaseView, insert_bounded,
 };
 use quire_base::{Permission, sql};
 
@@ -65,13 +65,13 @@ const VIRTUAL: i64 = 2;
 /// Number of old changes that a statement may remove beyond the number that it adds.
 const FORGOTTEN_MORE: usize = 4;
 
-/// Limit of the tables in [`Recorder::tables`].
+/// Limit of the tables in [`ChangeRecorder::tables`].
 const TABLES_MAX: usize = 256;
 
 #[derive(Default)]
-pub(super) struct Recorder {
+pub(super) struct ChangeRecorder {
     /// In a box, because SQLite has its address.
-    collector: Box<Collector>,
+    collector: Box<PreupdateCollector>,
     is_on: Cell<bool>,
     /// Cleared when another connection may have turned the recording on or off.
     is_checked: Cell<bool>,
@@ -92,7 +92,7 @@ struct TableColumn {
 }
 
 /// State of `_quire_changes` while one statement appends to it.
-struct Appending {
+struct AppendState {
     now: i64,
     seconds_kept: i64,
     bytes_kept: i64,
@@ -100,8 +100,8 @@ struct Appending {
     added: usize,
 }
 
-impl Recorder {
-    pub(super) fn note_other_writer(&self) {
+impl ChangeRecorder {
+    pub(super) fn mark_unchecked(&self) {
         self.is_checked.set(false);
     }
 
@@ -130,7 +130,7 @@ impl Connection {
             return Ok(());
         }
         let is_vacuum = sql.verb == Verb::Vacuum;
-        if self.link.view() == View::Applied || !may_need_change(sql) && !is_vacuum {
+        if self.link.view() == DatabaseView::Applied || !may_need_change(sql) && !is_vacuum {
             return Ok(());
         }
         if !recorder.is_checked.get() {
@@ -145,7 +145,7 @@ impl Connection {
     fn set_hook(&self) -> Result<(), SqlError> {
         let recorder = &self.recorder;
         let exists = || self.raw.table_exists(Some("main"), CHANGES_TABLES[0].0);
-        let is_on = self.stop.uncounted(|| self.unjudged(exists))?;
+        let is_on = self.stop.uncounted(|| self.unguarded(exists))?;
         if is_on && !preupdate::IS_BUILT_IN {
             let why = "this database records its changes, but this node was built without \
                        SQLite's preupdate hook: see docs/changes.md";
@@ -191,13 +191,13 @@ impl Connection {
         sql: SqlText<'_>,
         statement: &mut Statement,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
+    ) -> Result<ExecSummary, SqlError> {
         let recorder = &self.recorder;
         if self.is_autocommit() && recorder.may_undo_schema.replace(false) {
             recorder.forget_tables();
         }
         let changes_schema = !sql.verb.counts_changes();
-        let mut sink = RefusalNotingSink { sink, refused: false };
+        let mut sink = WatchedSink { sink, refused: false };
         let mut counters = None;
         let ran = self.in_savepoint(|| {
             let schema = match changes_schema.then(|| self.read_schema_numbers()).transpose() {
@@ -218,7 +218,7 @@ impl Connection {
             }
         });
         if let Some(counters) = &counters {
-            self.seed(counters);
+            self.set_counters(counters);
         }
         ran
     }
@@ -229,8 +229,8 @@ impl Connection {
         &self,
         sql: SqlText<'_>,
         statement: &mut Statement,
-        sink: &mut RefusalNotingSink<'_>,
-    ) -> Result<Result<Ran, SqlError>, SqlError> {
+        sink: &mut WatchedSink<'_>,
+    ) -> Result<Result<ExecSummary, SqlError>, SqlError> {
         let collector = &self.recorder.collector;
         let counters = self.counters();
         let may_keep_rows = |error: &SqlError| {
@@ -258,8 +258,8 @@ impl Connection {
             // Only temporary tables may have changed, and SQLite has kept or undone that.
             return if self.has_client_state() { Ok(Err(error)) } else { Err(error) };
         }
-        self.internally("ROLLBACK TO quire_internal")?;
-        self.seed(&counters);
+        self.execute_internal("ROLLBACK TO quire_internal")?;
+        self.set_counters(&counters);
         collector.begin();
         match self.watch_undo(|| self.step_writing(sql, statement, sink))? {
             (Err(error), is_undone) if is_undone || sink.refused || !may_keep_rows(&error) => {
@@ -270,7 +270,7 @@ impl Connection {
     }
 
     /// Ends the collection, after virtual tables have written their buffers.
-    fn take_records(&self) -> Result<Records, SqlError> {
+    fn take_records(&self) -> Result<ChangedRows, SqlError> {
         let run = |sql| self.run_own_statement(sql, |it| it.execute([])).map(drop);
         let written = WRITE_BUFFERS.into_iter().try_for_each(run);
         written.and(self.recorder.collector.take().map_err(not_recorded))
@@ -278,7 +278,7 @@ impl Connection {
 
     /// Writes the changes of a statement. `schema` has the [`SCHEMA_NUMBERS`] before the statement,
     /// if the statement may have changed the schema.
-    fn record(&self, records: &Records, schema: Option<[i64; 3]>) -> Result<(), SqlError> {
+    fn record(&self, records: &ChangedRows, schema: Option<[i64; 3]>) -> Result<(), SqlError> {
         let has_new_schema = schema.is_some() && schema != Some(self.read_schema_numbers()?);
         self.recorder.may_undo_schema.update(|was| was || has_new_schema);
         if self.recorder.may_undo_schema.get() {
@@ -287,11 +287,11 @@ impl Connection {
 
         let mut appending = None;
         let mut virtual_tables = BTreeSet::new();
-        records.each(not_recorded, |Record { table, before, after }| {
+        records.each(not_recorded, |ChangedRow { table, before, after }| {
             let columns = self.columns_of(table)?;
             if columns.is_empty() {
                 if has_new_schema
-                    && !self.unjudged(|| self.raw.table_exists(Some("main"), table))?
+                    && !self.unguarded(|| self.raw.table_exists(Some("main"), table))?
                 {
                     // DROP TABLE deletes the rows first if foreign keys refer to them.
                     return Ok(());
@@ -337,15 +337,15 @@ impl Connection {
         if let Some(known) = self.recorder.tables.borrow().get(table) {
             return Ok(known.clone());
         }
-        let columns: Arc<[_]> = self.unjudged(|| read_columns(&self.raw, table))?.into();
+        let columns: Arc<[_]> = self.unguarded(|| read_columns(&self.raw, table))?.into();
         insert_bounded(&self.recorder.tables, TABLES_MAX, table.to_owned(), columns.clone());
         Ok(columns)
     }
 
-    fn append(&self, appending: &mut Option<Appending>, change: &[u8]) -> Result<(), SqlError> {
+    fn append(&self, appending: &mut Option<AppendState>, change: &[u8]) -> Result<(), SqlError> {
         let read = |row: &rusqlite::Row<'_>| {
             let (now, seconds_kept, bytes_kept, position) = row.try_into()?;
-            Ok(Appending { now, seconds_kept, bytes_kept, position, added: 0 })
+            Ok(AppendState { now, seconds_kept, bytes_kept, position, added: 0 })
         };
         let state = match appending {
             Some(state) => state,
@@ -359,7 +359,7 @@ impl Connection {
 
     /// Deletes the oldest changes beyond the limits in `_quire_changes_kept`. The newest one stays,
     /// because the next position is computed from it.
-    fn forget_changes(&self, state: &Appending) -> Result<(), SqlError> {
+    fn forget_changes(&self, state: &AppendState) -> Result<(), SqlError> {
         let is_old = |(position, at): &(i64, i64)| {
             *position < state.position
                 && (state.position.saturating_sub(*position) > state.bytes_kept

@@ -43,12 +43,12 @@ impl Signature {
 impl Connection {
     /// If `sql` names a function of the client, remembers that, and returns the text to prepare
     /// instead.
-    pub(super) fn note_client_function(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
+    pub(super) fn declare_client_function(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
         let pragma = Pragma::parse_exact(sql).filter(|it| it.is("quire_client_function"));
         let Some(signature) = pragma.and_then(|it| Signature::parse(it.argument?)) else {
             return Ok(None);
         };
-        self.guard.own(true);
+        self.guard.require_own_connection(true);
         if self.is_shared() {
             return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
         }
@@ -87,7 +87,7 @@ impl Connection {
                 called.is_some()
             })
         };
-        self.stop.uncounted(|| self.unjudged(search))?;
+        self.stop.uncounted(|| self.unguarded(search))?;
 
         let Some(Signature { name, .. }) = called else { return Ok(()) };
         let text = format!(

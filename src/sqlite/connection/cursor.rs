@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use rusqlite::ffi;
 
-use super::super::query::{OpenQuery, Prepared, Row};
-use super::rows::tell_columns;
-use super::{Cancel, Connection, Ran, RowSink, SqlError, SqlText, Surplus, Value, note_blocking};
+use super::super::query::{OpenQuery, CachedStatement, Row};
+use super::rows::send_columns;
+use super::{Cancel, Connection, ExecSummary, RowSink, SqlError, SqlText, ExtraParams, Value, check_may_block};
 
 /// A query that has begun, and how far it has come.
 pub(super) struct Cursor {
@@ -20,18 +20,18 @@ pub(super) struct Cursor {
 
 impl Cursor {
     /// Gives rows to `sink` until it is full. Returns `None` when more rows follow.
-    fn read_slice(&mut self, sink: &mut dyn RowSink) -> Result<Option<Ran>, SqlError> {
+    fn read_slice(&mut self, sink: &mut dyn RowSink) -> Result<Option<ExecSummary>, SqlError> {
         let statement = self.query.statement();
         loop {
             let found = statement.step()?;
             // The first step may prepare the statement again, and so change its columns.
             if !self.has_columns {
                 self.has_columns = true;
-                tell_columns(statement, sink)?;
+                send_columns(statement, sink)?;
             }
             if !found {
                 let parameters = statement.parameters();
-                return Ok(Some(Ran { parameters, rows: self.rows, ..Ran::default() }));
+                return Ok(Some(ExecSummary { parameters, rows: self.rows, ..ExecSummary::default() }));
             }
 
             let mut row = Row::new();
@@ -51,14 +51,14 @@ impl Connection {
         &self,
         sql: &str,
         params: Vec<Value>,
-        surplus: Surplus,
+        surplus: ExtraParams,
     ) -> Result<(), SqlError> {
         let sql = SqlText::new(sql);
         let given = params.len();
         self.transcriber.add_step(sql, &params, surplus, None);
 
-        let query = self.prepare(sql).and_then(|Prepared { statement, .. }| {
-            if surplus == Surplus::Refused && given > statement.parameters() {
+        let query = self.prepare(sql).and_then(|CachedStatement { statement, .. }| {
+            if surplus == ExtraParams::Refused && given > statement.parameters() {
                 return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
             }
             self.report_statement(sql, &params)?;
@@ -67,8 +67,8 @@ impl Connection {
         let query = match query {
             Ok(query) => query,
             Err(error) => {
-                self.transcriber.note_refusal(&error);
-                return Err(self.explain(error));
+                self.transcriber.record_refusal(&error);
+                return Err(self.add_details(error));
             }
         };
 
@@ -82,19 +82,19 @@ impl Connection {
         &self,
         cancel: &Cancel,
         sink: &mut dyn RowSink,
-    ) -> Result<Option<Ran>, SqlError> {
+    ) -> Result<Option<ExecSummary>, SqlError> {
         let Some(mut cursor) = self.cursor.take() else {
             return Err(SqlError::new(ffi::SQLITE_MISUSE, "there is no open query"));
         };
         self.enter();
-        note_blocking();
+        check_may_block();
 
         let until = cursor.until;
         let slice = || self.transcriber.run_step(sink, self, |sink| cursor.read_slice(sink));
         let read = self.stop.watch_until(until, cancel, slice);
-        self.note_scan(cursor.query.statement());
+        self.record_scan(cursor.query.statement());
         self.follow_transaction();
-        let read = self.within_time(read.map_err(|error| self.explain(error)))?;
+        let read = self.within_time(read.map_err(|error| self.add_details(error)))?;
 
         if read.is_none() {
             *self.cursor.borrow_mut() = Some(cursor);

@@ -44,7 +44,7 @@ impl Connection {
                 && self.has_keys()?
                 && !self.only_frees(sql.text)?
         {
-            self.stop.uncounted(|| self.internally("PRAGMA main.secure_delete = ON"))?;
+            self.stop.uncounted(|| self.execute_internal("PRAGMA main.secure_delete = ON"))?;
             self.zeroes_freed.set(true);
         }
         Ok(())
@@ -57,13 +57,13 @@ impl Connection {
             return Ok(false);
         }
         let mode = || self.raw.pragma_query_value(None, "auto_vacuum", |row| row.get::<_, i64>(0));
-        self.stop.uncounted(|| Ok(self.unjudged(mode)? == 0))
+        self.stop.uncounted(|| Ok(self.unguarded(mode)? == 0))
     }
 
     fn has_keys(&self) -> Result<bool, SqlError> {
         let has_row = || self.run_own_statement(ANY_KEY, |it| it.exists([]));
         self.stop.uncounted(|| {
-            let has_table = self.unjudged(|| self.raw.table_exists(Some("main"), "ev_key"))?;
+            let has_table = self.unguarded(|| self.raw.table_exists(Some("main"), "ev_key"))?;
             if has_table { self.keeping_deferral(has_row) } else { Ok(false) }
         })
     }

@@ -8,7 +8,7 @@ use quire_base::phrases;
 use quire_client::wire::code::INTERRUPTED;
 use quire_store::pages::PagesError;
 
-use super::super::link::Link;
+use super::super::link::VfsLink;
 
 /// Error of a statement: an SQLite error code, and a message from SQLite or from Quire.
 #[derive(Debug, thiserror::Error)]
@@ -18,12 +18,12 @@ pub struct SqlError {
     pub message: String,
     /// Error of the database file that caused this one, if there is one.
     pub cause: Option<Box<PagesError>>,
-    pub detail: Detail,
+    pub detail: ErrorDetail,
 }
 
 /// What the node needs to know about an error, besides its code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Detail {
+pub enum ErrorDetail {
     None,
     /// The statement needs more than a short budget. No client sees this error.
     OverBudget,
@@ -37,32 +37,32 @@ pub enum Detail {
 
 impl SqlError {
     pub fn new(code: i32, message: &str) -> SqlError {
-        SqlError { code, message: message.to_owned(), cause: None, detail: Detail::None }
+        SqlError { code, message: message.to_owned(), cause: None, detail: ErrorDetail::None }
     }
 
     pub(super) fn over_budget() -> SqlError {
-        SqlError { detail: Detail::OverBudget, ..SqlError::new(ffi::SQLITE_INTERRUPT, "") }
+        SqlError { detail: ErrorDetail::OverBudget, ..SqlError::new(ffi::SQLITE_INTERRUPT, "") }
     }
 
     pub fn is_over_budget(&self) -> bool {
-        self.detail == Detail::OverBudget
+        self.detail == ErrorDetail::OverBudget
     }
 
     pub(crate) fn is_id_reused(&self) -> bool {
-        self.detail == Detail::IdReused
+        self.detail == ErrorDetail::IdReused
     }
 
     /// Makes this the error of the statement `number` of a batch.
     pub(crate) fn in_batch(self, number: u32) -> SqlError {
         let message = phrases::in_batch(number, &self.message);
-        SqlError { message, detail: Detail::InBatch { number }, ..self }
+        SqlError { message, detail: ErrorDetail::InBatch { number }, ..self }
     }
 
     /// Returns the index of the statement at which a batch has failed.
     pub(crate) fn batch_index(&self) -> Option<usize> {
         match self.detail {
-            Detail::InBatch { number } => Some(number as usize - 1),
-            Detail::None | Detail::OverBudget | Detail::IdReused => None,
+            ErrorDetail::InBatch { number } => Some(number as usize - 1),
+            ErrorDetail::None | ErrorDetail::OverBudget | ErrorDetail::IdReused => None,
         }
     }
 
@@ -103,7 +103,7 @@ impl From<rusqlite::Error> for SqlError {
 }
 
 /// Sets the cause of `error` to the store's error that the VFS has recorded in `link`, if any.
-pub(super) fn with_cause(link: &Link, error: SqlError) -> SqlError {
+pub(super) fn with_cause(link: &VfsLink, error: SqlError) -> SqlError {
     let cause = link.take_error().map(Box::new).or(error.cause);
     SqlError { cause, ..error }
 }

@@ -13,7 +13,7 @@ use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::super::tokens::{quoted, tokens, unquote};
-use super::{Connection, Ran, SqlError, SqlText, with_cause};
+use super::{Connection, ExecSummary, SqlError, SqlText, with_cause};
 use crate::sqlite::program::any_instruction;
 
 /// Finds the copy of the table `?1` that drizzle-kit, Alembic, GORM or knex makes in a rebuild.
@@ -32,7 +32,7 @@ const FIND_CHILD: &str = "SELECT 1 FROM main.sqlite_schema s, pragma_foreign_key
 const OTHER_TABLES: &str =
     "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND name <> ?1 COLLATE NOCASE";
 
-const IN_DOUBT: &str = "this statement would change the rows of child tables, because an earlier \
+const EARLIER_OFF_ENDED: &str = "this statement would change the rows of child tables, because an earlier \
     PRAGMA foreign_keys = OFF does not hold here: it has ended with its request or stream. To keep \
     those rows, send the OFF and this statement in one request, as migrate() of @libsql/client \
     does. To change them, begin the request with PRAGMA foreign_keys = ON";
@@ -49,7 +49,7 @@ impl NameHash {
 
 /// How an earlier session's OFF bears on the ON DELETE and ON UPDATE actions of a statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Actions {
+pub(crate) enum KeyActions {
     /// The connection's setting decides.
     #[default]
     AsSet,
@@ -64,7 +64,7 @@ pub(crate) enum Actions {
 /// What a session knows about the foreign keys of its next statement.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeyRules {
-    pub actions: Actions,
+    pub actions: KeyActions,
     /// The caller has asked for foreign keys, so a DROP TABLE may delete child rows.
     pub are_chosen: bool,
     pub in_transaction: bool,
@@ -159,22 +159,22 @@ impl Connection {
         }
 
         let is_rebuild =
-            self.keeping_deferral(|| self.unjudged(|| self.is_rebuild(&table, &rules)));
+            self.keeping_deferral(|| self.unguarded(|| self.is_rebuild(&table, &rules)));
         if is_rebuild.map_err(|error| with_cause(&self.link, error))? {
             self.set_foreign_keys(false)?;
             let dropped = run();
             self.set_foreign_keys(true)?;
             dropped
-        } else if rules.are_chosen || rules.actions == Actions::Refused {
+        } else if rules.are_chosen || rules.actions == KeyActions::Refused {
             run()
         } else {
-            self.noting_lost_rows(&table, run)
+            self.saving_lost_rows(&table, run)
         }
     }
 
     /// True if a migration tool has copied `table`, and will replace it with the copy.
     fn is_rebuild(&self, table: &str, rules: &KeyRules) -> Result<bool, SqlError> {
-        if let Actions::SkippedForCopy(new) = &rules.actions {
+        if let KeyActions::SkippedForCopy(new) = &rules.actions {
             let mut list = self.raw.prepare(OTHER_TABLES)?;
             for name in list.query_map([table], |row| row.get::<_, String>(0))? {
                 let name = name?;
@@ -184,12 +184,12 @@ impl Connection {
                 }
             }
         }
-        Ok(rules.actions == Actions::Skipped
+        Ok(rules.actions == KeyActions::Skipped
             || !rules.is_migration
                 && self.raw.prepare(FIND_COPY)?.exists((table, rules.in_transaction))?)
     }
 
-    /// Runs `step`, which steps the writing statement `sql`. With [`Actions::Refused`], undoes the
+    /// Runs `step`, which steps the writing statement `sql`. With [`KeyActions::Refused`], undoes the
     /// statement if an action of a foreign key may have changed a row.
     ///
     /// SQLite counts the rows that actions and triggers change, but does not tell the two apart. So
@@ -198,9 +198,9 @@ impl Connection {
     pub(super) fn refusing_uncertain_actions(
         &self,
         sql: &str,
-        step: impl FnOnce() -> Result<Ran, SqlError>,
-    ) -> Result<Ran, SqlError> {
-        let is_refused = |rules: &KeyRules| rules.actions == Actions::Refused;
+        step: impl FnOnce() -> Result<ExecSummary, SqlError>,
+    ) -> Result<ExecSummary, SqlError> {
+        let is_refused = |rules: &KeyRules| rules.actions == KeyActions::Refused;
         let are_uncertain = self.key_rules.borrow().as_ref().is_some_and(is_refused);
         if !are_uncertain || !self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)? {
             return step();
@@ -208,7 +208,7 @@ impl Connection {
         let mut counters = self.counters();
         let ran = self.in_savepoint(|| {
             let ran = step();
-            let counts = self.ran.get().unwrap_or_default();
+            let counts = self.last_write.get().unwrap_or_default();
 
             // Some errors end the whole transaction, and nothing is left to undo.
             let has_side_effects = counts.total_changes > counts.changes && !self.is_autocommit();
@@ -219,16 +219,16 @@ impl Connection {
                     let has_failed_whole = ran.is_err() && counts.total_changes == 0;
                     return (ran, has_failed_whole);
                 }
-                Ok(true) => SqlError::new(rusqlite::ffi::SQLITE_ERROR, IN_DOUBT),
+                Ok(true) => SqlError::new(rusqlite::ffi::SQLITE_ERROR, EARLIER_OFF_ENDED),
                 Err(error) => error,
             };
 
             // A statement that has failed is undone too: the conflict rule FAIL would keep a part.
-            self.ran.set(None);
+            self.last_write.set(None);
             (ran.and(Err(refusal)), true)
         });
         // At the savepoint's end, FTS5 writes its index, and SQLite counts that instead.
-        self.seed(&counters);
+        self.set_counters(&counters);
         ran
     }
 
@@ -239,7 +239,7 @@ impl Connection {
             Some(table) => self.raw.prepare(FIND_CHILD)?.exists([table]),
             None => program_has_action(&self.raw, sql),
         };
-        Ok(self.stop.uncounted(|| self.unjudged(search))?)
+        Ok(self.stop.uncounted(|| self.unguarded(search))?)
     }
 
     /// Runs a read of the node between two transactions of the client. SQLite would reset the
@@ -257,10 +257,10 @@ impl Connection {
     pub(super) fn defers_foreign_keys(&self) -> Result<bool, SqlError> {
         let ask =
             || self.raw.prepare_cached("PRAGMA defer_foreign_keys")?.query_row([], |it| it.get(0));
-        Ok(self.has_client_state() && self.unjudged(ask)?)
+        Ok(self.has_client_state() && self.unguarded(ask)?)
     }
 
     pub(super) fn defer_foreign_keys(&self, is_deferred: bool) -> Result<(), SqlError> {
-        if is_deferred { self.internally("PRAGMA defer_foreign_keys = ON") } else { Ok(()) }
+        if is_deferred { self.execute_internal("PRAGMA defer_foreign_keys = ON") } else { Ok(()) }
     }
 }

@@ -1,4 +1,4 @@
-//! The one way to run a client's SQL: an [`Invocation`] says what runs, and [`Budget`] for how
+//! The one way to run a client's SQL: an [`Invocation`] says what runs, and [`StepBudget`] for how
 //! long.
 
 use quire_client::wire::code::INTERRUPTED;
@@ -6,20 +6,20 @@ use rusqlite::ffi;
 use rusqlite::limits::Limit;
 
 use super::error::timed_out;
-use super::{BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError};
-use super::{SqlText, Surplus, Value, limits};
+use super::{BatchStatement, Cancel, Connection, Delivery, ExecSummary, OnceRequest, RowSink, SqlError};
+use super::{SqlText, ExtraParams, Value, limits};
 
 #[derive(Clone, Copy)]
 pub struct Invocation<'a> {
-    pub statements: Statements<'a>,
+    pub statements: InvokedSql<'a>,
     /// With an id, the statements run at most once, as a transaction of their own: see `once.rs`.
-    pub request: Option<&'a Request>,
+    pub request: Option<&'a OnceRequest>,
 }
 
 #[derive(Clone, Copy)]
-pub enum Statements<'a> {
+pub enum InvokedSql<'a> {
     /// One statement. Missing parameters are NULL.
-    One { sql: SqlText<'a>, params: &'a [Value], surplus: Surplus },
+    One { sql: SqlText<'a>, params: &'a [Value], surplus: ExtraParams },
     /// One statement that any error undoes, also under the conflict rule FAIL.
     Whole { sql: SqlText<'a>, params: &'a [Value] },
     /// For each statement, the sink gets a row with `last_insert_rowid()` and `changes()`.
@@ -28,14 +28,14 @@ pub enum Statements<'a> {
 
 impl<'a> Invocation<'a> {
     /// One statement without a request id.
-    pub fn new(sql: &'a str, params: &'a [Value], surplus: Surplus) -> Invocation<'a> {
+    pub fn new(sql: &'a str, params: &'a [Value], surplus: ExtraParams) -> Invocation<'a> {
         let sql = SqlText::new(sql);
-        Invocation { statements: Statements::One { sql, params, surplus }, request: None }
+        Invocation { statements: InvokedSql::One { sql, params, surplus }, request: None }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Budget {
+pub enum StepBudget {
     /// Few steps, small values, and rows that fit into one message. More than that fails with
     /// [`SqlError::is_over_budget`], and changes nothing. Not for a transaction that has written,
     /// because the interrupt may roll all of it back.
@@ -48,33 +48,33 @@ impl Connection {
     pub fn execute(
         &self,
         invocation: Invocation<'_>,
-        budget: Budget,
+        budget: StepBudget,
         cancel: &Cancel,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        if budget == Budget::Short && !sink.begin(Delivery::Quick) {
+    ) -> Result<ExecSummary, SqlError> {
+        if budget == StepBudget::Short && !sink.begin(Delivery::Quick) {
             return Err(SqlError::over_budget());
         }
         self.within(budget, cancel, || match (invocation.statements, invocation.request) {
-            (Statements::One { sql, params, surplus }, None) => {
+            (InvokedSql::One { sql, params, surplus }, None) => {
                 self.prepare_and_step(sql, params, surplus, sink)
             }
-            (Statements::One { sql, params, surplus }, Some(request)) => {
+            (InvokedSql::One { sql, params, surplus }, Some(request)) => {
                 self.once(request, sql, params, surplus, sink)
             }
-            (Statements::Whole { sql, params }, request) => self.whole(request, sql, params, sink),
-            (Statements::Batch(batch), request) => self.batch(request, batch, sink),
+            (InvokedSql::Whole { sql, params }, request) => self.whole(request, sql, params, sink),
+            (InvokedSql::Batch(batch), request) => self.batch(request, batch, sink),
         })
     }
 
     /// Runs `work`, and interrupts it when `budget` is used up.
     pub(super) fn within<T>(
         &self,
-        budget: Budget,
+        budget: StepBudget,
         cancel: &Cancel,
         work: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        if budget == Budget::Unlimited {
+        if budget == StepBudget::Unlimited {
             let done = self.stop.watch_until(self.stop.deadline(), cancel, work);
             return self.within_time(done);
         }

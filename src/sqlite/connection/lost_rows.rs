@@ -50,7 +50,7 @@ struct Loss {
 
 /// The state of a [`Loss`] that ROLLBACK TO must not undo. So it is in memory, not in a table.
 #[derive(Clone, Copy, Default)]
-struct Progress {
+struct LossProgress {
     /// Set once a statement has read the table without its lost rows.
     is_read: bool,
     /// The rows cannot be back before `total_changes()` has this value.
@@ -61,7 +61,7 @@ struct Progress {
 pub(super) struct LostRows {
     /// Set from the first loss until the end of its transaction.
     is_watching: Cell<bool>,
-    progress: RefCell<BTreeMap<u32, Progress>>,
+    progress: RefCell<BTreeMap<u32, LossProgress>>,
 }
 
 impl Loss {
@@ -113,28 +113,28 @@ impl Loss {
 impl Connection {
     /// Runs `drop`, which drops `parent`, and saves the rows that its actions touch. Outside of a
     /// transaction, fails and changes nothing if there is one.
-    pub(super) fn noting_lost_rows<T>(
+    pub(super) fn saving_lost_rows<T>(
         &self,
         parent: &str,
         drop: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        let children = self.keeping_deferral(|| self.unseen(|| self.find_children(parent)))?;
+        let children = self.keeping_deferral(|| self.hidden_from_client(|| self.find_children(parent)))?;
         if children.is_empty() {
             return drop();
         }
         let counters = self.counters();
         let dropped = self.in_savepoint(|| {
-            let dropped = self.unseen(|| self.save_rows(parent, &children)).and_then(|losses| {
+            let dropped = self.hidden_from_client(|| self.save_rows(parent, &children)).and_then(|losses| {
                 let done = drop()?;
-                self.unseen(|| self.keep_lost_rows(losses, children.values()))?;
+                self.hidden_from_client(|| self.keep_lost_rows(losses, children.values()))?;
                 Ok(done)
             });
             let has_failed = dropped.is_err();
             (dropped, has_failed)
         });
         if dropped.is_err() {
-            self.ran.set(None);
-            self.seed(&counters);
+            self.last_write.set(None);
+            self.set_counters(&counters);
         }
         dropped
     }
@@ -173,7 +173,7 @@ impl Connection {
         let mut losses = Vec::new();
         for (child, condition) in children {
             let id = progress.last_key_value().map_or(0, |(last, _)| last + 1);
-            progress.insert(id, Progress::default());
+            progress.insert(id, LossProgress::default());
 
             let names = column_names(&self.raw, child)?;
             let columns = names.into_iter().zip((0..).map(Some)).collect();
@@ -224,10 +224,10 @@ impl Connection {
         // A renamed table keeps its root page.
         let with_root = |loss: Loss| Ok((self.root_of(&loss.child)?, loss));
         let losses: Vec<(Option<i64>, Loss)> =
-            self.unseen(|| self.losses()?.into_iter().map(with_root).collect())?;
+            self.hidden_from_client(|| self.losses()?.into_iter().map(with_root).collect())?;
         let done = step()?;
 
-        let followed = self.unseen(|| {
+        let followed = self.hidden_from_client(|| {
             for (root, loss) in losses {
                 self.follow_loss(sql, root, loss)?;
             }
@@ -244,7 +244,7 @@ impl Connection {
         root: Option<i64>,
         mut loss: Loss,
     ) -> Result<(), SqlError> {
-        let Progress { is_read, due } = self.progress_of(&loss, |_| {});
+        let LossProgress { is_read, due } = self.progress_of(&loss, |_| {});
         let verb = sql.verb;
         if verb.counts_changes() && self.raw.total_changes() < due {
             return Ok(());
@@ -298,7 +298,7 @@ impl Connection {
             self.end_lost_rows();
             return Ok(());
         }
-        self.unseen(|| {
+        self.hidden_from_client(|| {
             let losses = self.losses()?;
             self.commit_veto.hold(losses.first().map(Loss::refusal));
             if losses.iter().all(|loss| self.progress_of(loss, |_| {}).is_read) {
@@ -369,7 +369,7 @@ impl Connection {
         Ok(self.raw.prepare_cached(ROOT_OF)?.query_row([table], |row| row.get(0)).optional()?)
     }
 
-    fn progress_of(&self, loss: &Loss, change: impl FnOnce(&mut Progress)) -> Progress {
+    fn progress_of(&self, loss: &Loss, change: impl FnOnce(&mut LossProgress)) -> LossProgress {
         let mut all = self.lost_rows.progress.borrow_mut();
         let progress = all.entry(loss.id).or_default();
         change(progress);
@@ -377,10 +377,10 @@ impl Connection {
     }
 
     /// Runs the node's own SQL, so that the client's counters and budget of steps do not show it.
-    fn unseen<T>(&self, work: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
+    fn hidden_from_client<T>(&self, work: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
         let counters = self.counters();
-        let done = self.stop.uncounted(|| self.unjudged(work));
-        self.seed(&counters);
+        let done = self.stop.uncounted(|| self.unguarded(work));
+        self.set_counters(&counters);
         done
     }
 }

@@ -23,7 +23,7 @@ impl Connection {
         if self.is_shared() || self.is_autocommit() {
             return Ok(None);
         }
-        self.guard.own(true);
+        self.guard.require_own_connection(true);
         self.raw.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, on)?;
         Ok(Some(NOTHING))
     }

@@ -8,7 +8,7 @@
 //!     position INTEGER PRIMARY KEY,  -- bytes of all results stored before, with their overhead
 //!     id BLOB NOT NULL UNIQUE,       -- id of the request
 //!     at INTEGER NOT NULL,           -- time in ms, by `RequestClock`
-//!     result BLOB NOT NULL)          -- a `Stored`
+//!     result BLOB NOT NULL)          -- a `StoredResult`
 //! ```
 //!
 //! The first request with an id creates the table. Storing a row also removes what is beyond
@@ -33,11 +33,11 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, RequestId, limits};
 use quire_store::pages::Store;
 
-use super::super::stored::{Recorder, Stored, from_malformed, replay};
+use super::super::stored::{RowEncoder, StoredResult, from_malformed, replay};
 use super::super::{MARK, ValueRef, heap};
-use super::error::Detail;
+use super::error::ErrorDetail;
 use super::rows::hash_value;
-use super::{Columns, Connection, Ran, RowSink, SqlError, SqlText, Surplus, Value};
+use super::{Columns, Connection, ExecSummary, RowSink, SqlError, SqlText, ExtraParams, Value};
 pub use retention::Retention;
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
@@ -49,7 +49,7 @@ pub(super) const COLUMNS: &str = "(\
 const UNSTORED: &str = "this request was executed, but its answer was too large to keep";
 
 /// A table of request ids, with the statements for it.
-struct Table {
+struct IdTable {
     name: &'static str,
     find: &'static str,
     first: &'static str,
@@ -60,7 +60,7 @@ struct Table {
 
 macro_rules! table {
     ($name:literal) => {
-        Table {
+        IdTable {
             name: $name,
             find: concat!("/* quire */ SELECT result FROM main.", $name, " WHERE id = ?1"),
             first: concat!(
@@ -79,8 +79,8 @@ macro_rules! table {
     };
 }
 
-const OF_CLIENTS: Table = table!("_quire_requests");
-const OF_FOLLOWERS: Table = table!("_quire_attempts");
+const OF_CLIENTS: IdTable = table!("_quire_requests");
+const OF_FOLLOWERS: IdTable = table!("_quire_attempts");
 
 /// Names of the tables of request ids.
 pub(crate) const ID_TABLES: [&str; 2] = [OF_CLIENTS.name, OF_FOLLOWERS.name];
@@ -89,7 +89,7 @@ pub(crate) const ID_TABLES: [&str; 2] = [OF_CLIENTS.name, OF_FOLLOWERS.name];
 const OPTIONAL_ROWS_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Request {
+pub struct OnceRequest {
     pub id: RequestId,
     /// Upper bound of the time since the client first sent the request.
     pub age: Duration,
@@ -109,7 +109,7 @@ pub struct Request {
 /// deleted. The clock advances only while a node leads, so it can fall behind real time but never
 /// run ahead. The time of day on the machines does not matter.
 ///
-/// Let `now` be the request's arrival on this clock, and `age` its [`Request::age`]. Then
+/// Let `now` be the request's arrival on this clock, and `age` its [`OnceRequest::age`]. Then
 /// `now - age` is at or before the client's first attempt. Suppose that `now - age` is later than
 /// the `at` of the oldest kept row. Then any row of this request is newer than that oldest row, and
 /// has not been deleted.
@@ -131,12 +131,12 @@ struct Stopwatch {
     /// Arrival of the last request, on the monotonic clock.
     seen: Duration,
     /// The last count of the rows in this epoch.
-    surplus: Option<retention::Surplus>,
+    excess: Option<retention::ExcessRows>,
 }
 
 impl RequestClock {
     /// Records that the rows of a database may have been written at any time until `now`.
-    pub(crate) fn note_written(&self, database: DatabaseId, now: Duration) {
+    pub(crate) fn mark_written(&self, database: DatabaseId, now: Duration) {
         self.0.lock().entry(database).or_default().seen = now;
     }
 
@@ -146,7 +146,7 @@ impl RequestClock {
     }
 
     /// Returns the arrival of `request` on this clock. `last` is the `at` of the newest row.
-    fn time_of(&self, request: &Request, store: &Store, last: i64) -> i64 {
+    fn time_of(&self, request: &OnceRequest, store: &Store, last: i64) -> i64 {
         let epoch = store.epoch();
         let mut watches = self.0.lock();
         let watch = watches.entry(store.id()).or_default();
@@ -156,7 +156,7 @@ impl RequestClock {
             watch.since = request.leads_since.max(watch.seen);
             watch.epoch = Some(epoch);
             watch.at = last;
-            watch.surplus = None;
+            watch.excess = None;
         }
         watch.seen = watch.seen.max(request.now);
         let passed = request.now.saturating_sub(watch.since);
@@ -182,13 +182,13 @@ pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a
 }
 
 /// Passes rows on, and records them as long as they can be stored.
-struct Recording<'a> {
+struct RecordingSink<'a> {
     sink: &'a mut dyn RowSink,
     /// `None` once the rows are too large, if the sink does not need them stored.
-    recorder: Option<Recorder>,
+    recorder: Option<RowEncoder>,
 }
 
-impl Recording<'_> {
+impl RecordingSink<'_> {
     fn record(
         &mut self,
         put: impl FnOnce(&mut dyn RowSink) -> Result<(), SqlError>,
@@ -202,21 +202,21 @@ impl Recording<'_> {
     }
 
     /// Returns what to store for a statement that has succeeded.
-    fn finish(self, fingerprint: u64, ran: &Ran) -> Stored {
+    fn finish(self, fingerprint: u64, ran: &ExecSummary) -> StoredResult {
         let needs_rows = self.sink.needs_stored_rows();
-        match self.recorder.map(Recorder::finish) {
+        match self.recorder.map(RowEncoder::finish) {
             Some(rows) if needs_rows || rows.len() <= OPTIONAL_ROWS_BYTES_MAX => {
-                Stored::statement(fingerprint, ran, rows)
+                StoredResult::statement(fingerprint, ran, rows)
             }
             // The row still prevents a second execution.
             _ => {
-                Stored::Failure { fingerprint, code: Request::FORGOTTEN, message: UNSTORED.into() }
+                StoredResult::Failure { fingerprint, code: OnceRequest::FORGOTTEN, message: UNSTORED.into() }
             }
         }
     }
 }
 
-impl RowSink for Recording<'_> {
+impl RowSink for RecordingSink<'_> {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         self.sink.columns(columns)?;
         self.record(|recorder| recorder.columns(columns))
@@ -229,8 +229,8 @@ impl RowSink for Recording<'_> {
 }
 
 enum Execution {
-    Fresh(Result<Ran, SqlError>),
-    Before(Stored),
+    Fresh(Result<ExecSummary, SqlError>),
+    Before(StoredResult),
 }
 
 impl Connection {
@@ -242,28 +242,28 @@ impl Connection {
     /// [`Connection::seed`] sets them back to the session's values.
     pub(super) fn once(
         &self,
-        request: &Request,
+        request: &OnceRequest,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: Surplus,
+        surplus: ExtraParams,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
+    ) -> Result<ExecSummary, SqlError> {
         let fingerprint = fingerprint([(sql.text, params)]);
         let ran = self.find_or_run(request, fingerprint, sink, |sink| {
             self.step_numbered(sql, params, surplus, sink)
         });
-        ran.map_err(|error| self.explain(error))
+        ran.map_err(|error| self.add_details(error))
     }
 
     /// Runs `work` and stores its result, in one transaction. If `request` was executed before,
     /// returns the stored result instead.
     pub(super) fn find_or_run(
         &self,
-        request: &Request,
+        request: &OnceRequest,
         fingerprint: u64,
         sink: &mut dyn RowSink,
-        work: impl FnOnce(&mut dyn RowSink) -> Result<Ran, SqlError>,
-    ) -> Result<Ran, SqlError> {
+        work: impl FnOnce(&mut dyn RowSink) -> Result<ExecSummary, SqlError>,
+    ) -> Result<ExecSummary, SqlError> {
         self.begin_statement();
         self.check_valid()?;
         self.follow_statistics()?;
@@ -287,13 +287,13 @@ impl Connection {
     /// The caller commits on every `Ok`.
     fn once_within(
         &self,
-        request: &Request,
+        request: &OnceRequest,
         fingerprint: u64,
         sink: &mut dyn RowSink,
-        work: impl FnOnce(&mut dyn RowSink) -> Result<Ran, SqlError>,
-    ) -> Result<Result<Ran, SqlError>, SqlError> {
+        work: impl FnOnce(&mut dyn RowSink) -> Result<ExecSummary, SqlError>,
+    ) -> Result<Result<ExecSummary, SqlError>, SqlError> {
         let before = self.raw.total_changes();
-        let mut recording = Recording { sink, recorder: Some(Recorder::default()) };
+        let mut recording = RecordingSink { sink, recorder: Some(RowEncoder::default()) };
         let result = work(&mut recording);
         let stored = match &result {
             Ok(ran) => recording.finish(fingerprint, ran),
@@ -304,7 +304,7 @@ impl Connection {
                     && !self.raw.is_autocommit()
                     && self.raw.total_changes() > before =>
             {
-                Stored::Failure { fingerprint, code: error.code, message: error.message.clone() }
+                StoredResult::Failure { fingerprint, code: error.code, message: error.message.clone() }
             }
             Err(_) => return result.map(Ok),
         };
@@ -314,23 +314,23 @@ impl Connection {
 
     /// Looks up the stored result of a request. Call this before the request's transaction begins.
     /// Fails if the result may have been deleted.
-    pub fn find_request(&self, request: &Request) -> Result<Option<Stored>, SqlError> {
+    pub fn find_request(&self, request: &OnceRequest) -> Result<Option<StoredResult>, SqlError> {
         self.begin_statement();
-        self.find(request).map_err(|error| self.explain(error))
+        self.find(request).map_err(|error| self.add_details(error))
     }
 
-    fn find(&self, request: &Request) -> Result<Option<Stored>, SqlError> {
+    fn find(&self, request: &OnceRequest) -> Result<Option<StoredResult>, SqlError> {
         let found = self.run_own_statement(request.retention.table().find, |statement| {
             statement
                 .query_row([request.id.0.as_slice()], |row| row.get::<_, Vec<u8>>(0))
                 .optional()
         });
         match found {
-            Ok(Some(result)) => Stored::decode(&result).map(Some).map_err(from_malformed),
+            Ok(Some(result)) => StoredResult::decode(&result).map(Some).map_err(from_malformed),
             Ok(None) => self.check_not_forgotten(request).map(|()| None),
             Err(error) if error.is_no_table() => match request.after {
                 None | Some(0) => Ok(None),
-                Some(_) => Err(Request::forgotten()),
+                Some(_) => Err(OnceRequest::forgotten()),
             },
             Err(error) => Err(error),
         }
@@ -339,7 +339,7 @@ impl Connection {
     /// Fails if the request is so old that its row may have been deleted. Deleted rows are older
     /// than the oldest remaining row. A client's first attempt is checked too, because it can be
     /// delayed and arrive after the client's retry.
-    fn check_not_forgotten(&self, request: &Request) -> Result<(), SqlError> {
+    fn check_not_forgotten(&self, request: &OnceRequest) -> Result<(), SqlError> {
         let table = request.retention.table();
         let Some((position, oldest)) = self.run_own_statement(table.first, first)? else {
             return Ok(());
@@ -347,7 +347,7 @@ impl Connection {
         if let Some(after) = request.after {
             let end = self.run_own_statement(table.last, last)?.map_or(0, |last| last.end());
             let is_known = (position..=end).contains(&after);
-            return if is_known { Ok(()) } else { Err(Request::forgotten()) };
+            return if is_known { Ok(()) } else { Err(OnceRequest::forgotten()) };
         }
         if position == 0 {
             return Ok(());
@@ -358,10 +358,10 @@ impl Connection {
         if self.time_of(request, last).saturating_sub(millis(age)) > oldest {
             return Ok(());
         }
-        Err(Request::forgotten())
+        Err(OnceRequest::forgotten())
     }
 
-    fn time_of(&self, request: &Request, last: i64) -> i64 {
+    fn time_of(&self, request: &OnceRequest, last: i64) -> i64 {
         // The rows of followers must not set the clock by which the age of a client's id is judged.
         // Their own time only decides when they are deleted.
         if request.retention == Retention::OF_FOLLOWERS {
@@ -371,7 +371,7 @@ impl Connection {
     }
 
     /// Stores the result of `request` in the open transaction, and deletes the oldest rows.
-    pub fn remember(&self, request: &Request, stored: &Stored) -> Result<(), SqlError> {
+    pub fn remember(&self, request: &OnceRequest, stored: &StoredResult) -> Result<(), SqlError> {
         if planted(Bug::RequestForgotten) {
             return Ok(());
         }
@@ -386,7 +386,7 @@ impl Connection {
             }
             before => before?,
         };
-        let position = before.as_ref().map_or(0, Last::end);
+        let position = before.as_ref().map_or(0, NewestRow::end);
         let at = self.time_of(request, before.map_or(millis(request.unix), |before| before.at));
         let inserted = self.run_own_statement(table.insert, |statement| {
             statement.execute(params![position, request.id.0.as_slice(), at, result])
@@ -400,15 +400,15 @@ impl Connection {
             return Err(if twice { SqlError::new(ffi::SQLITE_BUSY_SNAPSHOT, text) } else { error });
         }
         let bytes = i64::try_from(result.len()).unwrap_or(i64::MAX);
-        self.forget_old_requests(request.retention, &Last { position, at, bytes })
+        self.forget_old_requests(request.retention, &NewestRow { position, at, bytes })
     }
 
     /// Stores the result of a client's open transaction, just before the client's COMMIT runs. An
     /// error leaves the transaction unchanged.
-    pub fn remember_transaction(&self, request: &Request, stored: &Stored) -> Result<(), SqlError> {
+    pub fn remember_transaction(&self, request: &OnceRequest, stored: &StoredResult) -> Result<(), SqlError> {
         self.begin_statement();
         self.check_valid()?;
-        let saved = self.internally("SAVEPOINT quire_request");
+        let saved = self.execute_internal("SAVEPOINT quire_request");
         let remembered = saved.and_then(|()| {
             let remembered = self.remember_despite_query_only(request, stored);
             if remembered.is_err() {
@@ -416,18 +416,18 @@ impl Connection {
             }
             remembered
         });
-        remembered.map_err(|error| self.explain(error))
+        remembered.map_err(|error| self.add_details(error))
     }
 
     /// A client may set `PRAGMA query_only` after its last write, and SQLite still commits.
     fn remember_despite_query_only(
         &self,
-        request: &Request,
-        stored: &Stored,
+        request: &OnceRequest,
+        stored: &StoredResult,
     ) -> Result<(), SqlError> {
         let is_query_only = || {
             let read = || self.raw.pragma_query_value(None, "query_only", |row| row.get(0));
-            self.unjudged(read).unwrap_or(false)
+            self.unguarded(read).unwrap_or(false)
         };
         // Asking only after a refusal keeps the question off the path of every other COMMIT.
         match self.remember(request, stored) {
@@ -435,9 +435,9 @@ impl Connection {
             remembered => return remembered,
         }
 
-        self.internally("PRAGMA query_only = OFF")?;
+        self.execute_internal("PRAGMA query_only = OFF")?;
         let remembered = self.remember(request, stored);
-        self.internally("PRAGMA query_only = ON")?;
+        self.execute_internal("PRAGMA query_only = ON")?;
         remembered
     }
 
@@ -446,7 +446,7 @@ impl Connection {
         self.enter();
         let undo = "ROLLBACK TO quire_request; RELEASE quire_request";
         if !self.is_autocommit()
-            && let Err(error) = self.internally(undo)
+            && let Err(error) = self.execute_internal(undo)
         {
             tracing::debug!(%error, "a rollback failed");
             self.roll_back();
@@ -469,25 +469,25 @@ impl Connection {
     }
 }
 
-impl Request {
+impl OnceRequest {
     /// Error code for a request that is so old that its stored result may have been deleted.
     pub const FORGOTTEN: i32 = 1101;
 
     pub fn forgotten() -> SqlError {
         let text = "this request is too old to know whether it was executed, and nothing was \
                     executed now: check the data before you send it with a new id";
-        SqlError::new(Request::FORGOTTEN, text)
+        SqlError::new(OnceRequest::FORGOTTEN, text)
     }
 
     pub(crate) fn reused() -> SqlError {
         let text = "this request id was used for another request, so nothing was done: give each \
                     request its own id";
-        SqlError { detail: Detail::IdReused, ..SqlError::new(ffi::SQLITE_MISUSE, text) }
+        SqlError { detail: ErrorDetail::IdReused, ..SqlError::new(ffi::SQLITE_MISUSE, text) }
     }
 
     /// Returns the error for the repeat of a request whose answer was too large to store.
     pub(crate) fn unstored() -> SqlError {
-        SqlError::new(Request::FORGOTTEN, UNSTORED)
+        SqlError::new(OnceRequest::FORGOTTEN, UNSTORED)
     }
 }
 
@@ -499,14 +499,14 @@ fn first(statement: &mut Statement<'_>) -> rusqlite::Result<Option<(i64, i64)>> 
     statement.query_row([], |row| row.try_into()).optional()
 }
 
-struct Last {
+struct NewestRow {
     position: i64,
     at: i64,
     /// Size of the row's `result`.
     bytes: i64,
 }
 
-impl Last {
+impl NewestRow {
     /// Returns the position of the next row.
     fn end(&self) -> i64 {
         let overhead = limits::REQUEST_OVERHEAD_BYTES.cast_signed();
@@ -514,14 +514,14 @@ impl Last {
     }
 }
 
-fn last(statement: &mut Statement<'_>) -> rusqlite::Result<Option<Last>> {
+fn last(statement: &mut Statement<'_>) -> rusqlite::Result<Option<NewestRow>> {
     let row = statement.query_row([], |row| row.try_into()).optional()?;
-    Ok(row.map(|(position, at, bytes)| Last { position, at, bytes }))
+    Ok(row.map(|(position, at, bytes)| NewestRow { position, at, bytes }))
 }
 
-fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Result<Ran, SqlError> {
+fn answer_again(stored: StoredResult, fingerprint: u64, sink: &mut dyn RowSink) -> Result<ExecSummary, SqlError> {
     match stored {
-        Stored::Statement {
+        StoredResult::Statement {
             fingerprint: of,
             last_insert_rowid,
             changes,
@@ -529,7 +529,7 @@ fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Res
             rows: recorded,
         } if of == fingerprint => {
             let (columns, rows) = replay(&recorded, sink)?;
-            Ok(Ran {
+            Ok(ExecSummary {
                 wrote: true,
                 last_insert_rowid,
                 changes,
@@ -539,9 +539,9 @@ fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Res
                 rows,
             })
         }
-        Stored::Failure { fingerprint: of, code, message } if of == fingerprint => {
+        StoredResult::Failure { fingerprint: of, code, message } if of == fingerprint => {
             Err(SqlError::new(code, &message))
         }
-        _ => Err(Request::reused()),
+        _ => Err(OnceRequest::reused()),
     }
 }

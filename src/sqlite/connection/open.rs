@@ -12,15 +12,15 @@ use quire_store::pages::Store;
 
 use super::super::guard::Guard;
 use super::super::heap::Heap;
-use super::super::link::{Link, View};
-use super::super::stop::{STEPS_BETWEEN_CHECKS, Stop};
+use super::super::link::{VfsLink, DatabaseView};
+use super::super::stop::{STEPS_BETWEEN_CHECKS, StopCheck};
 use super::super::{functions, inputs, vfs};
-use super::changes::Recorder;
+use super::changes::ChangeRecorder;
 use super::commit_veto::CommitVeto;
 use super::concurrent::targets::Numbering;
 use super::concurrent::transcript::Transcriber;
 use super::lost_rows::LostRows;
-use super::statistics::Statistics;
+use super::statistics::PlannerStatistics;
 use super::{Connection, ConnectionOptions, SqlError, with_cause};
 
 /// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
@@ -37,7 +37,7 @@ impl Connection {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "the virtual file system is missing"));
         }
 
-        let link = Link::new(store, options.view, options.transaction_bytes_max);
+        let link = VfsLink::new(store, options.view, options.transaction_bytes_max);
         // `PRAGMA database_list` shows this name.
         let name = format!("{}.db", link.store().name());
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
@@ -54,7 +54,7 @@ impl Connection {
 
         let mut connection = Connection {
             raw,
-            recorder: Recorder::default(),
+            recorder: ChangeRecorder::default(),
             numbering: Numbering::default(),
             transcriber: Transcriber::default(),
             heap,
@@ -63,7 +63,7 @@ impl Connection {
             link,
             guard: Guard::new(options.shared),
             space: options.space.clone(),
-            stop: Stop::new(options.time_limit.clone()),
+            stop: StopCheck::new(options.time_limit.clone()),
             requests: options.requests.clone(),
             counters: Arc::default(),
             schema_version: AtomicI64::new(-1),
@@ -74,9 +74,9 @@ impl Connection {
             client_functions: RefCell::default(),
             cursor: RefCell::default(),
             has_scanned: Cell::new(false),
-            ran: Cell::new(None),
+            last_write: Cell::new(None),
             commit_veto: CommitVeto::default(),
-            statistics: Statistics::default(),
+            statistics: PlannerStatistics::default(),
         };
         let configured = connection.configure(options);
         configured.map_err(|error| with_cause(&connection.link, error))?;
@@ -115,7 +115,7 @@ impl Connection {
 
         raw.commit_hook(Some(self.commit_veto.hook()))?;
 
-        if options.view != View::Applied {
+        if options.view != DatabaseView::Applied {
             inputs::register(raw)?;
         }
         if !options.shared {

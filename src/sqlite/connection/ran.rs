@@ -2,7 +2,7 @@
 
 /// Rule for extra parameters, when a request has more than its statement takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Surplus {
+pub enum ExtraParams {
     /// The extra parameters belong to the following statements of the request.
     Kept,
     /// Extra parameters are an error: the statement does not run.
@@ -11,7 +11,7 @@ pub enum Surplus {
 
 /// Result of a statement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ran {
+pub struct ExecSummary {
     /// True when the statement is not read-only. Otherwise the next three fields are 0.
     pub wrote: bool,
     pub last_insert_rowid: i64,
@@ -27,16 +27,16 @@ pub struct Ran {
 /// A session's values of the SQL functions `last_insert_rowid()`, `changes()` and
 /// `total_changes()`. `Connection::seed` copies them to a connection that only this session uses.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Counters {
+pub struct SessionCounters {
     pub last_insert_rowid: i64,
     pub changes: u64,
     pub total_changes: u64,
 }
 
-impl Counters {
+impl SessionCounters {
     /// Returns SQLite's own values, which count the statements of one connection.
-    pub(crate) fn of_sqlite(raw: &rusqlite::Connection) -> Counters {
-        Counters {
+    pub(crate) fn of_sqlite(raw: &rusqlite::Connection) -> SessionCounters {
+        SessionCounters {
             last_insert_rowid: raw.last_insert_rowid(),
             changes: raw.changes(),
             total_changes: raw.total_changes(),

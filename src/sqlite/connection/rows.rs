@@ -16,10 +16,10 @@ pub struct Column<'a> {
 
 /// Result columns of a statement. SQLite is asked for the names only when they are read.
 #[derive(Clone, Copy)]
-pub struct Columns<'a>(Source<'a>);
+pub struct Columns<'a>(ColumnSource<'a>);
 
 #[derive(Clone, Copy)]
-enum Source<'a> {
+enum ColumnSource<'a> {
     Statement(&'a Statement),
     /// Columns without a prepared statement: those of a stored result, or of a batch's answer.
     Listed(&'a [Column<'a>]),
@@ -27,7 +27,7 @@ enum Source<'a> {
 
 impl<'a> Columns<'a> {
     pub fn listed(columns: &'a [Column<'a>]) -> Columns<'a> {
-        Columns(Source::Listed(columns))
+        Columns(ColumnSource::Listed(columns))
     }
 
     pub fn names(self) -> impl Iterator<Item = &'a str> {
@@ -41,8 +41,8 @@ impl<'a> Columns<'a> {
 
     pub(crate) fn iter(self) -> impl Iterator<Item = Column<'a>> {
         let (mut prepared, mut listed) = match self.0 {
-            Source::Statement(statement) => (Some(statement.columns()), [].iter()),
-            Source::Listed(listed) => (None, listed.iter()),
+            ColumnSource::Statement(statement) => (Some(statement.columns()), [].iter()),
+            ColumnSource::Listed(listed) => (None, listed.iter()),
         };
         std::iter::from_fn(move || match &mut prepared {
             Some(columns) => columns.next(),
@@ -89,12 +89,12 @@ pub enum Delivery {
 }
 
 /// Sink that forwards to another sink, and records whether that sink returned an error.
-pub(super) struct RefusalNotingSink<'a> {
+pub(super) struct WatchedSink<'a> {
     pub sink: &'a mut dyn RowSink,
     pub refused: bool,
 }
 
-impl RowSink for RefusalNotingSink<'_> {
+impl RowSink for WatchedSink<'_> {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         self.sink.columns(columns).inspect_err(|_| self.refused = true)
     }
@@ -125,7 +125,7 @@ pub(super) fn step_rows(
     while statement.step()? {
         let columns = match columns {
             Some(columns) => columns,
-            None => *columns.insert(tell_columns(statement, sink)?),
+            None => *columns.insert(send_columns(statement, sink)?),
         };
         // `PRAGMA incremental_vacuum` returns a row without columns for each page. Skips such rows.
         if columns > 0 {
@@ -137,18 +137,18 @@ pub(super) fn step_rows(
     }
     match columns {
         Some(columns) => Ok((columns, count)),
-        None => Ok((tell_columns(statement, sink)?, count)),
+        None => Ok((send_columns(statement, sink)?, count)),
     }
 }
 
 /// Gives the columns to the sink, if there are any. Returns their number.
-pub(super) fn tell_columns(
+pub(super) fn send_columns(
     statement: &Statement,
     sink: &mut dyn RowSink,
 ) -> Result<usize, SqlError> {
     let count = statement.column_count();
     if count > 0 {
-        sink.columns(Columns(Source::Statement(statement)))?;
+        sink.columns(Columns(ColumnSource::Statement(statement)))?;
     }
     Ok(count)
 }

@@ -21,7 +21,7 @@ impl Connection {
         if self.link.knows_schema() || sql.control().is_some() {
             return Ok(());
         }
-        self.recorder.note_other_writer();
+        self.recorder.mark_unchecked();
 
         // The first read of a transaction selects its snapshot, and `PRAGMA schema_version` is a
         // read. So until the client's transaction has read, the schema version is taken directly
@@ -32,7 +32,7 @@ impl Connection {
         } else {
             let ask = "PRAGMA schema_version";
             let asked = || self.raw.prepare_cached(ask)?.query_row([], |row| row.get(0));
-            self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
+            self.unguarded(asked).map_err(|error| with_cause(&self.link, error.into()))?
         };
 
         // The connection may have cached the head's schema, and now reads the applied version.
@@ -45,7 +45,7 @@ impl Connection {
 
         // Without a snapshot, the next statement may read a newer version, and must check again.
         if !reads_nothing {
-            self.link.note_schema();
+            self.link.mark_schema_valid();
         }
         Ok(())
     }
@@ -58,7 +58,7 @@ impl Connection {
         }
         // This transaction keeps its virtual tables, which may hold its changes in memory. But a
         // query makes each of them look for the writes of others.
-        self.unjudged(|| {
+        self.unguarded(|| {
             let mut tables = self.raw.prepare(FULL_TEXT_TABLES)?;
             for table in tables.query_map([], |row| row.get::<_, String>(0))? {
                 let query = format!("SELECT 1 FROM main.{} WHERE rowid = 0", quoted(&table?));
@@ -74,7 +74,7 @@ impl Connection {
         self.statements.borrow_mut().clear();
         self.recorder.forget_tables();
         self.numbering.forget_tables();
-        self.internally(FORGET_SCHEMA)?;
+        self.execute_internal(FORGET_SCHEMA)?;
         Ok(())
     }
 

@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quire_base::sql::Verb;
 use rusqlite::TransactionState;
 
-use super::super::link::Published;
-use super::super::pragma::{self, Optimize};
+use super::super::link::PublishedDelta;
+use super::super::pragma::{self, OptimizePragma};
 use super::super::tokens::{tokens, unquote};
 use super::{Connection, SqlError, SqlText};
 
@@ -21,11 +21,11 @@ const HAS_STATISTICS: &str = "SELECT 1 FROM main.sqlite_stat1 WHERE tbl = ?1";
 
 /// The last version of a database that may have new statistics.
 #[derive(Clone, Default)]
-pub(crate) struct Analyzed(Arc<AtomicU64>);
+pub(crate) struct StatisticsVersion(Arc<AtomicU64>);
 
 #[derive(Default)]
-pub(super) struct Statistics {
-    analyzed: Analyzed,
+pub(super) struct PlannerStatistics {
+    analyzed: StatisticsVersion,
     /// Value of `analyzed` when the connection last loaded the statistics.
     loaded: Cell<u64>,
     /// Set from a statement that may run ANALYZE until its transaction has ended.
@@ -34,8 +34,8 @@ pub(super) struct Statistics {
     is_explicit: Cell<bool>,
 }
 
-impl Statistics {
-    pub(super) fn note_statement(&self, sql: SqlText<'_>) {
+impl PlannerStatistics {
+    pub(super) fn mark_if_analyzing(&self, sql: SqlText<'_>) {
         let is_analyze = sql.verb == Verb::Analyze;
         if is_analyze || pragma::writes(sql.text) {
             self.may_change.set(true);
@@ -46,7 +46,7 @@ impl Statistics {
 
 impl Connection {
     /// Makes the connection follow the statistics of all others that are given `analyzed`.
-    pub(crate) fn planning_with(mut self, analyzed: &Analyzed) -> Connection {
+    pub(crate) fn with_statistics(mut self, analyzed: &StatisticsVersion) -> Connection {
         self.statistics.analyzed = analyzed.clone();
         self
     }
@@ -67,8 +67,8 @@ impl Connection {
     }
 
     /// Tells the other connections about an ANALYZE, once its transaction has ended.
-    pub(super) fn announce_statistics(&self, published: &[Published]) {
-        let Statistics { analyzed, may_change, is_explicit, .. } = &self.statistics;
+    pub(super) fn announce_statistics(&self, published: &[PublishedDelta]) {
+        let PlannerStatistics { analyzed, may_change, is_explicit, .. } = &self.statistics;
         if !may_change.get() {
             return;
         }
@@ -89,11 +89,11 @@ impl Connection {
     /// Returns a `PRAGMA optimize` for all tables but the shadow tables of FTS and R-tree. Their
     /// queries rely on the default estimates.
     pub(super) fn widen_optimize(&self, sql: &str) -> Result<Option<String>, SqlError> {
-        let Some(optimize) = Optimize::parse(sql) else { return Ok(None) };
-        self.stop.uncounted(|| self.unjudged(|| self.plan_optimize(&optimize)))
+        let Some(optimize) = OptimizePragma::parse(sql) else { return Ok(None) };
+        self.stop.uncounted(|| self.unguarded(|| self.plan_optimize(&optimize)))
     }
 
-    fn plan_optimize(&self, optimize: &Optimize) -> Result<Option<String>, SqlError> {
+    fn plan_optimize(&self, optimize: &OptimizePragma) -> Result<Option<String>, SqlError> {
         if self.raw.pragma_query_value(None, "query_only", |row| row.get(0))? {
             // For all tables, it would only fail more often.
             return Ok(None);

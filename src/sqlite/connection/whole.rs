@@ -6,7 +6,7 @@
 use quire_base::sql;
 
 use super::once::fingerprint;
-use super::{Connection, Ran, Request, RowSink, SqlError, SqlText, Surplus, Value, note_blocking};
+use super::{Connection, ExecSummary, OnceRequest, RowSink, SqlError, SqlText, ExtraParams, Value, check_may_block};
 
 fn has_fail(sql: &str) -> bool {
     sql::words(sql).any(|word| word.eq_ignore_ascii_case("FAIL"))
@@ -30,32 +30,32 @@ impl Connection {
             let mut texts = statement.query_map([], |row| row.get::<_, String>(0))?;
             texts.try_fold(false, |found, text| Ok(found || has_fail(&text?)))
         };
-        let found = self.unjudged(search).ok()?;
+        let found = self.unguarded(search).ok()?;
         self.fail_in_schema.set(Some((version, found)));
         Some(found)
     }
 
     pub(super) fn whole(
         &self,
-        request: Option<&Request>,
+        request: Option<&OnceRequest>,
         sql: SqlText<'_>,
         params: &[Value],
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        note_blocking();
+    ) -> Result<ExecSummary, SqlError> {
+        check_may_block();
         self.atomically(request, [(sql.text, params)], sink, |sink| {
-            self.with_prepared(sql, |it| self.step(sql, it, params, Surplus::Refused, sink))
+            self.with_prepared(sql, |it| self.step(sql, it, params, ExtraParams::Refused, sink))
         })
     }
 
     /// Runs `work`, which steps `statements`, and undoes all of it after any error.
     pub(super) fn atomically<'a>(
         &self,
-        request: Option<&Request>,
+        request: Option<&OnceRequest>,
         statements: impl IntoIterator<Item = (&'a str, &'a [Value])>,
         sink: &mut dyn RowSink,
-        work: impl FnOnce(&mut dyn RowSink) -> Result<Ran, SqlError>,
-    ) -> Result<Ran, SqlError> {
+        work: impl FnOnce(&mut dyn RowSink) -> Result<ExecSummary, SqlError>,
+    ) -> Result<ExecSummary, SqlError> {
         let ran = match request {
             // A request with an id is always a whole transaction. So the rollback undoes no earlier
             // statement of the client.
@@ -68,6 +68,6 @@ impl Connection {
                 (ran, has_failed)
             }),
         };
-        ran.map_err(|error| self.explain(error))
+        ran.map_err(|error| self.add_details(error))
     }
 }

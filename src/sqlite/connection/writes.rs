@@ -4,9 +4,9 @@ use std::sync::atomic::Ordering;
 
 use rusqlite::ffi;
 
-use super::rows::{RefusalNotingSink, step_all, step_rows};
+use super::rows::{WatchedSink, step_all, step_rows};
 use super::schema::FORGET_SCHEMA;
-use super::{Connection, Counters, Ran, RowSink, SqlError, SqlText, Statement, Verb};
+use super::{Connection, SessionCounters, ExecSummary, RowSink, SqlError, SqlText, Statement, Verb};
 
 impl Connection {
     /// Steps a statement that writes to its end, and records the counters, also if it fails.
@@ -15,7 +15,7 @@ impl Connection {
         sql: SqlText<'_>,
         statement: &mut Statement,
         sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
+    ) -> Result<ExecSummary, SqlError> {
         let before = self.raw.total_changes();
         let returning = statement.column_count() > 0;
         let mut changes = None;
@@ -34,7 +34,7 @@ impl Connection {
         }
         if stepped.is_err() && sql.verb == Verb::Alter {
             // SQLite has undone the failed ALTER in the database, but not in its cached schema.
-            self.internally(FORGET_SCHEMA)?;
+            self.execute_internal(FORGET_SCHEMA)?;
         }
 
         if sql.verb.counts_changes() {
@@ -43,19 +43,19 @@ impl Connection {
         if let Some(changes) = changes
             && changes != self.raw.changes()
         {
-            self.seed(&Counters { changes, ..self.counters() });
+            self.set_counters(&SessionCounters { changes, ..self.counters() });
         }
-        let ran = Ran {
+        let ran = ExecSummary {
             wrote: true,
             last_insert_rowid: self.raw.last_insert_rowid(),
             changes: changes.unwrap_or(self.raw.changes()),
             total_changes: self.raw.total_changes() - before,
-            ..Ran::default()
+            ..ExecSummary::default()
         };
         // A failed statement changes the counters, too.
-        self.ran.set(Some(ran));
+        self.last_write.set(Some(ran));
         let (columns, rows) = stepped?;
-        Ok(Ran { columns, rows, ..ran })
+        Ok(ExecSummary { columns, rows, ..ran })
     }
 
     /// Steps a statement that writes and returns rows. Undoes the statement if the sink fails or a
@@ -77,7 +77,7 @@ impl Connection {
             return self.unless_committed(stepped);
         }
 
-        let mut sink = RefusalNotingSink { sink, refused: false };
+        let mut sink = WatchedSink { sink, refused: false };
         self.in_savepoint(|| {
             let stepped = step_all(statement, &mut sink);
             // At the savepoint's end, FTS5 writes its index, and SQLite counts that instead.
@@ -95,7 +95,7 @@ impl Connection {
         work: impl FnOnce() -> (Result<T, SqlError>, bool),
     ) -> Result<T, SqlError> {
         let alone = self.raw.is_autocommit();
-        self.internally("SAVEPOINT quire_internal")?;
+        self.execute_internal("SAVEPOINT quire_internal")?;
         let (done, undo) = work();
 
         if self.raw.is_autocommit() {
@@ -109,13 +109,13 @@ impl Connection {
             return done;
         }
 
-        let undone = if undo { self.internally("ROLLBACK TO quire_internal") } else { Ok(()) };
+        let undone = if undo { self.execute_internal("ROLLBACK TO quire_internal") } else { Ok(()) };
         // If the savepoint is the whole transaction, RELEASE commits. RELEASE can fail and leave
         // the savepoint open, so the changes are then undone below.
-        let released = undone.and_then(|()| self.internally("RELEASE quire_internal"));
+        let released = undone.and_then(|()| self.execute_internal("RELEASE quire_internal"));
         let released = self.unless_committed(released);
         let undo_all = "ROLLBACK TO quire_internal; RELEASE quire_internal";
-        if released.is_err() && (alone || self.internally(undo_all).is_err()) {
+        if released.is_err() && (alone || self.execute_internal(undo_all).is_err()) {
             self.roll_back();
         }
         released.and(done)

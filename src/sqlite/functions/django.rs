@@ -48,13 +48,13 @@ pub(super) fn register(connection: &Connection) -> Result<()> {
     ] {
         connection.create_window_function(name, 1, FLAGS, Variance { is_sample, is_root })?;
     }
-    for (name, fold) in [
-        ("any_value", Fold(None)),
-        ("bit_and", Fold(Some(|x, y| x & y))),
-        ("bit_or", Fold(Some(|x, y| x | y))),
-        ("bit_xor", Fold(Some(|x, y| x ^ y))),
+    for (name, reduction) in [
+        ("any_value", Reduction(None)),
+        ("bit_and", Reduction(Some(|x, y| x & y))),
+        ("bit_or", Reduction(Some(|x, y| x | y))),
+        ("bit_xor", Reduction(Some(|x, y| x ^ y))),
     ] {
-        connection.create_aggregate_function(name, 1, FLAGS, fold)?;
+        connection.create_aggregate_function(name, 1, FLAGS, reduction)?;
     }
     Ok(())
 }
@@ -166,9 +166,9 @@ impl WindowAggregate<Spread, Option<f64>> for Variance {
 }
 
 /// Combines integers. Without a way to combine, it keeps the first value.
-struct Fold(Option<fn(i64, i64) -> i64>);
+struct Reduction(Option<fn(i64, i64) -> i64>);
 
-impl Aggregate<Value, Option<Value>> for Fold {
+impl Aggregate<Value, Option<Value>> for Reduction {
     fn init(&self, _: &mut Context<'_>) -> Result<Value> {
         Ok(Value::Null)
     }

@@ -9,7 +9,7 @@
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::{ptr, slice};
 
-use quire_schema::vector_index::Definition;
+use quire_schema::vector_index::VectorIndexDefinition;
 use rusqlite::ffi::{self, sqlite3_value, sqlite3_vtab, sqlite3_vtab_cursor};
 
 use crate::sqlite::SqlError;
@@ -65,8 +65,8 @@ impl Table {
             return Err(missing());
         }
         let stored = columns.text(0)?;
-        let Definition { metric, condition } =
-            Definition::of_stored(&stored).ok_or_else(missing)?;
+        let VectorIndexDefinition { metric, condition } =
+            VectorIndexDefinition::of_stored(&stored).ok_or_else(missing)?;
         let (table, vector) = (quoted(&columns.text(1)?), quoted(&columns.text(2)?));
         let mut keys = Vec::new();
         while columns.step()? {

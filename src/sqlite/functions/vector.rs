@@ -1,6 +1,6 @@
 //! libSQL's vectors: `vector32` and its kin, `vector_extract`, and the two distances.
 //!
-//! A vector is a blob of little-endian numbers. An even length means [`Kind::F32`]. Otherwise the
+//! A vector is a blob of little-endian numbers. An even length means [`VectorType::F32`]. Otherwise the
 //! last byte is the kind. The bytes equal libSQL's, so its replicas read them too.
 //!
 //! *Invariant*: a distance is summed in `f64` and in order, so that all machines agree.
@@ -17,7 +17,7 @@ use super::scalar::{Number, Scalar, fail, number};
 const DIMENSIONS_MAX: usize = 65_536;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum VectorType {
     F32 = 1,
     F64 = 2,
     /// Bits, the lowest first; a pad byte if their bytes are even; the number of unused bits.
@@ -29,26 +29,26 @@ enum Kind {
 }
 
 pub(super) const FUNCTIONS: &[Scalar] = &[
-    ("vector", 1, |context| convert(context, Kind::F32)),
-    ("vector32", 1, |context| convert(context, Kind::F32)),
-    ("vector64", 1, |context| convert(context, Kind::F64)),
-    ("vector1bit", 1, |context| convert(context, Kind::Bits)),
-    ("vector8", 1, |context| convert(context, Kind::Bytes)),
-    ("vector16", 1, |context| convert(context, Kind::F16)),
-    ("vectorb16", 1, |context| convert(context, Kind::Bf16)),
+    ("vector", 1, |context| convert(context, VectorType::F32)),
+    ("vector32", 1, |context| convert(context, VectorType::F32)),
+    ("vector64", 1, |context| convert(context, VectorType::F64)),
+    ("vector1bit", 1, |context| convert(context, VectorType::Bits)),
+    ("vector8", 1, |context| convert(context, VectorType::Bytes)),
+    ("vector16", 1, |context| convert(context, VectorType::F16)),
+    ("vectorb16", 1, |context| convert(context, VectorType::Bf16)),
     ("vector_extract", 1, extract),
     ("vector_distance_cos", 2, cosine),
     ("vector_distance_l2", 2, euclidean),
 ];
 
 struct Vector {
-    kind: Kind,
+    kind: VectorType,
     elements: Vec<f64>,
 }
 
 impl Vector {
     /// Reads a blob, or a text as a vector of `kind`.
-    fn read(value: ValueRef<'_>, kind: Kind) -> Result<Vector> {
+    fn read(value: ValueRef<'_>, kind: VectorType) -> Result<Vector> {
         let vector = match value {
             ValueRef::Blob(blob) if blob.len() <= 8 * DIMENSIONS_MAX + 1 => decode(blob),
             ValueRef::Text(text) => parse(text, kind),
@@ -66,14 +66,14 @@ impl Vector {
         if let Some(known) = context.get_aux(at as i32)? {
             return Ok(known);
         }
-        context.set_aux(at as i32, Vector::read(context.get_raw(at), Kind::F32)?)
+        context.set_aux(at as i32, Vector::read(context.get_raw(at), VectorType::F32)?)
     }
 }
 
-fn parse(text: &[u8], kind: Kind) -> Option<Vector> {
+fn parse(text: &[u8], kind: VectorType) -> Option<Vector> {
     let list = text.trim_ascii().strip_prefix(b"[")?.strip_suffix(b"]")?.trim_ascii();
     let items = list.split(|byte| *byte == b',').filter(|_| !list.is_empty());
-    let narrow = |wide: f64| if kind == Kind::F64 { wide } else { f64::from(wide as f32) };
+    let narrow = |wide: f64| if kind == VectorType::F64 { wide } else { f64::from(wide as f32) };
     let read = |item| number(ValueRef::Text(item)).map(Number::as_real).map(narrow);
     Some(Vector {
         kind,
@@ -88,35 +88,35 @@ fn decode(blob: &[u8]) -> Option<Vector> {
     }
     let (kind, data) = if blob.len().is_multiple_of(2) { (&1, blob) } else { blob.split_last()? };
     let (kind, elements) = match kind {
-        1 => (Kind::F32, each(data, |it| f32::from_le_bytes(it).into())?),
-        2 => (Kind::F64, each(data, f64::from_le_bytes)?),
+        1 => (VectorType::F32, each(data, |it| f32::from_le_bytes(it).into())?),
+        2 => (VectorType::F64, each(data, f64::from_le_bytes)?),
         3 => {
             let count = (data.len() * 8).checked_sub((*data.last()?).into())?;
             let bit = |at: usize| if data[at / 8] >> (at % 8) & 1 == 1 { 1.0 } else { -1.0 };
-            (Kind::Bits, (0..count.min(DIMENSIONS_MAX + 1)).map(bit).collect())
+            (VectorType::Bits, (0..count.min(DIMENSIONS_MAX + 1)).map(bit).collect())
         }
         4 => {
             let (bytes, &[a, b, c, d, e, f, g, h, _, pad]) = data.split_last_chunk()?;
             let [scale, min] = [[a, b, c, d], [e, f, g, h]].map(f32::from_le_bytes);
             let bytes = &bytes[..bytes.len().checked_sub(pad.into())?];
-            (Kind::Bytes, each(bytes, |[it]| (scale * f32::from(it) + min).into())?)
+            (VectorType::Bytes, each(bytes, |[it]| (scale * f32::from(it) + min).into())?)
         }
-        5 => (Kind::F16, each(data, |it| f16::from_le_bytes(it).into())?),
-        6 => (Kind::Bf16, each(data, |it| bf16::from_le_bytes(it).into())?),
+        5 => (VectorType::F16, each(data, |it| f16::from_le_bytes(it).into())?),
+        6 => (VectorType::Bf16, each(data, |it| bf16::from_le_bytes(it).into())?),
         _ => return None,
     };
     Some(Vector { kind, elements })
 }
 
-fn encode(elements: &[f64], kind: Kind) -> Vec<u8> {
+fn encode(elements: &[f64], kind: VectorType) -> Vec<u8> {
     let narrow = || elements.iter().map(|it| *it as f32);
     let mut blob: Vec<u8> = match kind {
-        Kind::F32 => return narrow().flat_map(f32::to_le_bytes).collect(),
-        Kind::F64 => elements.iter().flat_map(|it| it.to_le_bytes()).collect(),
-        Kind::F16 => narrow().flat_map(|it| f16::from_f32(it).to_le_bytes()).collect(),
+        VectorType::F32 => return narrow().flat_map(f32::to_le_bytes).collect(),
+        VectorType::F64 => elements.iter().flat_map(|it| it.to_le_bytes()).collect(),
+        VectorType::F16 => narrow().flat_map(|it| f16::from_f32(it).to_le_bytes()).collect(),
         // libSQL cuts the lower bits off, and does not round.
-        Kind::Bf16 => narrow().flat_map(|it| ((it.to_bits() >> 16) as u16).to_le_bytes()).collect(),
-        Kind::Bits => {
+        VectorType::Bf16 => narrow().flat_map(|it| ((it.to_bits() >> 16) as u16).to_le_bytes()).collect(),
+        VectorType::Bits => {
             let byte =
                 |eight: &[f64]| eight.iter().rfold(0, |all, it| all << 1 | u8::from(*it > 0.0));
             let mut bits: Vec<u8> = elements.chunks(8).map(byte).collect();
@@ -124,7 +124,7 @@ fn encode(elements: &[f64], kind: Kind) -> Vec<u8> {
             bits.push(((bits.len() + 1) * 8 - elements.len()) as u8);
             bits
         }
-        Kind::Bytes => {
+        VectorType::Bytes => {
             let [min, max] = [f32::min, f32::max].map(|pick| narrow().reduce(pick).unwrap_or(0.0));
             let scale = (max - min) / 255.0;
             let mut bytes: Vec<u8> = narrow().map(|it| ((it - min) / scale + 0.5) as u8).collect();
@@ -137,17 +137,17 @@ fn encode(elements: &[f64], kind: Kind) -> Vec<u8> {
     blob
 }
 
-fn convert(context: &Context<'_>, kind: Kind) -> Result<Option<Value>> {
-    let text_kind = if kind == Kind::F64 { kind } else { Kind::F32 };
+fn convert(context: &Context<'_>, kind: VectorType) -> Result<Option<Value>> {
+    let text_kind = if kind == VectorType::F64 { kind } else { VectorType::F32 };
     let vector = Vector::read(context.get_raw(0), text_kind)?;
     Ok(Some(Value::Blob(match context.get_raw(0) {
-        ValueRef::Blob(blob) if vector.kind == kind && kind != Kind::F32 => blob.to_vec(),
+        ValueRef::Blob(blob) if vector.kind == kind && kind != VectorType::F32 => blob.to_vec(),
         _ => encode(&vector.elements, kind),
     })))
 }
 
 fn extract(context: &Context<'_>) -> Result<Option<Value>> {
-    let vector = Vector::read(context.get_raw(0), Kind::F32)?;
+    let vector = Vector::read(context.get_raw(0), VectorType::F32)?;
     let elements: Vec<_> = vector.elements.into_iter().map(six_digits).collect();
     Ok(Some(format!("[{}]", elements.join(",")).into()))
 }
@@ -180,7 +180,7 @@ fn six_digits(number: f64) -> Cow<'static, str> {
 /// Gives `distance` the kind of the two arguments, and the pairs of their elements.
 fn measure(
     context: &Context<'_>,
-    distance: impl FnOnce(Kind, &[f64], &[f64]) -> Result<f64>,
+    distance: impl FnOnce(VectorType, &[f64], &[f64]) -> Result<f64>,
 ) -> Result<Option<Value>> {
     let (left, right) = (Vector::of_argument(context, 0)?, Vector::of_argument(context, 1)?);
     let lengths = (left.elements.len(), right.elements.len());
@@ -199,7 +199,7 @@ fn measure(
 fn cosine(context: &Context<'_>) -> Result<Option<Value>> {
     measure(context, |kind, left, right| {
         let pairs = left.iter().zip(right);
-        if kind == Kind::Bits {
+        if kind == VectorType::Bits {
             return Ok(pairs.filter(|(left, right)| left != right).count() as f64);
         }
         let add = |[dot, lefts, rights]: [f64; 3], (left, right): (&f64, &f64)| {
@@ -212,7 +212,7 @@ fn cosine(context: &Context<'_>) -> Result<Option<Value>> {
 
 fn euclidean(context: &Context<'_>) -> Result<Option<Value>> {
     measure(context, |kind, left, right| match kind {
-        Kind::Bits => fail("vector_distance: vectors of bits have no l2 distance"),
+        VectorType::Bits => fail("vector_distance: vectors of bits have no l2 distance"),
         _ => Ok(left
             .iter()
             .zip(right)

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quire::internal::node::StoredIdentity;
-use quire::internal::sqlite::{Connection, ConnectionOptions, TempSpace, View};
+use quire::internal::sqlite::{Connection, ConnectionOptions, TempSpace, DatabaseView};
 use quire::node::{Config, Node};
 use quire_base::threads::consensus_blocked;
 use quire_base::{DatabaseName, Randomness as _, SplitMix};
@@ -97,7 +97,7 @@ async fn subprocess_a_node_finds_a_bug() {
 
     let store = node.member().catalog().by_name(&DatabaseName::new("notes").unwrap()).unwrap();
     let options = ConnectionOptions {
-        view: View::Head,
+        view: DatabaseView::Head,
         shared: false,
         transaction_bytes_max: 1 << 20,
         cache_kib: 100,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use quire::internal::member::Answer;
+use quire::internal::member::QueryAnswer;
 use quire::internal::member::{Failure, Member, Session};
 use quire::internal::sqlite::{Cancel, Columns, Delivery, RowSink, SqlError, ValueRef};
 use quire_base::DatabaseName;
@@ -58,9 +58,9 @@ async fn a_query_in_slices_ends_its_transaction() {
     exec(&mut session, "BEGIN; INSERT INTO t VALUES(1)").await.unwrap();
     let (cancel, all) = (Cancel::default(), "SELECT x FROM large");
     let mut answer = session.query(all, vec![], &cancel, Slices).await;
-    assert!(matches!(answer, Ok(Answer::More(_))), "it is read in slices");
+    assert!(matches!(answer, Ok(QueryAnswer::More(_))), "it is read in slices");
     (0..1000).for_each(|more| disk.fail_read(disk.reads() + more));
-    while let Ok(Answer::More(sink)) = answer {
+    while let Ok(QueryAnswer::More(sink)) = answer {
         answer = session.next_rows(&cancel, sink).await;
     }
     assert!(answer.is_err(), "the disk has failed");

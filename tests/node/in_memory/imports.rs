@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::join_all;
-use quire::internal::member::{ImportTarget, Replace};
+use quire::internal::member::{ImportTarget, ReplacePolicy};
 use quire::internal::sqlite::Cancel;
 use quire_base::DatabaseName;
 use tokio::time::sleep;
@@ -37,7 +37,7 @@ async fn at_most_eight_parts_of_one_mib_stand_before_another_write() {
     let (member, shop) = (trio.member(leader).clone(), trio.store(leader));
     let (name, pages) =
         (DatabaseName::new("new").unwrap(), (file.len() / 4096).try_into().unwrap());
-    let target = ImportTarget { name, page_size: 4096, pages, replace: Replace::None, check: true };
+    let target = ImportTarget { name, page_size: 4096, pages, replace: ReplacePolicy::None, check: true };
     let mut ids = Vec::new();
     for _ in 0..7 {
         ids.push(member.begin_import(&target).await.unwrap());
@@ -47,7 +47,7 @@ async fn at_most_eight_parts_of_one_mib_stand_before_another_write() {
     // One import alone shows the size of the parts. The id of an import is the index of its entry.
     let alone = ids.pop().unwrap();
     assert_eq!(send(alone).await.unwrap(), pages);
-    let entries = member.catalog().by_id(alone).unwrap().place().index - alone;
+    let entries = member.catalog().by_id(alone).unwrap().log_position().index - alone;
     assert!(file.len() as u64 <= entries << 20, "{} bytes in {entries} entries", file.len());
 
     let waiting = || -> u64 {
@@ -73,7 +73,7 @@ async fn at_most_eight_parts_of_one_mib_stand_before_another_write() {
 
     trio.net.heal();
     write.await.unwrap().unwrap();
-    assert_eq!(shop.place().index - applied - 1, 8, "entries before the write");
+    assert_eq!(shop.log_position().index - applied - 1, 8, "entries before the write");
     drop(sending);
     trio.stop_all().await;
 }

@@ -57,7 +57,7 @@ async fn the_log_stays_until_all_members_have_a_checkpoint_of_it() {
 /// A single node hears from no other member. After an idle minute it must not take its users for
 /// outdated, and refuse each token.
 #[tokio::test(start_paused = true)]
-async fn an_idle_lone_voter_stays_in_contact_with_its_quorum() {
+async fn an_idle_single_voter_stays_in_contact_with_its_quorum() {
     let mut node = Trio::on([(1, FakeDisk::unrecorded())].into());
     node.run(1).await;
     node.leader().await;

@@ -74,13 +74,13 @@ fn hrana_batch(statements: &[&str]) -> Json {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_whole_transaction_is_as_quick_as_a_lone_write_by_each_protocol() {
+async fn a_whole_transaction_is_as_quick_as_a_single_write_by_each_protocol() {
     let (trio, member) = distant().await;
-    let lone = rate_of(&member, &[INSERT]).await;
+    let single = rate_of(&member, &[INSERT]).await;
     for begin in ["BEGIN", "BEGIN IMMEDIATE"] {
         let script = format!("{begin}; {INSERT}; {READ}; COMMIT");
         let whole = rate_of(&member, &[&script]).await;
-        assert!(whole > 0.7 * lone, "{begin}: {whole} against {lone}");
+        assert!(whole > 0.7 * single, "{begin}: {whole} against {single}");
     }
 
     for (route, body) in [
@@ -92,7 +92,7 @@ async fn a_whole_transaction_is_as_quick_as_a_lone_write_by_each_protocol() {
             assert!(answer.contains("rows: ") && !answer.contains("message"), "{answer}");
         };
         let whole = rate(&member, commit).await;
-        assert!(whole > 0.7 * lone, "{route}: {whole} against {lone}");
+        assert!(whole > 0.7 * single, "{route}: {whole} against {single}");
     }
     trio.agree().await;
 }
@@ -100,7 +100,7 @@ async fn a_whole_transaction_is_as_quick_as_a_lone_write_by_each_protocol() {
 #[tokio::test(start_paused = true)]
 async fn a_whole_transaction_that_fails_waits_outside_of_the_slot() {
     let (trio, member) = distant().await;
-    let lone = rate_of(&member, &[INSERT]).await;
+    let single = rate_of(&member, &[INSERT]).await;
     let duplicate = "INSERT INTO t VALUES(1)";
     let mut batch = hrana_batch(&["BEGIN IMMEDIATE", INSERT, duplicate, "COMMIT"]);
     let steps = batch["requests"][0]["batch"]["steps"].as_array_mut().unwrap();
@@ -114,7 +114,7 @@ async fn a_whole_transaction_that_fails_waits_outside_of_the_slot() {
             assert!(answer.contains("UNIQUE constraint failed"), "{answer}");
         };
         let failures = rate(&member, fail).await;
-        assert!(failures > 0.4 * lone, "{route}: {failures} against {lone}");
+        assert!(failures > 0.4 * single, "{route}: {failures} against {single}");
     }
 }
 
@@ -129,7 +129,7 @@ async fn an_interactive_transaction_holds_the_slot_for_one_round_trip() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lone_read_on_a_connection_with_settings_waits_for_no_commit() {
+async fn a_single_read_on_a_connection_with_settings_waits_for_no_commit() {
     let trio = Trio::start().await;
     let (member, writer) = ahead(&trio).await;
     let mut reader = session(&member);

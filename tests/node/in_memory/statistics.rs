@@ -1,6 +1,6 @@
 //! The planner's statistics work as on one SQLite connection, although connections are pooled.
 
-use quire::internal::member::Answer;
+use quire::internal::member::QueryAnswer;
 use quire::internal::sqlite::AllRows;
 
 use super::*;
@@ -98,7 +98,7 @@ async fn a_connection_that_only_begins_immediately_follows() {
     for index in ["by_a", "by_b", "by_a"] {
         exec(&mut writer, "BEGIN IMMEDIATE").await.unwrap();
         let answer = writer.query(EXPLAIN, vec![], &Cancel::default(), AllRows::default()).await;
-        let Ok(Answer::Done(_, AllRows(rows))) = answer else { panic!("there is no plan") };
+        let Ok(QueryAnswer::Done(_, AllRows(rows))) = answer else { panic!("there is no plan") };
         let plan = format!("{rows:?}");
         assert!(plan.contains(index), "{plan}");
         exec(&mut writer, "COMMIT").await.unwrap();

@@ -112,8 +112,8 @@ async fn ask(session: &mut Session, step: &Step) -> Answer {
     let mut answer = begun.map_err(told)?;
     loop {
         match answer {
-            session::Answer::Done(_, sink) => return Ok(sink.rows),
-            session::Answer::More(mut sink) => {
+            session::QueryAnswer::Done(_, sink) => return Ok(sink.rows),
+            session::QueryAnswer::More(mut sink) => {
                 sink.in_slice = 0;
                 answer = session.next_rows(&none, sink).await.map_err(told)?;
             }

@@ -101,7 +101,7 @@ async fn the_first_node_renames_the_old_tables() {
 /// The gate makes a backup before a migration only if a single node uses the database. A node that
 /// is alone counts as single, even with a `Registration`.
 #[tokio::test]
-async fn a_lone_node_copies_its_database_before_a_migration() {
+async fn a_single_node_copies_its_database_before_a_migration() {
     let (temporary, disk) = (tempfile::tempdir().unwrap(), FakeDisk::new());
     let file = Local::open(&temporary.path().join("db"), Duration::ZERO).unwrap();
     let database: Arc<dyn Database> = Arc::new(file);

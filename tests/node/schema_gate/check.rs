@@ -9,7 +9,7 @@ use std::time::Duration;
 use quire_client::params;
 use quire_client::{MemoryStore, Options, ServerStore, Value};
 use quire_disk::Disk;
-use quire_fake_disk::{FakeDisk, Fault};
+use quire_fake_disk::{FakeDisk, DiskFault};
 use quire_schema::{
     Cluster, Database, DatabaseErrorKind, Error, Local, Opener, RETRIES_MAX, RETRY_DELAY, Schema,
     SchemaProvider, StandardSchema, Status, Update, count,
@@ -391,7 +391,7 @@ async fn the_hook_fails() {
     // backup fails, no migration runs.
     for call in 0..4 {
         let alone = alone().await;
-        alone.disk.fail_call(call, Fault::Io);
+        alone.disk.fail_call(call, DiskFault::Io);
         let error = alone.ensure(1).await.unwrap_err();
         assert!(error.starts_with(&backup), "call {call}: {error}");
         assert!(!tables(&*alone.database).await.contains(&"more_0".to_owned()));

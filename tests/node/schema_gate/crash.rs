@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quire_disk::{Disk, replace};
-use quire_fake_disk::{FakeDisk, Fault};
+use quire_fake_disk::{FakeDisk, DiskFault};
 use quire_schema::{Cluster, Database, DatabaseErrorKind, Local, Status};
 
 use super::support::{On, Scripted, add_node, builder, dir, execute, migrate, module, select};
@@ -76,7 +76,7 @@ async fn the_patch_runs_once_whenever_the_power_fails() {
             let machine = machine().await;
             assert_eq!(machine.disk.calls(), begin);
             if cut < end {
-                machine.disk.fail_from(cut, Fault::Io);
+                machine.disk.fail_from(cut, DiskFault::Io);
             }
             let database = machine.database();
             // The last run before the power cut. It succeeds only if the four disk calls that write

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quire_disk::Disk;
-use quire_fake_disk::{FakeDisk, Fault};
+use quire_fake_disk::{FakeDisk, DiskFault};
 use quire_schema::{
     Change, Check, Database, DatabaseErrorKind, Error, Hook, Local, Module, Schema, SchemaProvider,
     StandardSchema, Update, fresh_schema,
@@ -376,7 +376,7 @@ async fn patch_file_failures() {
     assert!(disk.exists("patch.sql").unwrap());
     // The patch runs, but the removal of its file fails. The next `ensure` only removes the file.
     write(&disk, "patch.sql", "CREATE TABLE patched(x)");
-    disk.fail_from(disk.calls(), Fault::Io);
+    disk.fail_from(disk.calls(), DiskFault::Io);
     with(None).ensure(&database).await.unwrap();
     assert!(disk.exists("patch.sql").unwrap());
     disk.heal();

@@ -41,7 +41,7 @@ async fn no_way_in_runs_a_down_section() {
 /// A comment's wording must not stop a file that only adds. But if the SQL after it may undo the
 /// file, a node must not report that the update is applied.
 #[tokio::test]
-async fn a_doubt_stops_a_node() {
+async fn an_ambiguity_stops_a_node() {
     let worded = format!("-- round up\nCREATE TABLE stock(n);\n-- round down\n{FILL}");
     let database = local();
     ensure(node(&database, 1, app(&[&worded]))).await.unwrap();

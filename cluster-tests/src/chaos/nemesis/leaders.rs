@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio::task::block_in_place;
 
-use super::{Fault, Nemesis, Undo, World};
+use super::{Fault, Nemesis, UndoStep, World};
 use crate::chaos::relay::Link;
 use crate::wait_for;
 
@@ -57,10 +57,10 @@ impl World {
         wait_for("a leader", async || Ok(self.leader().await.filter(|new| Some(*new) != old))).await
     }
 
-    async fn delay(&self, nemesis: Nemesis, ids: &[usize]) -> Result<Undo> {
+    async fn delay(&self, nemesis: Nemesis, ids: &[usize]) -> Result<UndoStep> {
         let machines = self.machines.as_ref().context("the plan has another nemesis")?;
         let pids: Vec<u32> = ids.iter().filter_map(|id| self.cluster.pid(*id)).collect();
-        Ok(Undo::Delays(machines.delay(nemesis, &pids).await?))
+        Ok(UndoStep::Delays(machines.delay(nemesis, &pids).await?))
     }
 
     /// The kinds take turns, so that a short run meets several.
@@ -69,7 +69,7 @@ impl World {
         let loss = kinds[self.turn % kinds.len()];
         self.turn += 1;
 
-        let mut undo = vec![Undo::Links];
+        let mut undo = vec![UndoStep::Links];
         let followers = self.members.iter().filter(|id| **id != leader);
         match loss {
             Loss::CutOff => self.cut_off(&[leader]),
@@ -77,11 +77,11 @@ impl World {
             Loss::Mute => followers.for_each(|id| self.relay.set(leader, *id, Link::CUT)),
             Loss::Killed => {
                 block_in_place(|| self.cluster.kill(leader))?;
-                undo.push(Undo::Restart(leader));
+                undo.push(UndoStep::Restart(leader));
             }
             Loss::Frozen => {
                 block_in_place(|| self.cluster.pause(leader))?;
-                undo.push(Undo::Resume(leader));
+                undo.push(UndoStep::Resume(leader));
             }
         }
         Ok(Fault { label: format!("{loss:?} {leader} (leader)"), lost_leader: Some(leader), undo })

@@ -9,32 +9,32 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use quire_base::{Randomness as _, SplitMix};
-use quire_fake_disk::Cut;
+use quire_fake_disk::PowerCut;
 use tempfile::TempDir;
 use turmoil::Sim;
 
 use super::builds::{Build, names};
 use super::oracle::Oracle;
 use super::writer::Writer;
-use super::{Kill, NODES, Report};
+use super::{KillOccasion, NODES, Report};
 use crate::sim::invariants::gate::query_applied;
-use crate::sim::place::{Place, host};
+use crate::sim::place::{SimMachine, host};
 use crate::sim::trace::Trace;
 
 /// Time limit of each wait. A failed gate also tries again on a timer. This limit is shorter, so
 /// that the timer cannot hide a change that the gate has missed.
 const WAIT_MAX: Duration = Duration::from_secs(25);
 
-pub struct Machine {
-    pub place: Rc<Place>,
+pub struct Installation {
+    pub machine: Rc<SimMachine>,
     /// The build of the last start.
     pub build: Build,
 }
 
-/// A `node` is an index of `machines`.
+/// A `node` is an index of `installations`.
 pub struct Fleet {
     sim: Sim<'static>,
-    machines: Vec<Machine>,
+    installations: Vec<Installation>,
     dir: TempDir,
     dice: SplitMix,
     writer: Rc<Writer>,
@@ -55,13 +55,13 @@ impl Fleet {
         let writer = Rc::new(Writer::default());
         sim.client("writer", writer.clone().run(dice.next_u64()));
 
-        let machine = |number| {
-            let place = Place::new(number, NODES, seed, None, &trace);
-            Machine { place, build: Build::default() }
+        let installation = |number| {
+            let machine = SimMachine::new(number, NODES, seed, None, &trace);
+            Installation { machine, build: Build::default() }
         };
         Ok(Fleet {
             sim,
-            machines: (1..=NODES).map(machine).collect(),
+            installations: (1..=NODES).map(installation).collect(),
             dir: tempfile::tempdir()?,
             dice,
             writer,
@@ -77,8 +77,8 @@ impl Fleet {
     pub fn found(&mut self, build: &Build) -> Result<()> {
         for node in self.order() {
             self.install(node, build)?;
-            let place = self.place(node).clone();
-            self.sim.host(host(place.number), move || place.clone().software());
+            let machine = self.machine(node).clone();
+            self.sim.host(host(machine.number), move || machine.clone().software());
         }
         self.wait_all_serve()
     }
@@ -88,12 +88,12 @@ impl Fleet {
         self.writer.stop();
         self.wait("the writer to end", |fleet| fleet.has_writer_ended)?;
         self.wait("the replicas to agree", |fleet| {
-            let applied = |node| fleet.place(node).member()?.core().applied_index();
+            let applied = |node| fleet.machine(node).member()?.core().applied_index();
             applied(0) == applied(1) && applied(1) == applied(2)
         })?;
 
-        for machine in &self.machines {
-            let member = machine.place.member().context("a node is down")?;
+        for installation in &self.installations {
+            let member = installation.machine.member().context("a node is down")?;
             let stored = query_applied(&member, "SELECT n FROM written");
             self.writer.check(&stored.map_err(anyhow::Error::msg)?)?;
         }
@@ -113,19 +113,19 @@ impl Fleet {
     /// Describes the state of each node for a person.
     pub fn describe(&self) -> String {
         let mut text = format!("the database has {}", names(self.oracle.applied()));
-        for Machine { place, build } in &self.machines {
-            let state = place.member().map_or("down".to_owned(), |member| {
+        for Installation { machine, build } in &self.installations {
+            let state = machine.member().map_or("down".to_owned(), |member| {
                 let gate = member.refusal_reason().unwrap_or("open".to_owned());
                 format!("leads: {}, gate: {gate}", member.leading_term().is_ok())
             });
             text +=
-                &format!("\nnode {}: {build}, {state}, probe: {:?}", place.node(), place.probe());
+                &format!("\nnode {}: {build}, {state}, probe: {:?}", machine.node(), machine.probe());
         }
         text
     }
 
-    fn place(&self, node: usize) -> &Rc<Place> {
-        &self.machines[node].place
+    fn machine(&self, node: usize) -> &Rc<SimMachine> {
+        &self.installations[node].machine
     }
 
     // Chance.
@@ -195,10 +195,10 @@ impl Fleet {
     /// A node with a failed gate must stay a working member.
     fn check_keeps_vote(&mut self, node: usize) -> Result<()> {
         // Without one of the others, the quorum depends on this node.
-        let other = (node + 1 + self.below(2)) % self.machines.len();
-        self.kill(other, Kill::BesideFailedGate);
-        let applied = |fleet: &Fleet| fleet.place(node).member()?.core().applied_index();
-        let logged = self.machines.iter().filter_map(|machine| machine.place.member());
+        let other = (node + 1 + self.below(2)) % self.installations.len();
+        self.kill(other, KillOccasion::BesideFailedGate);
+        let applied = |fleet: &Fleet| fleet.machine(node).member()?.core().applied_index();
+        let logged = self.installations.iter().filter_map(|installation| installation.machine.member());
         let before = logged.filter_map(|member| member.core().applied_index()).max();
         self.wait("a commit that needs the node with the failed gate", |fleet| {
             applied(fleet) > before && fleet.leader().is_some()
@@ -209,13 +209,13 @@ impl Fleet {
     }
 
     pub fn restart(&mut self, node: usize, build: &Build) -> Result<()> {
-        self.wait("the node to run", |fleet| fleet.place(node).member().is_some())?;
+        self.wait("the node to run", |fleet| fleet.machine(node).member().is_some())?;
         if !self.is_calm && self.below(6) == 0 {
-            self.kill(node, Kill::InsteadOfStop);
+            self.kill(node, KillOccasion::InsteadOfStop);
         } else {
             self.hunts_migration = false;
-            self.place(node).stop();
-            self.wait("the node to stop", |fleet| fleet.place(node).member().is_none())?;
+            self.machine(node).stop();
+            self.wait("the node to stop", |fleet| fleet.machine(node).member().is_none())?;
         }
         self.pause(200)?;
 
@@ -226,35 +226,35 @@ impl Fleet {
         }
         self.hunts_migration = self.below(3) == 0;
         match self.below(24) {
-            0 => self.kill_soon(&self.order(), Kill::AllNodes),
-            1..=3 => self.kill_soon(&self.order()[..1], Kill::AnyNode),
+            0 => self.kill_soon(&self.order(), KillOccasion::AllNodes),
+            1..=3 => self.kill_soon(&self.order()[..1], KillOccasion::AnyNode),
             _ => Ok(()),
         }
     }
 
     fn install(&mut self, node: usize, build: &Build) -> Result<()> {
-        self.trace.note(|| format!("node {} gets the build {build}", node + 1));
+        self.trace.record(|| format!("node {} gets the build {build}", node + 1));
         let dir = self.dir.path().join(build.to_string());
         build.write(&dir)?;
-        self.place(node).deploy(dir);
-        self.machines[node].build = build.clone();
+        self.machine(node).deploy(dir);
+        self.installations[node].build = build.clone();
         Ok(())
     }
 
     fn start(&mut self, node: usize) {
-        self.sim.bounce(host(self.place(node).number));
+        self.sim.bounce(host(self.machine(node).number));
     }
 
-    fn kill(&mut self, node: usize, kind: Kill) {
-        self.trace.note(|| format!("node {} is killed: {kind:?}", node + 1));
+    fn kill(&mut self, node: usize, kind: KillOccasion) {
+        self.trace.record(|| format!("node {} is killed: {kind:?}", node + 1));
         self.count(kind);
-        self.place(node).cut(Cut::from_seed(self.below(50) as u64));
-        self.sim.crash(host(self.place(node).number));
+        self.machine(node).cut(PowerCut::from_seed(self.below(50) as u64));
+        self.sim.crash(host(self.machine(node).number));
         self.hunts_migration = false;
     }
 
     /// Kills these nodes at about the time at which a node that has just started passes its gate.
-    fn kill_soon(&mut self, nodes: &[usize], kind: Kill) -> Result<()> {
+    fn kill_soon(&mut self, nodes: &[usize], kind: KillOccasion) -> Result<()> {
         self.pause(600)?;
         for &node in nodes {
             self.kill(node, kind);
@@ -269,11 +269,11 @@ impl Fleet {
     /// At some point of a migration, kills the node that runs it, or the leader.
     fn hunt_migration(&mut self) {
         let migrates =
-            |machine: &Machine| machine.place.member().is_some() && machine.place.is_migrating();
-        let Some(migrating) = self.machines.iter().position(migrates) else { return };
+            |installation: &Installation| installation.machine.member().is_some() && installation.machine.is_migrating();
+        let Some(migrating) = self.installations.iter().position(migrates) else { return };
         if self.below(60) == 0 {
             let victim = self.pick(&[migrating, self.leader().unwrap_or(migrating)]);
-            self.kill(victim, Kill::DuringMigration);
+            self.kill(victim, KillOccasion::DuringMigration);
             self.start(victim);
         }
     }
@@ -281,24 +281,24 @@ impl Fleet {
     // Waits.
 
     fn leader(&self) -> Option<usize> {
-        self.machines.iter().position(|machine| {
-            machine.place.member().is_some_and(|member| member.leading_term().is_ok())
+        self.installations.iter().position(|installation| {
+            installation.machine.member().is_some_and(|member| member.leading_term().is_ok())
         })
     }
 
     fn has_failed(&self, node: usize) -> bool {
-        let place = self.place(node);
-        place.has_gate_failed() && matches!(place.probe(), Some(Err(_)))
+        let machine = self.machine(node);
+        machine.has_gate_failed() && matches!(machine.probe(), Some(Err(_)))
     }
 
     pub fn passes_probe(&self, node: usize) -> bool {
-        self.place(node).probe() == Some(Ok(()))
+        self.machine(node).probe() == Some(Ok(()))
     }
 
     pub fn serves(&self, node: usize) -> bool {
-        let Some(member) = self.place(node).member() else { return false };
+        let Some(member) = self.machine(node).member() else { return false };
         let voters = || member.leadership().members.iter().filter(|member| member.votes()).count();
-        member.admits_clients() && self.passes_probe(node) && voters() == self.machines.len()
+        member.admits_clients() && self.passes_probe(node) && voters() == self.installations.len()
     }
 
     /// Waits until these nodes admit clients, and the writer has got a row through.
@@ -337,7 +337,7 @@ impl Fleet {
         self.has_writer_ended |=
             self.sim.step().map_err(|error| anyhow!("a host failed: {error}"))?;
         self.trace.set_now(self.sim.elapsed());
-        self.oracle.check(&self.machines, self.trace.now())?;
+        self.oracle.check(&self.installations, self.trace.now())?;
 
         if self.hunts_migration {
             self.hunt_migration();

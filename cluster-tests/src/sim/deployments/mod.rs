@@ -32,7 +32,7 @@ const DATABASE: &str = "main";
 
 /// The occasion of a kill. Each kill also cuts the power of the node's disk.
 #[derive(Clone, Copy, Debug)]
-pub enum Kill {
+pub enum KillOccasion {
     InsteadOfStop,
     AnyNode,
     AllNodes,
@@ -40,19 +40,19 @@ pub enum Kill {
     BesideFailedGate,
 }
 
-impl Kill {
-    pub const ALL: [Kill; 5] = [
-        Kill::InsteadOfStop,
-        Kill::AnyNode,
-        Kill::AllNodes,
-        Kill::DuringMigration,
-        Kill::BesideFailedGate,
+impl KillOccasion {
+    pub const ALL: [KillOccasion; 5] = [
+        KillOccasion::InsteadOfStop,
+        KillOccasion::AnyNode,
+        KillOccasion::AllNodes,
+        KillOccasion::DuringMigration,
+        KillOccasion::BesideFailedGate,
     ];
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// How often each [`Story`] was completed, and each [`Kill`] has happened.
+    /// How often each [`Story`] was completed, and each [`KillOccasion`] has happened.
     pub met: BTreeMap<String, u64>,
     pub acknowledged: usize,
     pub simulated: Duration,

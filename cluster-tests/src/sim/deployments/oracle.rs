@@ -15,7 +15,7 @@ use quire_base::DatabaseName;
 
 use super::DATABASE;
 use super::builds::{Update, names};
-use super::fleet::Machine;
+use super::fleet::Installation;
 use crate::sim::invariants::gate::query_applied;
 
 /// Longest time for which a running majority may lack a leader. It allows for several elections.
@@ -38,11 +38,11 @@ impl Oracle {
         &self.applied
     }
 
-    pub fn check(&mut self, machines: &[Machine], now: Duration) -> Result<()> {
-        self.check_quorum(machines, now)?;
+    pub fn check(&mut self, installations: &[Installation], now: Duration) -> Result<()> {
+        self.check_quorum(installations, now)?;
 
-        for Machine { place, build } in machines {
-            let Some(member) = place.member() else { continue };
+        for Installation { machine, build } in installations {
+            let Some(member) = machine.member() else { continue };
             let here = self.updates_of(&member)?;
             // A node reads its own replica, and forwards requests to the leader's.
             for applied in [&here, &self.applied] {
@@ -58,16 +58,16 @@ impl Oracle {
         Ok(())
     }
 
-    fn check_quorum(&mut self, machines: &[Machine], now: Duration) -> Result<()> {
-        for Machine { place, .. } in machines {
-            if let Some(why) = place.ended() {
-                bail!("node {} has exited: {why}", place.node());
+    fn check_quorum(&mut self, installations: &[Installation], now: Duration) -> Result<()> {
+        for Installation { machine, .. } in installations {
+            if let Some(why) = machine.ended() {
+                bail!("node {} has exited: {why}", machine.node());
             }
         }
 
         let running: Vec<_> =
-            machines.iter().filter_map(|machine| machine.place.member()).collect();
-        let has_majority = running.len() * 2 > machines.len();
+            installations.iter().filter_map(|installation| installation.machine.member()).collect();
+        let has_majority = running.len() * 2 > installations.len();
         if !has_majority || running.iter().any(|member| member.leading_term().is_ok()) {
             self.led_at = now;
         }

@@ -74,7 +74,7 @@ impl Team<'_> {
     }
 
     pub fn play(&mut self, story: Story) -> Result<()> {
-        self.fleet.trace.note(|| format!("story: {story:?}"));
+        self.fleet.trace.record(|| format!("story: {story:?}"));
         self.old = match story {
             Story::Forwards => self.forwards()?,
             Story::BackBeforeMigration => self.back_before_migration()?,

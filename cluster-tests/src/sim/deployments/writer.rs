@@ -11,7 +11,7 @@ use quire_base::SplitMix;
 use quire_client::{Client, Options, Transaction};
 
 use super::{DATABASE, NODES};
-use crate::sim::place::{Outside, address};
+use crate::sim::place::{SimDialer, address};
 
 const PAUSE: Duration = Duration::from_millis(150);
 const CALL_MAX: Duration = Duration::from_secs(3);
@@ -32,7 +32,7 @@ impl Writer {
     /// Writes single statements and transactions in turn, until [`Writer::stop`].
     pub async fn run(self: Rc<Writer>, seed: u64) -> turmoil::Result {
         let options = Options {
-            dial: Arc::new(Outside),
+            dial: Arc::new(SimDialer),
             random: Arc::new(SplitMix::new(seed)),
             request_ids: true,
             ..Options::default()

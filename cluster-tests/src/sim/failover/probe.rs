@@ -10,7 +10,7 @@ use quire_base::{NodeId, SplitMix};
 use quire_client::{Client, Database, DriverError, Options, ReadLevel};
 use tokio::time::sleep;
 
-use crate::sim::place::{Outside, address};
+use crate::sim::place::{SimDialer, address};
 use crate::sim::trace::Trace;
 
 const DATABASE: &str = "probe";
@@ -44,7 +44,7 @@ impl Probe {
         // Each has its own client, so that none learns of a new leader from another.
         let client = |number: u64| {
             let random = Arc::new(SplitMix::new(seed ^ (number << 40)));
-            let options = Options { dial: Arc::new(Outside), random, ..Options::default() };
+            let options = Options { dial: Arc::new(SimDialer), random, ..Options::default() };
             Client::new((1..=nodes).map(address), options)
         };
         let writer = client(1)?.database(DATABASE);
@@ -68,7 +68,7 @@ impl Probe {
     async fn write(&self, database: &Database, trace: &Trace) {
         loop {
             self.pause().await;
-            if self.note("write", database.execute("INSERT INTO t VALUES(1)", ()).await, trace) {
+            if self.record_result("write", database.execute("INSERT INTO t VALUES(1)", ()).await, trace) {
                 self.writes.set(self.writes.get() + 1);
             }
         }
@@ -78,7 +78,7 @@ impl Probe {
         loop {
             self.pause().await;
             let rows = database.query_as::<(i64,)>("SELECT count(*) FROM t", ()).await;
-            if self.note("read", rows, trace) {
+            if self.record_result("read", rows, trace) {
                 self.reads.set(self.reads.get() + 1);
             }
         }
@@ -90,7 +90,7 @@ impl Probe {
             let Some(asked) = self.asked.get() else { continue };
             let Ok(leader) = members[asked as usize - 1].leader().await else { continue };
             if self.named.replace(Some(leader.id)) != Some(leader.id) {
-                trace.note(|| format!("node {asked} names the leader {}", leader.id));
+                trace.record(|| format!("node {asked} names the leader {}", leader.id));
             }
         }
     }
@@ -99,7 +99,7 @@ impl Probe {
         loop {
             sleep(PAUSE / 2).await;
             if let Some(to) = self.transfer_to.get() {
-                self.note("transfer", client.transfer(Some(to)).await, trace);
+                self.record_result("transfer", client.transfer(Some(to)).await, trace);
                 self.transfer_to.set(None);
             }
         }
@@ -113,13 +113,13 @@ impl Probe {
     }
 
     /// Returns true for a success.
-    fn note<T>(&self, what: &str, result: Result<T, DriverError>, trace: &Trace) -> bool {
+    fn record_result<T>(&self, what: &str, result: Result<T, DriverError>, trace: &Trace) -> bool {
         let Err(error) = result else {
-            trace.note(|| format!("probe: a {what} is done"));
+            trace.record(|| format!("probe: a {what} is done"));
             return true;
         };
         let failure = format!("a {what} has failed: {error}");
-        trace.note(|| format!("probe: {failure}"));
+        trace.record(|| format!("probe: {failure}"));
         self.failure.borrow_mut().get_or_insert(failure);
         false
     }

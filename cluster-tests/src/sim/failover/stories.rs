@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use quire_base::{NodeId, Randomness as _, SplitMix};
 use quire_client::ReadLevel;
-use quire_fake_disk::Cut;
+use quire_fake_disk::PowerCut;
 
 use super::{Case, Probe, Setting, Story};
 use crate::sim::delays::{Delays, STALLED};
-use crate::sim::links::{Kind, Silence, apply_distances};
+use crate::sim::links::{BlackHoleKind, BlackHole, apply_distances};
 use crate::sim::load::{self, Mix, Shared};
-use crate::sim::place::{Place, host};
+use crate::sim::place::{SimMachine, host};
 use crate::sim::trace::Trace;
 use crate::sim::{CLIENTS, Run, invariants, simulation};
 
@@ -48,7 +48,7 @@ pub struct Stage {
     run: Run,
     probe: Rc<Probe>,
     dice: SplitMix,
-    silences: Vec<Silence>,
+    black_holes: Vec<BlackHole>,
     times: Vec<String>,
     /// The terms and leaders as last traced.
     traced: String,
@@ -61,14 +61,14 @@ impl Stage {
         let dice = SplitMix::new(seed);
         let trace = Rc::new(Trace::new(print));
         let mut sim = simulation(seed, dice.next_u64());
-        let place = |number| Place::new(number, case.nodes, seed, None, &trace);
-        let places: Vec<Rc<Place>> = (1..=case.nodes).map(place).collect();
-        for place in &places {
-            place.use_defaults_with(case.setting.timeouts());
-            place.set_vacant(case.story == Story::Join && place.number == case.nodes);
-            place.use_name_server();
-            let place = place.clone();
-            sim.host(host(place.number), move || place.clone().software());
+        let machine = |number| SimMachine::new(number, case.nodes, seed, None, &trace);
+        let machines: Vec<Rc<SimMachine>> = (1..=case.nodes).map(machine).collect();
+        for machine in &machines {
+            machine.use_defaults_with(case.setting.timeouts());
+            machine.set_vacant(case.story == Story::Join && machine.number == case.nodes);
+            machine.use_name_server();
+            let machine = machine.clone();
+            sim.host(host(machine.number), move || machine.clone().software());
         }
 
         let shared = Rc::new(Shared::default());
@@ -89,10 +89,10 @@ impl Stage {
 
         Stage {
             case,
-            run: Run { sim, places, shared, trace, invariants: invariants::all() },
+            run: Run { sim, machines, shared, trace, invariants: invariants::all() },
             probe,
             dice,
-            silences: Vec::new(),
+            black_holes: Vec::new(),
             times: Vec::new(),
             traced: String::new(),
             unnamed_at: None,
@@ -109,15 +109,15 @@ impl Stage {
 
     pub fn play(&mut self) -> Result<(), String> {
         let leader = self.form()?;
-        self.run.trace.note(|| format!("story {:?} begins under {leader:?}", self.case.story));
+        self.run.trace.record(|| format!("story {:?} begins under {leader:?}", self.case.story));
         self.probe.failure.take();
         self.probe.asked.set(Some(leader.node));
         match self.case.story {
             Story::Killed => self.kill(leader),
             Story::Frozen => self.freeze(leader),
-            Story::CutOff => self.cut(leader, Kind::CutOff),
-            Story::Deaf => self.cut(leader, Kind::Deaf),
-            Story::Mute => self.cut(leader, Kind::Mute),
+            Story::CutOff => self.cut(leader, BlackHoleKind::CutOff),
+            Story::Deaf => self.cut(leader, BlackHoleKind::Deaf),
+            Story::Mute => self.cut(leader, BlackHoleKind::Mute),
             Story::Bridge => self.leave_bridge(leader),
             Story::Partial => self.cut_at_random(),
             Story::ShorterLog => self.return_with_shorter_log(leader),
@@ -131,14 +131,14 @@ impl Stage {
             Story::Idle | Story::Busy => self.stay_healthy(leader),
         }?;
 
-        self.run.trace.note(|| "all is healed".to_owned());
+        self.run.trace.record(|| "all is healed".to_owned());
         self.set_delays(Delays::default());
-        for silence in self.silences.drain(..) {
-            silence.end(&self.run.sim);
+        for black_hole in self.black_holes.drain(..) {
+            black_hole.end(&self.run.sim);
         }
-        for place in &self.run.places {
-            place.set_vacant(false);
-            place.set_undialable(false);
+        for machine in &self.run.machines {
+            machine.set_vacant(false);
+            machine.set_undialable(false);
         }
         self.run.finish()
     }
@@ -168,19 +168,19 @@ impl Stage {
     }
 
     fn freeze(&mut self, leader: Leader) -> Result<(), String> {
-        self.silence(leader.node, Kind::Frozen);
+        self.black_hole(leader.node, BlackHoleKind::Frozen);
         self.fails_over(leader, self.case.setting.outage_max())
     }
 
-    fn cut(&mut self, leader: Leader, kind: Kind) -> Result<(), String> {
+    fn cut(&mut self, leader: Leader, kind: BlackHoleKind) -> Result<(), String> {
         let begun = self.now();
-        self.silence(leader.node, kind);
+        self.black_hole(leader.node, kind);
         self.fails_over(leader, self.case.setting.outage_max())?;
         self.stops_naming_itself(begun).map(drop)
     }
 
     fn stall(&mut self, leader: Leader) -> Result<(), String> {
-        self.place(leader.node).delay(|delays| delays.sync = STALLED);
+        self.machine(leader.node).delay(|delays| delays.sync = STALLED);
         self.fails_over(leader, Some(STALL_MAX))
     }
 
@@ -188,7 +188,7 @@ impl Stage {
     fn cut_and_heal(&mut self, leader: Leader) -> Result<(), String> {
         let begun = self.now();
         for node in 1..=self.case.nodes {
-            self.silence(node, Kind::CutOff);
+            self.black_hole(node, BlackHoleKind::CutOff);
         }
         let named_for = self.stops_naming_itself(begun)?;
         if !NAMES_ITSELF_FOR.contains(&named_for) {
@@ -196,17 +196,17 @@ impl Stage {
         }
 
         let healed = self.now();
-        self.run.trace.note(|| "the leader's links are healed".to_owned());
-        self.silences[leader.node as usize - 1].end(&self.run.sim);
+        self.run.trace.record(|| "the leader's links are healed".to_owned());
+        self.black_holes[leader.node as usize - 1].end(&self.run.sim);
         self.until("it to name a leader again", |stage| stage.probe.named.get() != Some(0))?;
         self.measure("named again", healed);
         self.resumes(healed, self.partial_outage_max())
     }
 
     fn restart(&mut self, leader: Leader) -> Result<(), String> {
-        for place in &self.run.places {
-            place.cut(Cut::from_seed(self.dice.next_u64() % 50));
-            self.run.sim.bounce(host(place.number));
+        for machine in &self.run.machines {
+            machine.cut(PowerCut::from_seed(self.dice.next_u64() % 50));
+            self.run.sim.bounce(host(machine.number));
         }
         self.fails_over(leader, self.case.setting.outage_max().map(|_| RESTART_MAX))
     }
@@ -221,9 +221,9 @@ impl Stage {
         let leader = self.leader().filter(|leader| leader.node == heir);
         let leader = leader.ok_or_else(|| format!("node {heir} has not taken over"))?;
 
-        self.run.trace.note(|| format!("stop of node {heir}"));
-        self.place(heir).set_vacant(true);
-        self.place(heir).stop();
+        self.run.trace.record(|| format!("stop of node {heir}"));
+        self.machine(heir).set_vacant(true);
+        self.machine(heir).stop();
         self.fails_over(leader, outage_max)?;
         self.has_no_failure()
     }
@@ -247,8 +247,8 @@ impl Stage {
             self.kill_node(follower);
             self.pass(down_for)?;
             let started = self.now();
-            self.place(follower).set_vacant(false);
-            let applied = |stage: &Stage, node| stage.place(node).member()?.core().applied_index();
+            self.machine(follower).set_vacant(false);
+            let applied = |stage: &Stage, node| stage.machine(node).member()?.core().applied_index();
             let target = applied(self, leader.node);
             self.until("the follower to catch up", |stage| applied(stage, follower) > target)?;
             self.measure("caught up", started);
@@ -260,7 +260,7 @@ impl Stage {
 
     fn join(&mut self, leader: Leader) -> Result<(), String> {
         let begun = self.now();
-        self.place(self.case.nodes).set_vacant(false);
+        self.machine(self.case.nodes).set_vacant(false);
         self.until("the new member's vote", |stage| stage.run.is_together())?;
         self.measure("votes", begun);
         self.pass(Duration::from_secs(3))?;
@@ -269,7 +269,7 @@ impl Stage {
 
     fn is_undisturbed(&mut self, leader: Leader) -> Result<(), String> {
         self.serves()?;
-        let mut members = self.run.places.iter().filter_map(|place| place.member());
+        let mut members = self.run.machines.iter().filter_map(|machine| machine.member());
         if members.any(|member| member.core().view().term != leader.term) {
             return Err(format!("an election after {leader:?}; {}", self.run.versions()));
         }
@@ -321,34 +321,34 @@ impl Stage {
         time
     }
 
-    fn place(&self, node: NodeId) -> &Place {
-        &self.run.places[node as usize - 1]
+    fn machine(&self, node: NodeId) -> &SimMachine {
+        &self.run.machines[node as usize - 1]
     }
 
     /// Returns the newest leader that takes writes.
     fn leader(&self) -> Option<Leader> {
-        let leaders = self.run.places.iter().filter_map(|place| {
-            Some(Leader { node: place.number, term: place.member()?.leading_term().ok()? })
+        let leaders = self.run.machines.iter().filter_map(|machine| {
+            Some(Leader { node: machine.number, term: machine.member()?.leading_term().ok()? })
         });
         leaders.max_by_key(|leader| leader.term)
     }
 
     fn set_delays(&self, new: Delays) {
-        for place in &self.run.places {
-            place.delay(|delays| *delays = new);
+        for machine in &self.run.machines {
+            machine.delay(|delays| *delays = new);
         }
-        apply_distances(&self.run.sim, &self.run.places);
+        apply_distances(&self.run.sim, &self.run.machines);
     }
 
     fn kill_node(&mut self, node: NodeId) {
-        self.run.trace.note(|| format!("kill of node {node}"));
-        self.place(node).cut(Cut::Keep);
-        self.place(node).set_vacant(true);
+        self.run.trace.record(|| format!("kill of node {node}"));
+        self.machine(node).cut(PowerCut::Keep);
+        self.machine(node).set_vacant(true);
         self.run.sim.bounce(host(node));
     }
 
-    fn silence(&mut self, node: NodeId, kind: Kind) {
-        self.silences.push(Silence::begin(&self.run.sim, kind, node, self.case.nodes));
+    fn black_hole(&mut self, node: NodeId, kind: BlackHoleKind) {
+        self.black_holes.push(BlackHole::begin(&self.run.sim, kind, node, self.case.nodes));
     }
 
     fn pass(&mut self, time: Duration) -> Result<(), String> {
@@ -363,8 +363,8 @@ impl Stage {
                 return Err(format!("waited {WAIT_MAX:?} for {what}; {}", self.run.versions()));
             }
             for _ in 0..STEPS_PER_LOOK {
-                for silence in &self.silences {
-                    silence.let_pass(&self.run.sim);
+                for black_hole in &self.black_holes {
+                    black_hole.let_pass(&self.run.sim);
                 }
                 self.run.tick()?;
             }
@@ -382,13 +382,13 @@ impl Stage {
             self.unnamed_at = Some(self.now());
         }
 
-        let term = |place: &Rc<Place>| match place.member().map(|member| member.core().view()) {
+        let term = |machine: &Rc<SimMachine>| match machine.member().map(|member| member.core().view()) {
             Some(view) => format!("{}{}", view.term, if view.leads { " (leads)" } else { "" }),
             None => "down".to_owned(),
         };
-        let terms = self.run.places.iter().map(term).collect::<Vec<_>>().join(", ");
+        let terms = self.run.machines.iter().map(term).collect::<Vec<_>>().join(", ");
         if terms != self.traced {
-            self.run.trace.note(|| format!("terms: {terms}"));
+            self.run.trace.record(|| format!("terms: {terms}"));
             self.traced = terms;
         }
     }

@@ -8,7 +8,7 @@ use turmoil::Sim;
 
 use super::{Faults, Repair};
 use crate::sim::delays::STALLED;
-use crate::sim::links::{Kind, Silence, apply_distances};
+use crate::sim::links::{BlackHoleKind, BlackHole, apply_distances};
 
 /// A delay lasts up to so much longer than other faults, so that elections happen during it, and a
 /// stalled disk is noticed.
@@ -25,8 +25,8 @@ impl Faults {
     /// Call this before the nodes start.
     pub fn add_slow_kinds(&mut self) {
         self.has_slow_kinds = true;
-        for place in &self.places {
-            place.use_name_server();
+        for machine in &self.machines {
+            machine.use_name_server();
         }
     }
 
@@ -55,7 +55,7 @@ impl Faults {
                 self.delay(sim, Delay::Sync, vec![id], STALLED, until);
                 "stalled disk"
             }
-            _ => self.silence(sim, id, until),
+            _ => self.black_hole(sim, id, until),
         }
     }
 
@@ -67,7 +67,7 @@ impl Faults {
         time: Duration,
         until: Duration,
     ) {
-        self.trace.note(|| format!("{delay:?} of the nodes {ids:?} takes {time:?}"));
+        self.trace.record(|| format!("{delay:?} of the nodes {ids:?} takes {time:?}"));
         self.set_delay(sim, delay, &ids, time);
         let until = until + Duration::from_millis(self.below(LONGER_MS));
         self.repairs.push((until, Repair::Delay(delay, ids)));
@@ -75,7 +75,7 @@ impl Faults {
 
     pub(super) fn set_delay(&self, sim: &Sim<'_>, delay: Delay, ids: &[NodeId], time: Duration) {
         for id in ids {
-            self.place(*id).delay(|delays| match delay {
+            self.machine(*id).delay(|delays| match delay {
                 Delay::RoundTrip => delays.round_trip = time,
                 Delay::Sync => delays.sync = time,
                 Delay::Lookup => delays.lookup = time,
@@ -83,23 +83,23 @@ impl Faults {
         }
         // A link keeps its own latency for good. After that, `Faults::slow` hits only the clients.
         if matches!(delay, Delay::RoundTrip) {
-            apply_distances(sim, &self.places);
+            apply_distances(sim, &self.machines);
         }
     }
 
-    fn silence(&mut self, sim: &Sim<'_>, id: NodeId, until: Duration) -> &'static str {
+    fn black_hole(&mut self, sim: &Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         if self.has_broken_link() {
             return "nothing";
         }
         let (kind, name) = match self.below(4) {
-            0 => (Kind::CutOff, "silent cut"),
-            1 => (Kind::Deaf, "silent one-way cut"),
-            2 => (Kind::Mute, "silent one-way cut"),
-            _ => (Kind::Frozen, "freeze"),
+            0 => (BlackHoleKind::CutOff, "silent cut"),
+            1 => (BlackHoleKind::Deaf, "silent one-way cut"),
+            2 => (BlackHoleKind::Mute, "silent one-way cut"),
+            _ => (BlackHoleKind::Frozen, "freeze"),
         };
-        self.trace.note(|| format!("node {id} is {kind:?}"));
-        let silence = Silence::begin(sim, kind, id, self.nodes());
-        self.repairs.push((until, Repair::Silence(silence)));
+        self.trace.record(|| format!("node {id} is {kind:?}"));
+        let black_hole = BlackHole::begin(sim, kind, id, self.nodes());
+        self.repairs.push((until, Repair::BlackHole(black_hole)));
         name
     }
 }

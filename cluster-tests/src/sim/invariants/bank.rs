@@ -6,7 +6,7 @@ use super::Invariant;
 use crate::check::Violation;
 use crate::check::bank::{self, Rules};
 use crate::sim::load::{ACCOUNTS, BALANCE, Histories};
-use crate::sim::place::Place;
+use crate::sim::place::SimMachine;
 
 pub struct Bank;
 
@@ -15,7 +15,7 @@ impl Invariant for Bank {
         "no money is made or lost"
     }
 
-    fn end(&mut self, _: &[Rc<Place>], histories: &Histories) -> Result<(), Violation> {
+    fn end(&mut self, _: &[Rc<SimMachine>], histories: &Histories) -> Result<(), Violation> {
         let rules = Rules { start: vec![BALANCE; ACCOUNTS as usize], may_overdraw: false };
         bank::check(&rules, &histories.bank)?.suffices()
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use quire_base::NodeId;
 
-use super::{Invariant, Look};
+use super::{Invariant, ClusterView};
 use crate::check::Violation;
 
 /// Applied entries, as seen on the nodes.
@@ -24,7 +24,7 @@ impl Invariant for Committed {
         "what was committed is never lost"
     }
 
-    fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
+    fn look(&mut self, look: &ClusterView<'_>) -> Result<(), Violation> {
         let mut most = self.before;
         for member in &look.running {
             let (_, applied) = member.core().progress();

@@ -3,7 +3,7 @@
 
 use quire_base::NodeId;
 
-use super::{Invariant, Look};
+use super::{Invariant, ClusterView};
 use crate::check::Violation;
 
 /// Beginning of the message with which the gate refuses a node's schema.
@@ -16,13 +16,13 @@ impl Invariant for Ends {
         "a node ends or a copy is damaged only after a disk fault"
     }
 
-    fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
-        for place in look.places.iter().filter(|place| !place.is_struck()) {
-            let node = place.node();
-            if let Some(why) = place.ended() {
-                check(node, place.schema().is_some(), &why)?;
+    fn look(&mut self, look: &ClusterView<'_>) -> Result<(), Violation> {
+        for machine in look.machines.iter().filter(|machine| !machine.is_struck()) {
+            let node = machine.node();
+            if let Some(why) = machine.ended() {
+                check(node, machine.schema().is_some(), &why)?;
             }
-            let Some(member) = place.member() else { continue };
+            let Some(member) = machine.member() else { continue };
             for store in member.catalog().all() {
                 if let Some(what) = store.damage() {
                     let name = store.name();

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use quire::internal::member::Member;
 use quire::internal::sqlite::{
-    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, Surplus,
-    TempSpace, ValueRef, View,
+    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, ExtraParams,
+    TempSpace, ValueRef, DatabaseView,
 };
 use quire_base::{DatabaseName, NodeId};
 use quire_fake_disk::FakeDisk;
 
-use super::{Invariant, Look};
+use super::{Invariant, ClusterView};
 use crate::check::Violation;
 
 /// Interval between two checks. A check runs SQL, so it does not run at every step.
@@ -27,13 +27,13 @@ impl Invariant for Gate {
         "a node that lets clients in has its schema"
     }
 
-    fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
+    fn look(&mut self, look: &ClusterView<'_>) -> Result<(), Violation> {
         if look.now < self.0 {
             return Ok(());
         }
         self.0 = look.now + LOOK_EVERY;
-        for place in look.places {
-            let (Some(member), Some(built_for)) = (place.member(), place.schema()) else {
+        for machine in look.machines {
+            let (Some(member), Some(built_for)) = (machine.member(), machine.schema()) else {
                 continue;
             };
             if !member.admits_clients() {
@@ -71,7 +71,7 @@ pub(crate) fn query_applied(member: &Member, sql: &str) -> Result<Vec<u64>, Stri
     let name = DatabaseName::new("main").map_err(|error| error.to_string())?;
     let Some(store) = member.catalog().by_name(&name) else { return Ok(Vec::new()) };
     let options = ConnectionOptions {
-        view: View::Applied,
+        view: DatabaseView::Applied,
         shared: false,
         transaction_bytes_max: 0,
         cache_kib: 100,
@@ -79,11 +79,11 @@ pub(crate) fn query_applied(member: &Member, sql: &str) -> Result<Vec<u64>, Stri
         time_limit: None,
         requests: Arc::default(),
     };
-    let mut found = Found(Vec::new());
+    let mut found = IntegerSink(Vec::new());
     let connection = Connection::open(store, &options).map_err(|error| error.to_string())?;
     match connection.execute(
-        Invocation::new(sql, &[], Surplus::Refused),
-        Budget::Unlimited,
+        Invocation::new(sql, &[], ExtraParams::Refused),
+        StepBudget::Unlimited,
         &Cancel::default(),
         &mut found,
     ) {
@@ -93,9 +93,9 @@ pub(crate) fn query_applied(member: &Member, sql: &str) -> Result<Vec<u64>, Stri
 }
 
 /// Receives the result of a query that returns one column of integers.
-struct Found(Vec<u64>);
+struct IntegerSink(Vec<u64>);
 
-impl RowSink for Found {
+impl RowSink for IntegerSink {
     fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
         Ok(())
     }

@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use quire_base::NodeId;
 
-use super::{Invariant, Look};
+use super::{Invariant, ClusterView};
 use crate::check::Violation;
 use crate::sim::load::Histories;
-use crate::sim::place::Place;
+use crate::sim::place::SimMachine;
 
 /// For each pair of database id and version: the first digest seen, and the node that had it.
 #[derive(Default)]
@@ -19,7 +19,7 @@ impl Invariant for Identical {
         "replicas are identical"
     }
 
-    fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
+    fn look(&mut self, look: &ClusterView<'_>) -> Result<(), Violation> {
         for member in &look.running {
             for store in member.catalog().all() {
                 let point = store.applied();
@@ -30,8 +30,8 @@ impl Invariant for Identical {
     }
 
     /// Reads every page and computes its hash again.
-    fn end(&mut self, places: &[Rc<Place>], _: &Histories) -> Result<(), Violation> {
-        for member in places.iter().filter_map(|place| place.member()) {
+    fn end(&mut self, machines: &[Rc<SimMachine>], _: &Histories) -> Result<(), Violation> {
+        for member in machines.iter().filter_map(|machine| machine.member()) {
             for store in member.catalog().all() {
                 let damaged = |what: String| {
                     Violation(format!("node {}, database {}: {what}", member.id(), store.name()))

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::Invariant;
 use crate::check::{Violation, adya};
 use crate::sim::load::Histories;
-use crate::sim::place::Place;
+use crate::sim::place::SimMachine;
 
 pub struct Lists;
 
@@ -14,7 +14,7 @@ impl Invariant for Lists {
         "transactions on lists are strictly serializable"
     }
 
-    fn end(&mut self, _: &[Rc<Place>], histories: &Histories) -> Result<(), Violation> {
+    fn end(&mut self, _: &[Rc<SimMachine>], histories: &Histories) -> Result<(), Violation> {
         adya::check(&histories.lists)
     }
 }

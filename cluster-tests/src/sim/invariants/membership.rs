@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quire_base::NodeId;
 
-use super::{Invariant, Look};
+use super::{Invariant, ClusterView};
 use crate::check::Violation;
 
 /// Time after which a stopped node counts as down.
@@ -27,7 +27,7 @@ impl Invariant for Membership {
         "the cluster does not give its quorum away"
     }
 
-    fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
+    fn look(&mut self, look: &ClusterView<'_>) -> Result<(), Violation> {
         for member in &look.running {
             let Ok(term) = member.leading_term() else { continue };
             if term < self.term {
@@ -67,12 +67,12 @@ impl Membership {
 
     /// Returns the ids up to 100 that are unavailable: no node has the id, or its node counts as
     /// down.
-    fn missing(&self, look: &Look<'_>) -> impl Iterator<Item = NodeId> {
+    fn missing(&self, look: &ClusterView<'_>) -> impl Iterator<Item = NodeId> {
         let there: BTreeSet<NodeId> = look
-            .places
+            .machines
             .iter()
-            .filter(|place| place.down_since().is_none_or(|since| look.now < since + KNOWN_AFTER))
-            .map(|place| place.node())
+            .filter(|machine| machine.down_since().is_none_or(|since| look.now < since + KNOWN_AFTER))
+            .map(|machine| machine.node())
             .collect();
         (1..=100).filter(move |id| !there.contains(id))
     }

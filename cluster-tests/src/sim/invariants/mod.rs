@@ -21,13 +21,13 @@ use std::time::Duration;
 use quire::internal::member::Member;
 
 use super::load::Histories;
-use super::place::Place;
+use super::place::SimMachine;
 use crate::check::Violation;
 
 /// State of the simulation between two steps.
-pub struct Look<'a> {
+pub struct ClusterView<'a> {
     pub now: Duration,
-    pub places: &'a [Rc<Place>],
+    pub machines: &'a [Rc<SimMachine>],
     pub running: Vec<Arc<Member>>,
 }
 
@@ -35,14 +35,14 @@ pub trait Invariant {
     fn name(&self) -> &'static str;
 
     /// Checks the running nodes between two steps.
-    fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
+    fn look(&mut self, look: &ClusterView<'_>) -> Result<(), Violation> {
         let _ = look;
         Ok(())
     }
 
     /// Checks the final state: all nodes run and agree, and all clients have ended.
-    fn end(&mut self, places: &[Rc<Place>], histories: &Histories) -> Result<(), Violation> {
-        let _ = (places, histories);
+    fn end(&mut self, machines: &[Rc<SimMachine>], histories: &Histories) -> Result<(), Violation> {
+        let _ = (machines, histories);
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::Invariant;
 use crate::check::{Outcome, Violation};
 use crate::sim::load::Histories;
-use crate::sim::place::Place;
+use crate::sim::place::SimMachine;
 
 pub struct Once;
 
@@ -15,7 +15,7 @@ impl Invariant for Once {
         "a request with an id is executed once"
     }
 
-    fn end(&mut self, _: &[Rc<Place>], histories: &Histories) -> Result<(), Violation> {
+    fn end(&mut self, _: &[Rc<SimMachine>], histories: &Histories) -> Result<(), Violation> {
         let counters: BTreeMap<i64, i64> = histories.counters.iter().copied().collect();
         for event in &histories.once {
             let n = counters.get(&event.op).copied().unwrap_or(0);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quire_base::NodeId;
 
-use super::{Invariant, Look};
+use super::{Invariant, ClusterView};
 use crate::check::Violation;
 
 /// First leader that was seen in each term.
@@ -16,7 +16,7 @@ impl Invariant for OneLeader {
         "one leader a term"
     }
 
-    fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
+    fn look(&mut self, look: &ClusterView<'_>) -> Result<(), Violation> {
         for member in &look.running {
             if let Some(term) = member.core().leads_in() {
                 self.leads(term, member.id())?;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::Invariant;
 use crate::check::{Violation, register};
 use crate::sim::load::Histories;
-use crate::sim::place::Place;
+use crate::sim::place::SimMachine;
 
 pub struct Registers;
 
@@ -14,7 +14,7 @@ impl Invariant for Registers {
         "registers are linearizable"
     }
 
-    fn end(&mut self, _: &[Rc<Place>], histories: &Histories) -> Result<(), Violation> {
+    fn end(&mut self, _: &[Rc<SimMachine>], histories: &Histories) -> Result<(), Violation> {
         register::check(&histories.registers)
     }
 }

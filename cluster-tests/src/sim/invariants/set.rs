@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::Invariant;
 use crate::check::{Violation, set};
 use crate::sim::load::Histories;
-use crate::sim::place::Place;
+use crate::sim::place::SimMachine;
 
 pub struct Set;
 
@@ -14,7 +14,7 @@ impl Invariant for Set {
         "what was added is in the set"
     }
 
-    fn end(&mut self, _: &[Rc<Place>], histories: &Histories) -> Result<(), Violation> {
+    fn end(&mut self, _: &[Rc<SimMachine>], histories: &Histories) -> Result<(), Violation> {
         set::check(&histories.set)
     }
 }

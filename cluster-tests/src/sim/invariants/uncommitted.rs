@@ -7,7 +7,7 @@ use std::rc::Rc;
 use super::Invariant;
 use crate::check::{SetOp, Violation};
 use crate::sim::load::Histories;
-use crate::sim::place::Place;
+use crate::sim::place::SimMachine;
 
 pub struct Uncommitted;
 
@@ -16,7 +16,7 @@ impl Invariant for Uncommitted {
         "no reader sees what is not committed"
     }
 
-    fn end(&mut self, _: &[Rc<Place>], histories: &Histories) -> Result<(), Violation> {
+    fn end(&mut self, _: &[Rc<SimMachine>], histories: &Histories) -> Result<(), Violation> {
         let last = histories.set.iter().rev().find_map(|event| match &event.op {
             SetOp::Read { elements } => Some(elements.iter().copied().collect::<BTreeSet<i64>>()),
             SetOp::Add { .. } => None,

@@ -78,14 +78,14 @@ pub enum Protocol {
 
 /// How the steps after the fault are sent. Those before it are sent one by one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sending {
+pub enum SendMode {
     OneByOne,
     /// As one script or batch.
     Whole,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Begin {
+pub enum TransactionStart {
     /// Each statement is a transaction of its own.
     None,
     Plain,
@@ -146,8 +146,8 @@ impl Step {
 #[derive(Clone, Debug)]
 pub struct Case {
     pub protocol: Protocol,
-    pub sending: Sending,
-    pub begin: Begin,
+    pub sending: SendMode,
+    pub begin: TransactionStart,
     pub connection: Connection,
     pub change: &'static str,
     pub steps: Vec<Step>,
@@ -159,7 +159,7 @@ pub struct Case {
 
 impl Case {
     pub fn has_transaction(&self) -> bool {
-        self.begin != Begin::None || self.protocol == Protocol::Query
+        self.begin != TransactionStart::None || self.protocol == Protocol::Query
     }
 
     /// Returns steps as the case `number` sends them.
@@ -171,7 +171,7 @@ impl Case {
 
     /// False if the protocol has no way to say this.
     fn is_possible(&self) -> bool {
-        let whole = if self.sending == Sending::Whole { &self.steps[self.moment..] } else { &[] };
+        let whole = if self.sending == SendMode::Whole { &self.steps[self.moment..] } else { &[] };
         if whole.iter().any(|step| step.is_only_prepared || step.has_request_id) {
             return false;
         }
@@ -181,11 +181,11 @@ impl Case {
                 .iter()
                 .any(|it| it.sql.starts_with("EXPLAIN") || it.sql.starts_with("PRAGMA")),
             Protocol::Query => {
-                (self.begin, self.moment) == (Begin::None, 0)
+                (self.begin, self.moment) == (TransactionStart::None, 0)
                     && self.connection != Connection::Kept
                     && !self.steps.iter().any(Step::is_control)
             }
-            _ => self.begin != Begin::WithId,
+            _ => self.begin != TransactionStart::WithId,
         }
     }
 
@@ -195,7 +195,7 @@ impl Case {
         for moment in 0..self.steps.len() {
             cases.push(Case { moment, ..self.clone() });
             // A replay runs the statements before the fault again.
-            let first = if self.begin == Begin::Concurrent { 0 } else { moment };
+            let first = if self.begin == TransactionStart::Concurrent { 0 } else { moment };
             let running =
                 (first..self.steps.len()).filter(|at| self.steps[*at].sql.contains(MOMENT));
             cases.extend(running.map(|at| Case { moment, inside: Some(at), ..self.clone() }));
@@ -221,32 +221,32 @@ impl fmt::Display for Case {
 }
 
 /// Returns the steps of `script` in a transaction that begins in this way.
-fn steps_of(begin: Begin, script: &[&str]) -> Vec<Step> {
+fn steps_of(begin: TransactionStart, script: &[&str]) -> Vec<Step> {
     let (earlier, script) = match script {
         [EARLIER, later @ ..] => (&["BEGIN", READ, "COMMIT"][..], later),
         _ => (&[][..], script),
     };
     let mut steps: Vec<Step> = earlier.iter().copied().map(Step::of).collect();
     let opening = match begin {
-        Begin::None => {
+        TransactionStart::None => {
             steps.extend(script.iter().copied().map(Step::of).filter(|step| !step.is_control()));
             return steps;
         }
-        Begin::Plain | Begin::WithId => "BEGIN",
-        Begin::Immediate => "BEGIN IMMEDIATE",
-        Begin::Concurrent => "BEGIN CONCURRENT",
-        Begin::Savepoint => "SAVEPOINT outer_one",
+        TransactionStart::Plain | TransactionStart::WithId => "BEGIN",
+        TransactionStart::Immediate => "BEGIN IMMEDIATE",
+        TransactionStart::Concurrent => "BEGIN CONCURRENT",
+        TransactionStart::Savepoint => "SAVEPOINT outer_one",
     };
-    steps.push(Step { has_request_id: begin == Begin::WithId, ..Step::of(opening) });
+    steps.push(Step { has_request_id: begin == TransactionStart::WithId, ..Step::of(opening) });
     steps.extend(script.iter().map(|sql| match (begin, *sql) {
-        (Begin::Savepoint, "COMMIT") => Step::of("RELEASE outer_one"),
+        (TransactionStart::Savepoint, "COMMIT") => Step::of("RELEASE outer_one"),
         _ => Step::of(sql),
     }));
     steps
 }
 
 pub fn cases() -> Vec<Case> {
-    use {Begin::*, Connection::*, Protocol::*, Sending::*};
+    use {TransactionStart::*, Connection::*, Protocol::*, SendMode::*};
     let carriers = [
         (Dqlite, OneByOne),
         (Dqlite, Whole),

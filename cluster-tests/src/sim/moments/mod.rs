@@ -27,11 +27,11 @@ use quire_base::DatabaseName;
 use tokio::time::{sleep, timeout};
 
 use super::delays::STALLED;
-use super::place::{Place, address, host};
+use super::place::{SimMachine, address, host};
 use super::trace::Trace;
 use super::{CLIENTS, TOGETHER_MAX, simulation};
 use crate::raw::{Raw, exec_sql};
-use cases::{Case, Connection, SETUP, Sending, cases};
+use cases::{Case, Connection, SETUP, SendMode, cases};
 use oracle::Oracle;
 use protocols::{Client, open_dqlite};
 
@@ -94,16 +94,16 @@ fn simulate(
     let trace = Rc::new(Trace::new(print));
     let mut sim = simulation(seed, seed);
     sim.set_max_message_latency(Duration::from_millis(1));
-    let places: Vec<Rc<Place>> =
-        (1..=NODES).map(|number| Place::new(number, NODES, seed, None, &trace)).collect();
-    for place in &places {
-        place.use_defaults_with(Timeouts::default());
-        let place = place.clone();
-        sim.host(host(place.number), move || place.clone().software());
+    let machines: Vec<Rc<SimMachine>> =
+        (1..=NODES).map(|number| SimMachine::new(number, NODES, seed, None, &trace)).collect();
+    for machine in &machines {
+        machine.use_defaults_with(Timeouts::default());
+        let machine = machine.clone();
+        sim.host(host(machine.number), move || machine.clone().software());
     }
 
     let wrong = Rc::new(RefCell::default());
-    let episode = Episode { fault, places, trace: trace.clone() };
+    let episode = Episode { fault, machines, trace: trace.clone() };
     let found = wrong.clone();
     sim.client(CLIENTS, async move {
         found.replace(episode.play(cases).await.map_err(|error| format!("{error:#}"))?);
@@ -118,7 +118,7 @@ fn simulate(
 /// One cluster, and the one fault that it meets.
 struct Episode {
     fault: Fault,
-    places: Vec<Rc<Place>>,
+    machines: Vec<Rc<SimMachine>>,
     trace: Rc<Trace>,
 }
 
@@ -153,7 +153,7 @@ impl Episode {
     async fn wait_for_leader(&self, fits: impl Fn(&Member) -> bool) -> Result<Arc<Member>> {
         let search = async {
             loop {
-                let mut members = self.places.iter().filter_map(|place| place.member());
+                let mut members = self.machines.iter().filter_map(|machine| machine.member());
                 if let Some(leader) = members.find(|it| it.leading_term().is_ok() && fits(it)) {
                     return leader;
                 }
@@ -183,11 +183,11 @@ impl Episode {
 
     /// Begins the fault. Returns the member that leads afterwards.
     async fn strike(&self, leader: &Arc<Member>) -> Result<Arc<Member>> {
-        self.trace.note(|| format!("the fault {:?} begins", self.fault));
+        self.trace.record(|| format!("the fault {:?} begins", self.fault));
         match self.fault {
             Fault::None => {}
             Fault::DroppedCommit => {
-                for follower in self.places.iter().filter(|place| place.number != leader.id()) {
+                for follower in self.machines.iter().filter(|machine| machine.number != leader.id()) {
                     follower.delay(|delays| delays.sync = STALLED);
                 }
                 sleep(ARRIVAL).await;
@@ -208,7 +208,7 @@ impl Episode {
     }
 
     fn cut_off(&self, leader: &Member) {
-        for follower in self.places.iter().filter(|place| place.number != leader.id()) {
+        for follower in self.machines.iter().filter(|machine| machine.number != leader.id()) {
             turmoil::hold(host(leader.id()), host(follower.number));
         }
     }
@@ -223,7 +223,7 @@ impl Episode {
             inside::arm(player.number, store);
 
             let left = player.case.moment..player.case.steps.len();
-            let at_once = if player.case.sending == Sending::Whole { left.len() } else { 1 };
+            let at_once = if player.case.sending == SendMode::Whole { left.len() } else { 1 };
             for at in left.step_by(at_once) {
                 if !self.send(&mut player, at..at + at_once).await? {
                     break;
@@ -266,7 +266,7 @@ impl Episode {
     async fn send(&self, player: &mut Player, range: std::ops::Range<usize>) -> Result<bool> {
         let steps = player.case.steps_to_send(range.clone(), player.number);
         let reply = player.client.send(&steps).await?;
-        self.trace.note(|| format!("case {}: {steps:?}: {reply:?}", player.number));
+        self.trace.record(|| format!("case {}: {steps:?}: {reply:?}", player.number));
         player.oracle.judge(range, &reply)
     }
 

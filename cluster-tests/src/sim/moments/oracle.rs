@@ -12,12 +12,12 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Statement};
 
 use super::Fault;
-use super::cases::{Begin, Case, Protocol, SETUP, Step};
-use super::protocols::{Answer, Reply};
+use super::cases::{TransactionStart, Case, Protocol, SETUP, Step};
+use super::protocols::{StepAnswer, Reply};
 
 /// What SQLite does with a step.
 #[derive(Clone, Debug)]
-struct Expected {
+struct ExpectedStep {
     /// All values of all rows, or the names of the columns of a prepared statement.
     result: Result<Vec<String>, String>,
     changes: Option<u64>,
@@ -29,8 +29,8 @@ pub struct Oracle {
     case: Case,
     fault: Fault,
     /// For each step, without and with the other client's change.
-    before: Vec<Expected>,
-    after: Vec<Expected>,
+    before: Vec<ExpectedStep>,
+    after: Vec<ExpectedStep>,
 }
 
 impl Oracle {
@@ -45,7 +45,7 @@ impl Oracle {
         match reply {
             Reply::Each(answers) => {
                 for (at, answer) in sent.clone().zip(answers) {
-                    if let Answer::Refused(why) = answer {
+                    if let StepAnswer::Refused(why) = answer {
                         return self.judge_refusal(at, why).map(|()| false);
                     }
                     self.judge_answer(at, answer)?;
@@ -57,14 +57,14 @@ impl Oracle {
         }
     }
 
-    fn judge_answer(&self, at: usize, answer: &Answer) -> Result<()> {
+    fn judge_answer(&self, at: usize, answer: &StepAnswer) -> Result<()> {
         let expected = self.expected(at);
         let is_right = match (answer, &expected.result) {
-            (Answer::Done { values, changes }, Ok(all)) => {
+            (StepAnswer::Done { values, changes }, Ok(all)) => {
                 values.as_ref().is_none_or(|values| values == all)
                     && changes.zip(expected.changes).is_none_or(|(got, wanted)| got == wanted)
             }
-            (Answer::Failed(error), Err(wanted)) => error.contains(wanted),
+            (StepAnswer::Failed(error), Err(wanted)) => error.contains(wanted),
             _ => false,
         };
         ensure!(is_right, "step {at} got {answer:?}, and SQLite has {expected:?}");
@@ -118,7 +118,7 @@ impl Oracle {
         self.fault != Fault::None && at >= self.case.moment
     }
 
-    fn expected(&self, at: usize) -> &Expected {
+    fn expected(&self, at: usize) -> &ExpectedStep {
         let must_see = self.fault == Fault::Successor && self.is_after_fault(self.first_read(at));
         if must_see { &self.after[at] } else { &self.before[at] }
     }
@@ -129,7 +129,7 @@ impl Oracle {
         let mut first = None;
         let mut is_open = false;
         // A transaction that has its lock answers each statement from its snapshot.
-        let has_lock = self.case.begin == Begin::Immediate;
+        let has_lock = self.case.begin == TransactionStart::Immediate;
         for (earlier, step) in self.case.steps[..at].iter().enumerate() {
             if step.is_control() {
                 is_open = step.sql.starts_with("BEGIN") || step.sql.starts_with("SAVEPOINT");
@@ -143,7 +143,7 @@ impl Oracle {
 }
 
 /// Runs the steps on a plain database that has got `change`.
-fn ask_sqlite(case: &Case, change: &str) -> Result<Vec<Expected>> {
+fn ask_sqlite(case: &Case, change: &str) -> Result<Vec<ExpectedStep>> {
     let db = Connection::open_in_memory()?;
     db.execute_batch(&SETUP.join(";"))?;
     db.execute_batch(change)?;
@@ -159,7 +159,7 @@ fn ask_sqlite(case: &Case, change: &str) -> Result<Vec<Expected>> {
         let counts = quire_base::sql::Verb::of(&step.sql).counts_changes();
         let changes = (counts && !step.is_only_prepared).then(|| db.changes());
         let now = if db.is_autocommit() { content(&db)? } else { stored.clone() };
-        all.push(Expected { result, changes, stores: now != stored });
+        all.push(ExpectedStep { result, changes, stores: now != stored });
         stored = now;
     }
 

@@ -11,7 +11,7 @@ use turmoil::net::TcpStream;
 
 use super::cases::{Case, Connection, DUPLICATE, Protocol, Step};
 use crate::PATIENCE;
-use crate::raw::{Raw, Said, exec_sql, open, query_sql};
+use crate::raw::{Raw, RawResponse, exec_sql, open, query_sql};
 
 /// The codes by which a node says that it cannot answer. They tell nothing of the data.
 const DQLITE_REFUSALS: [u64; 6] = [
@@ -27,7 +27,7 @@ const HTTP_REFUSALS: [&str; 5] =
     ["NOT_LEADER", "OUTCOME_UNKNOWN", "TRANSACTION_LOST", "STREAM_EXPIRED", "SQLITE_BUSY"];
 
 #[derive(Debug)]
-pub enum Answer {
+pub enum StepAnswer {
     /// A part is `None` if the protocol does not tell it.
     Done {
         values: Option<Vec<String>>,
@@ -42,15 +42,15 @@ pub enum Answer {
 #[derive(Debug)]
 pub enum Reply {
     /// An answer for each step, up to the first refusal.
-    Each(Vec<Answer>),
+    Each(Vec<StepAnswer>),
     /// The error at which a script has stopped, if any.
     FirstError(Option<String>),
 }
 
 impl Reply {
-    fn of_failed_script(answer: Answer) -> Reply {
+    fn of_failed_script(answer: StepAnswer) -> Reply {
         match answer {
-            Answer::Failed(error) => Reply::FirstError(Some(error)),
+            StepAnswer::Failed(error) => Reply::FirstError(Some(error)),
             refused => Reply::Each(vec![refused]),
         }
     }
@@ -98,7 +98,7 @@ impl Client {
         if case.connection == Connection::Kept {
             let reply = client.send(&[Step::of("CREATE TEMP TABLE kept(x)")]).await?;
             let is_done =
-                matches!(&reply, Reply::Each(it) if matches!(it[..], [Answer::Done { .. }]));
+                matches!(&reply, Reply::Each(it) if matches!(it[..], [StepAnswer::Done { .. }]));
             ensure!(is_done, "no temporary table: {reply:?}");
         }
         Ok(client)
@@ -131,7 +131,7 @@ impl Client {
 
 // ---- dqlite
 
-async fn statement(raw: &mut Raw<TcpStream>, step: &Step) -> Result<Answer> {
+async fn statement(raw: &mut Raw<TcpStream>, step: &Step) -> Result<StepAnswer> {
     if step.has_request_id {
         raw.ask(&Request::RequestId { database: 0, id: [7; 16], age_ms: 0 }).await?;
     }
@@ -148,29 +148,29 @@ async fn statement(raw: &mut Raw<TcpStream>, step: &Step) -> Result<Answer> {
 async fn script(raw: &mut Raw<TcpStream>, steps: &[Step]) -> Result<Reply> {
     let texts: Vec<&str> = steps.iter().map(|step| step.sql.as_str()).collect();
     Ok(match dqlite_answer(raw.exec(&texts.join("; ")).await?)? {
-        Answer::Done { .. } => Reply::FirstError(None),
+        StepAnswer::Done { .. } => Reply::FirstError(None),
         failed => Reply::of_failed_script(failed),
     })
 }
 
-fn dqlite_answer(said: Said) -> Result<Answer> {
+fn dqlite_answer(said: RawResponse) -> Result<StepAnswer> {
     let text = |value: &Value| match value {
         Value::Integer(integer) => integer.to_string(),
         Value::Text(text) => text.to_string(),
         _ => String::new(),
     };
     Ok(match said {
-        Said::Rows(rows, _) => {
-            Answer::Done { values: Some(rows.iter().flatten().map(text).collect()), changes: None }
+        RawResponse::Rows(rows, _) => {
+            StepAnswer::Done { values: Some(rows.iter().flatten().map(text).collect()), changes: None }
         }
-        Said::Message(Response::Result { rows_affected, .. }) => {
-            Answer::Done { values: None, changes: Some(rows_affected) }
+        RawResponse::Message(Response::Result { rows_affected, .. }) => {
+            StepAnswer::Done { values: None, changes: Some(rows_affected) }
         }
-        Said::Message(Response::Stmt { .. }) => Answer::Done { values: None, changes: None },
-        Said::Message(Response::Failure { code, message }) if DQLITE_REFUSALS.contains(&code) => {
-            Answer::Refused(message.to_string())
+        RawResponse::Message(Response::Stmt { .. }) => StepAnswer::Done { values: None, changes: None },
+        RawResponse::Message(Response::Failure { code, message }) if DQLITE_REFUSALS.contains(&code) => {
+            StepAnswer::Refused(message.to_string())
         }
-        Said::Message(Response::Failure { message, .. }) => Answer::Failed(message.to_string()),
+        RawResponse::Message(Response::Failure { message, .. }) => StepAnswer::Failed(message.to_string()),
         other => bail!("an unexpected answer: {other:?}"),
     })
 }
@@ -218,17 +218,17 @@ fn text_of(value: &Json) -> String {
     }
 }
 
-fn failure_of(error: &Json) -> Result<Answer> {
+fn failure_of(error: &Json) -> Result<StepAnswer> {
     let code = error["code"].as_str().with_context(|| format!("an unexpected answer: {error}"))?;
     let message = text_of(&error["message"]);
     let is_refusal = HTTP_REFUSALS.iter().any(|refusal| code.starts_with(refusal));
-    Ok(if is_refusal { Answer::Refused(message) } else { Answer::Failed(message) })
+    Ok(if is_refusal { StepAnswer::Refused(message) } else { StepAnswer::Failed(message) })
 }
 
-fn result_of(result: &Json) -> Answer {
+fn result_of(result: &Json) -> StepAnswer {
     let values = items(&result["rows"]).flat_map(items).map(text_of).collect();
     let changes = result["affected_row_count"].as_u64().or(result["changes"].as_u64());
-    Answer::Done { values: Some(values), changes }
+    StepAnswer::Done { values: Some(values), changes }
 }
 
 async fn query(http: &Http, steps: &[Step]) -> Result<Reply> {
@@ -278,7 +278,7 @@ fn hrana_reply(answer: &Json, steps: &[Step]) -> Result<Reply> {
     let answers = match steps {
         [step] if step.is_only_prepared => {
             let names = items(&result["cols"]).map(|column| text_of(&column["name"]));
-            vec![Answer::Done { values: Some(names.collect()), changes: None }]
+            vec![StepAnswer::Done { values: Some(names.collect()), changes: None }]
         }
         [_] => vec![result_of(result)],
         _ => {
@@ -305,7 +305,7 @@ async fn cursor(http: &Http, baton: &mut Json, steps: &[Step]) -> Result<Reply> 
             Some("row") => values.extend(items(&entry["row"]).map(text_of)),
             Some("step_end") => {
                 let changes = entry["affected_row_count"].as_u64();
-                answers.push(Answer::Done { values: Some(values.clone()), changes });
+                answers.push(StepAnswer::Done { values: Some(values.clone()), changes });
             }
             Some(_) => answers.push(failure_of(&entry["error"])?),
             None if entry.get("code").is_some() => answers.push(failure_of(&entry)?),

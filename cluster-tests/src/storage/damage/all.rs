@@ -29,8 +29,8 @@ use super::{Damage, LAST_GROUP_BYTES_MAX, START_MAX};
 use super::{choose, end_of_log, end_the_log, inflict_on, refusal};
 use crate::memory::Trio;
 use crate::storage::cuts::{self, Run};
-use crate::storage::run::{self, Bounds, CHAINS, Found, Ledger, Reader, SET};
-use crate::storage::{Counts, Dice, Repeat, count, on_a_stopped_clock};
+use crate::storage::run::{self, Bounds, CHAINS, ContentVerdict, Ledger, Reader, SET};
+use crate::storage::{Counts, Dice, RepeatHint, count, on_a_stopped_clock};
 
 /// Number of damage cases that are tried on one recorded run.
 const OF_A_RUN: u64 = 30;
@@ -50,7 +50,7 @@ pub fn all_three(seed: u64, damages: u64) -> Result<Counts> {
         }
         let seed = seed.wrapping_mul(1000) + number;
         let said = format!("R4 all three nodes, run {seed}");
-        let _repeat = Repeat(said.clone());
+        let _repeat = RepeatHint(said.clone());
         let run = on_a_stopped_clock(cuts::record_three(seed)).context(said.clone())?;
         for nth in 0..OF_A_RUN {
             if done == damages {
@@ -60,7 +60,7 @@ pub fn all_three(seed: u64, damages: u64) -> Result<Counts> {
                 run.disks.iter().map(|(id, disk)| (*id, disk.after_cut(u64::MAX, 1))).collect();
             let Some((hurt, how)) = inflict_on_all(&run, &disks, seed, nth)? else { continue };
             let said = format!("{said}, damage {nth} at {how}: {hurt:?}");
-            let _repeat = Repeat(said.clone());
+            let _repeat = RepeatHint(said.clone());
             let nodes = run::nodes_again(disks);
             let end = on_a_stopped_clock(judge(nodes, &run.ledger, &run.ledger.at_end(), &hurt));
             count(&mut counts, end.context(said)?, 1);
@@ -187,7 +187,7 @@ fn names_what(error: &NodeError, damage: &Damage) -> Result<&'static str> {
 /// member reports damage.
 async fn told(reader: &Reader<'_>, ledger: &Ledger) -> Result<bool> {
     match reader.compare(ledger, &ledger.at_least_nothing()).await {
-        Ok(found) => Ok(found.contains(&Found::Damaged)),
+        Ok(found) => Ok(found.contains(&ContentVerdict::Damaged)),
         Err(error) if run::is_wrong(&error) => Err(error),
         Err(_) => Ok(false),
     }
@@ -213,7 +213,7 @@ async fn served(
     sleep(REPAIRED_WITHIN).await;
     let found = compare(&nodes, ledger, bounds, hurt).await?;
     write(&nodes, hurt).await?;
-    let lost = found.contains(&Found::Damaged);
+    let lost = found.contains(&ContentVerdict::Damaged);
     if !lost && all {
         run::agree(&nodes).await?;
     }
@@ -239,7 +239,7 @@ async fn compare(
     ledger: &Ledger,
     bounds: &Bounds,
     hurt: &[&str],
-) -> Result<Vec<Found>> {
+) -> Result<Vec<ContentVerdict>> {
     let mut why = anyhow!("no attempt was made");
     for _ in 0..100 {
         // Look for the leader in each attempt: a leader with a damaged copy may hand over to
@@ -248,7 +248,7 @@ async fn compare(
         match Reader::linearizable(&member).compare(ledger, bounds).await {
             Ok(found) => {
                 for (name, found) in CHAINS.iter().chain([&SET]).zip(&found) {
-                    let served = matches!(found, Found::Right(_)) || hurt.contains(name);
+                    let served = matches!(found, ContentVerdict::Right(_)) || hurt.contains(name);
                     ensure!(served, "{name} is whole and not served: {found:?}");
                 }
                 return Ok(found);

@@ -3,10 +3,10 @@
 use super::*;
 
 /// The database `shop`, in which `ann` was erased after the version `before`, and `bob` was not.
-/// That version is in `shop.zst`, in `shop.db` and in the directory `place`.
+/// That version is in `shop.zst`, in `shop.db` and in the directory `destination`.
 struct Shop {
     operator: Operator,
-    place: String,
+    destination: String,
     before: u64,
     ann: Vec<u8>,
     bob: Vec<u8>,
@@ -15,22 +15,22 @@ struct Shop {
 impl Shop {
     async fn start(is_archived: bool) -> Result<Shop> {
         let operator = Operator::start().await?;
-        let place = operator.cluster.scratch("place");
+        let destination = operator.cluster.scratch("place");
         let db = operator.database("shop")?;
         schema::create_schema(&*db).await?;
         if is_archived {
-            operator.run(&format!("archive on shop {place}"), 0)?;
+            operator.run(&format!("archive on shop {destination}"), 0)?;
         }
         let keys = Keys::open(db).await?;
         let (ann, bob) = (keys.seal("ann", b"tea").await?, keys.seal("bob", b"rum").await?);
         let before = operator.cluster.client()?.digest("shop", false).await?.version;
         for command in
-            ["backup shop shop.zst", "dump shop shop.db", &format!("backup shop {place}")]
+            ["backup shop shop.zst", "dump shop shop.db", &format!("backup shop {destination}")]
         {
             operator.run(command, 0)?;
         }
         keys.erase("ann").await?;
-        Ok(Shop { operator, place, before, ann, bob })
+        Ok(Shop { operator, destination, before, ann, bob })
     }
 
     /// Says for `ann` and `bob` whether their keys work.
@@ -56,9 +56,9 @@ impl Shop {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_of_the_past_gets_the_erasures_of_the_live_database() -> Result<()> {
     let shop = Shop::start(true).await?;
-    let Shop { operator, place, before, .. } = &shop;
+    let Shop { operator, destination, before, .. } = &shop;
     shop.stays_erased(&format!("restore shop --as-of {before} --into a"), "a").await?;
-    shop.stays_erased(&format!("restore shop {place} --into b"), "b").await?;
+    shop.stays_erased(&format!("restore shop {destination} --into b"), "b").await?;
 
     operator.run(&format!("restore shop --as-of {before} --file erased.db"), 0)?;
     assert_eq!(shop.works_in_file("erased.db").await?, [false, true]);
@@ -78,7 +78,7 @@ async fn a_copy_of_the_past_gets_the_erasures_of_the_live_database() -> Result<(
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_drop_the_archive_has_the_erasures() -> Result<()> {
     let shop = Shop::start(true).await?;
-    let Shop { operator, place, before, .. } = &shop;
+    let Shop { operator, destination, before, .. } = &shop;
     operator.run("database drop shop", 0)?;
     shop.stays_erased(&format!("restore shop --as-of {before} --into a"), "a").await?;
     shop.stays_erased("restore b shop.zst", "b").await?;
@@ -87,7 +87,7 @@ async fn after_a_drop_the_archive_has_the_erasures() -> Result<()> {
     // The application creates the database again, with an empty list.
     operator.run("database drop shop", 0)?;
     operator.run("database create shop", 0)?;
-    shop.stays_erased(&format!("restore --replace shop {place}"), "shop").await
+    shop.stays_erased(&format!("restore --replace shop {destination}"), "shop").await
 }
 
 /// Another customer has got the name, and has erased a subject of their own.
@@ -106,29 +106,29 @@ async fn a_namesake_erases_nothing_in_a_copy() -> Result<()> {
 async fn the_archive_of_a_lost_cluster_has_the_erasures() -> Result<()> {
     let mut shop = Shop::start(true).await?;
     shop.operator.cluster.stop(1)?;
-    let (place, before) = (shop.place.clone(), shop.before);
-    let file = format!("restore shop {place} --as-of {before} --file erased.db --timeout 1s");
+    let (destination, before) = (shop.destination.clone(), shop.before);
+    let file = format!("restore shop {destination} --as-of {before} --file erased.db --timeout 1s");
     shop.operator.run(&file, 0)?;
     assert_eq!(shop.works_in_file("erased.db").await?, [false, true]);
 
     let new = Cluster::launch(cluster_tests::Options::new(1))?;
     new.wait_for_roles("V").await?;
     let _lost = std::mem::replace(&mut shop.operator.cluster, new);
-    shop.stays_erased(&format!("restore shop {place} --as-of {before} --into a"), "a").await?;
-    shop.stays_erased(&format!("restore shop {place} --into b"), "b").await
+    shop.stays_erased(&format!("restore shop {destination} --as-of {before} --into a"), "a").await?;
+    shop.stays_erased(&format!("restore shop {destination} --into b"), "b").await
 }
 
 /// Without an archive, only a later backup knows the erasure. The newest one needs no other.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_backup_gets_the_erasures_of_the_newest() -> Result<()> {
     let shop = Shop::start(false).await?;
-    let Shop { operator, place, .. } = &shop;
-    let older = file_names(format!("{place}/shop").as_ref())?.remove(0);
-    operator.run(&format!("backup shop {place}"), 0)?;
+    let Shop { operator, destination, .. } = &shop;
+    let older = file_names(format!("{destination}/shop").as_ref())?.remove(0);
+    operator.run(&format!("backup shop {destination}"), 0)?;
     operator.run("database drop shop", 0)?;
 
-    operator.says(&format!("restore a {place}/shop/{older}"), 0, "repeated 1 erasure in a")?;
-    operator.run(&format!("restore shop {place}"), 0)?;
+    operator.says(&format!("restore a {destination}/shop/{older}"), 0, "repeated 1 erasure in a")?;
+    operator.run(&format!("restore shop {destination}"), 0)?;
     for name in ["a", "shop"] {
         assert_eq!(shop.works(operator.database(name)?).await?, [false, true]);
     }
@@ -139,10 +139,10 @@ async fn an_older_backup_gets_the_erasures_of_the_newest() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn erasures_that_cannot_be_read_stop_the_restore() -> Result<()> {
     let shop = Shop::start(true).await?;
-    let Shop { operator, place, .. } = &shop;
+    let Shop { operator, destination, .. } = &shop;
     operator.run("database drop shop", 0)?;
     operator.run("restore shop --as-of latest --dry-run", 0)?;
-    for directory in std::fs::read_dir(format!("{place}/_archive"))? {
+    for directory in std::fs::read_dir(format!("{destination}/_archive"))? {
         for file in std::fs::read_dir(directory?.path()).into_iter().flatten() {
             let path = file?.path();
             if path.to_string_lossy().ends_with("_shop.db.zst") {

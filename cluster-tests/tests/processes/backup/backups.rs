@@ -16,7 +16,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{printed, refused, run};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
 use parking_lot::Mutex;
-use quire_backup::{BackupReader, Place};
+use quire_backup::{BackupReader, StoragePath};
 use quire_client::ScheduleStatus;
 
 use crate::cli::import::{CLUSTER, integer, state};
@@ -41,7 +41,7 @@ async fn wait_for_success(cluster: &Cluster) -> Result<ScheduleStatus> {
 }
 
 /// Waits until the metrics of every member say whether a schedule fails.
-async fn wait_for_concern(cluster: &Cluster, fails: bool) -> Result<()> {
+async fn wait_for_alarm(cluster: &Cluster, fails: bool) -> Result<()> {
     let line = format!("quire_concerns{{kind=\"backups\"}} {}", u8::from(fails));
     for id in cluster.all() {
         let mut http = Http::plain(cluster.address(id));
@@ -105,7 +105,7 @@ async fn a_backup_under_load_restores_to_a_state_that_existed() -> Result<()> {
 
     let mut previous = 0;
     for id in cluster.all() {
-        let version = BackupReader::open(&Place::parse(&file(id)).await?, &Default::default())
+        let version = BackupReader::open(&StoragePath::parse(&file(id)).await?, &Default::default())
             .await?
             .header()
             .version;
@@ -126,7 +126,7 @@ fn length_at(bytes: &[u8], at: usize) -> Result<usize> {
 /// A backup of three frames is damaged in each of its parts, and is cut at several offsets. `zstd`
 /// would accept a cut between two frames. Each refusal says where the damage is.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_backup_is_refused_with_the_place_and_changes_nothing() -> Result<()> {
+async fn a_damaged_backup_is_refused_with_the_location_and_changes_nothing() -> Result<()> {
     let cluster = CLUSTER.get().await?;
     let mut raw = cluster.raw("hurt").await?;
     raw.run("CREATE TABLE t AS SELECT zeroblob(9000000) AS x").await?;
@@ -144,7 +144,7 @@ async fn a_damaged_backup_is_refused_with_the_place_and_changes_nothing() -> Res
     assert_eq!(third + length_at(&bytes, closing + 24)?, closing);
     let flipped = |at: usize| [&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat();
     let cut = |at: usize| (bytes[..at].to_vec(), format!("at its end, at byte {at}"));
-    for (damaged, place) in [
+    for (damaged, location) in [
         (flipped(0), "at byte 0".to_owned()),
         (flipped(first / 2), "in its header".to_owned()),
         (flipped(first), format!("bytes {first} to {second}, which hold the pages 1 to 1024")),
@@ -157,8 +157,8 @@ async fn a_damaged_backup_is_refused_with_the_place_and_changes_nothing() -> Res
         cut(size - 1),
     ] {
         fs::write(&bad, damaged)?;
-        refused(&cluster.quire(&["backup", "verify", &bad])?, &place)?;
-        refused(&cluster.quire(&["restore", "--replace", "hurt", &bad])?, &place)?;
+        refused(&cluster.quire(&["backup", "verify", &bad])?, &location)?;
+        refused(&cluster.quire(&["restore", "--replace", "hurt", &bad])?, &location)?;
     }
     assert_eq!(state(&cluster, "hurt").await?, before);
 

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::raw::{Raw, Said};
+use cluster_tests::raw::{Raw, RawResponse};
 use cluster_tests::{Cluster, Options, Shared, wait_for};
 use quire_client::params;
 use quire_client::wire::{Request, Response};
@@ -111,7 +111,7 @@ async fn the_answer_has_two_files_and_what_is_not_there_is_said() -> Result<()> 
     let mut raw = cluster.raw("files.db").await?;
     raw.run("CREATE TABLE t(a)").await?;
     match raw.ask(&Request::Dump { name: "files.db".into() }).await? {
-        Said::Message(Response::Files { files }) => {
+        RawResponse::Message(Response::Files { files }) => {
             let told: Vec<_> =
                 files.iter().map(|file| (file.name.to_string(), file.content.len())).collect();
             assert_eq!(told, [("files.db".to_owned(), 8192), ("files.db-wal".to_owned(), 0)]);
@@ -121,7 +121,7 @@ async fn the_answer_has_two_files_and_what_is_not_there_is_said() -> Result<()> 
     // A database that was opened but never written has no pages, so its dump is empty.
     let mut empty = cluster.raw("never-written").await?;
     match empty.ask(&Request::Dump { name: "never-written".into() }).await? {
-        Said::Message(Response::Files { files }) => assert!(files[0].content.is_empty()),
+        RawResponse::Message(Response::Files { files }) => assert!(files[0].content.is_empty()),
         other => anyhow::bail!("{other:?}"),
     }
     for name in ["absent", "", "../files.db", ":memory:", "files.db-wal"] {

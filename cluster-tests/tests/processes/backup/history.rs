@@ -500,21 +500,21 @@ async fn a_leader_that_began_with_a_snapshot_gets_the_entries_from_another_membe
 #[tokio::test(flavor = "multi_thread")]
 async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     let mut old = Cluster::start(1).await?;
-    let [place, key, other_key] = ["archive", "key", "other-key"].map(|name| old.scratch(name));
+    let [destination, key, other_key] = ["archive", "key", "other-key"].map(|name| old.scratch(name));
     let public = run(&old, &["backup", "keygen", &key])?;
     run(&old, &["backup", "keygen", &other_key])?;
     refused_at_last(&old.quire(&["backup", "encrypt", "age1wrong"])?, "begins with age1")?;
     run(&old, &["backup", "encrypt", &format!("{}\r", public.trim())])?;
     for name in ["shop", "books", "gone"] {
         run(&old, &["sql", name, TABLE])?;
-        run(&old, &["archive", "on", name, &place, "--keep", "7d"])?;
+        run(&old, &["archive", "on", name, &destination, "--keep", "7d"])?;
         run(&old, &["sql", name, "INSERT INTO t VALUES(1, randomblob(200000))"])?;
     }
     run(&old, &["database", "drop", "gone"])?;
     run(&old, &["archive", "off", "books"])?;
     run(&old, &["sql", "far", TABLE])?;
     run(&old, &["archive", "on", "far", &old.scratch("elsewhere")])?;
-    run(&old, &["backup", "schedule", "add", "shop", &place, "--every", "1h", "--keep", "1"])?;
+    run(&old, &["backup", "schedule", "add", "shop", &destination, "--every", "1h", "--keep", "1"])?;
     run(&old, &["user", "add", "ann", "--role", "shop=read"])?;
     let token = run(&old, &["user", "token", "ann"])?;
     let client = old.client()?;
@@ -528,13 +528,13 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     wait_until_archived(&mut http).await?;
     old.kill_all()?;
 
-    let root = Path::new(&place).join("_archive");
+    let root = Path::new(&destination).join("_archive");
     let mut files = Vec::new();
     for dir in file_names(&root)?
         .iter()
         .filter(|it| root.join(it).is_dir())
         .map(|it| root.join(it))
-        .chain([Path::new(&place).join("shop")])
+        .chain([Path::new(&destination).join("shop")])
     {
         files.extend(
             file_names(&dir)?.iter().filter(|it| !it.starts_with('.')).map(|it| dir.join(it)),
@@ -545,16 +545,16 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     }
     let environment = vec![("QUIRE_IDENTITY".to_owned(), key.clone())];
     let new = Cluster::start_with(Options { environment, ..Options::new(1) }).await?;
-    refused_at_last(&new.quire(&["archive", "verify", "shop", &place])?, "give --identity")?;
+    refused_at_last(&new.quire(&["archive", "verify", "shop", &destination])?, "give --identity")?;
     let mistaken = [("QUIRE_IDENTITY".to_owned(), fs::read_to_string(&key)?)];
-    for last in [place.as_str(), "--help"] {
+    for last in [destination.as_str(), "--help"] {
         let output = quire_with(&["archive", "verify", "shop", last], &mistaken)?;
         ensure!(!format!("{output:?}").contains("AGE-SECRET"), "{output:?}");
     }
-    run(&new, &["archive", "verify", "shop", &place, "--identity", &key])?;
-    run(&new, &["restore", "shop", &place, "--into", "nightly", "--identity", &key])?;
+    run(&new, &["archive", "verify", "shop", &destination, "--identity", &key])?;
+    run(&new, &["restore", "shop", &destination, "--into", "nightly", "--identity", &key])?;
     assert_eq!(state(&new, "nightly").await?.2, digest);
-    let all = ["restore", "--all", &place, "--as-of", "latest", "--identity"];
+    let all = ["restore", "--all", &destination, "--as-of", "latest", "--identity"];
     refused_at_last(&new.quire(&all[..5])?, "give its private key")?;
     refused_at_last(&new.quire(&[&all[..], &[&other_key]].concat())?, "for another key")?;
     let restored = new.quire(&[&all[..], &[&key]].concat())?;

@@ -99,11 +99,11 @@ async fn databases(cluster: &Cluster) -> Result<Vec<String>> {
 /// Starts a cluster that archives `shop` with these rows. Returns the destination too.
 async fn start_with_shop(options: Options, rows: &[i64]) -> Result<(Cluster, String)> {
     let cluster = Cluster::start_with(options).await?;
-    let place = cluster.scratch("place");
+    let destination = cluster.scratch("place");
     create(&cluster, "shop", []).await?;
-    run(&cluster, &format!("archive on shop {place}"))?;
+    run(&cluster, &format!("archive on shop {destination}"))?;
     insert(&cluster, "shop", rows.iter().copied()).await?;
-    Ok((cluster, place))
+    Ok((cluster, destination))
 }
 
 /// Starts the node again, and waits until its archives have all commits.
@@ -158,16 +158,16 @@ pub async fn settle_through(http: &mut Http, mut names: Vec<String>) -> Result<(
 
     // Each copy of the cluster has a file of its own.
     let is_listed = |archive: &Value, file: &Path| {
-        let facts: Value = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
-        let mut living = facts["databases"].as_array()?.clone();
+        let manifest: Value = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
+        let mut living = manifest["databases"].as_array()?.clone();
         living.retain(|it| it["until_ms"].is_null());
         let mut listed: Vec<&str> = living.iter().filter_map(|it| it["name"].as_str()).collect();
         listed.sort_unstable();
 
         let system = living.iter().find(|it| it["name"] == "_quire")?["id"].to_string();
         let has_settings =
-            archive["database"] != "_quire" || facts["archived"][system] == archive["version"];
-        Some(facts["cluster"] == id && listed == names && has_settings)
+            archive["database"] != "_quire" || manifest["archived"][system] == archive["version"];
+        Some(manifest["cluster"] == id && listed == names && has_settings)
     };
     let is_settled = |archive: &Value| {
         let root = Path::new(archive["destination"].as_str().unwrap_or_default()).join("_archive");
@@ -208,8 +208,8 @@ async fn moment() -> String {
 }
 
 /// Returns the files of the archives in a destination, ordered by directory and name.
-fn files(place: &str) -> Result<Vec<PathBuf>> {
-    let root = Path::new(place).join("_archive");
+fn files(destination: &str) -> Result<Vec<PathBuf>> {
+    let root = Path::new(destination).join("_archive");
     let mut files = Vec::new();
     for directory in file_names(&root)?.iter().map(|it| root.join(it)).filter(|it| it.is_dir()) {
         let names = file_names(&directory)?.into_iter().filter(|it| it.contains(".zst"));
@@ -219,8 +219,8 @@ fn files(place: &str) -> Result<Vec<PathBuf>> {
 }
 
 /// Removes the files that have `part` in their names.
-fn remove_files(place: &str, part: &str) -> Result<()> {
-    let mut all = files(place)?;
+fn remove_files(destination: &str, part: &str) -> Result<()> {
+    let mut all = files(destination)?;
     all.retain(|it| it.file_name().is_some_and(|name| name.to_string_lossy().contains(part)));
     ensure!(!all.is_empty(), "no file has `{part}`");
     Ok(all.iter().try_for_each(fs::remove_file)?)

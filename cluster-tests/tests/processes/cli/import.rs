@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{printed, warned};
 use cluster_tests::commands::{refused, refused_at_last, run};
-use cluster_tests::raw::Said;
+use cluster_tests::raw::RawResponse;
 use cluster_tests::{Cluster, Options, Shared, wait_for};
 use quire_client::ReadLevel;
 use rusqlite::Connection;
@@ -44,7 +44,7 @@ const ROWS: &str = "CREATE TABLE t(n, pad);
 const SUM: &str = "SELECT sum(n) FROM t";
 
 /// Checks that the node has answered with an error that contains `words`.
-pub fn failed(said: &Said, words: &str) -> Result<()> {
+pub fn failed(said: &RawResponse, words: &str) -> Result<()> {
     let has_words = said.failure().is_some_and(|(_, message)| message.contains(words));
     ensure!(has_words, "expected `{words}`: {said:?}");
     Ok(())

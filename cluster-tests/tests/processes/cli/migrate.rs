@@ -110,13 +110,13 @@ async fn the_names_of_other_tools_keep_their_order() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_down_file_without_its_up_file_is_refused() -> Result<()> {
     let (cluster, name) = (&*ONE_NODE.get().await?, "m_lone_down");
-    for (first, lone) in [
+    for (first, unpaired) in [
         ("1_a.sql", "2_down.sql"),
         ("V1__a.sql", "R__a.rollback.sql"),
         ("R__seed.sql", "R__seed_rollback.sql"),
     ] {
-        let dir = &folder(cluster, name, &[(first, FIRST), (lone, DOWN)])?;
-        let words = format!("{lone}: its name is that of a down file");
+        let dir = &folder(cluster, name, &[(first, FIRST), (unpaired, DOWN)])?;
+        let words = format!("{unpaired}: its name is that of a down file");
         refused(&cluster.quire(&["migrate", name, dir])?, &words)?;
     }
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::run;
-use cluster_tests::raw::Said;
+use cluster_tests::raw::RawResponse;
 use cluster_tests::{Cluster, PATIENCE};
 use quire_client::wire::{Request, Response};
 use quire_client::{BatchResult, BatchStatement, Database, DatabaseVersion};
@@ -65,7 +65,7 @@ async fn a_watch_has_limits() -> Result<()> {
     failed(&raw.ask(&watch).await?, "without a transaction")?;
     raw.run("ROLLBACK").await?;
     let said = raw.ask(&watch).await?;
-    ensure!(matches!(said, Said::Message(Response::WatchOk(same)) if same == seen), "{said:?}");
+    ensure!(matches!(said, RawResponse::Message(Response::WatchOk(same)) if same == seen), "{said:?}");
     run(&cluster, &["database", "drop", "watched"])?;
     failed(&raw.ask(&watch).await?, "was dropped")
 }

@@ -9,10 +9,10 @@ mod refused;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::raw::{INTERRUPT, Raw, Said, add_rows, exec_sql, query_sql};
+use cluster_tests::raw::{INTERRUPT, Raw, RawResponse, add_rows, exec_sql, query_sql};
 use cluster_tests::{Cluster, Options, Shared, wait_for};
 use quire_client::wire::sessions::SESSION_NO_TIME_LIMIT;
-use quire_client::wire::{End, Params, Request, Response};
+use quire_client::wire::{RowsEnd, Params, Request, Response};
 use quire_client::{Begin, Database, DriverError, Value};
 use tokio::task::JoinSet;
 
@@ -130,7 +130,7 @@ async fn a_second_begin_immediate_waits_its_turn() -> Result<()> {
     let before = Instant::now();
     first.run("COMMIT").await?;
     let (mut second, answer, begun) = waiting.await??;
-    ensure!(matches!(answer, Said::Message(Response::Result { .. })), "{answer:?}");
+    ensure!(matches!(answer, RawResponse::Message(Response::Result { .. })), "{answer:?}");
     ensure!(begun >= before, "it did not wait for the first to commit");
     assert_eq!(second.integer("SELECT count(*) FROM t").await?, 50);
     second.run("COMMIT").await?;
@@ -207,7 +207,7 @@ async fn an_idle_transaction_that_was_rolled_back_stays_ended() -> Result<()> {
     }
     let rows = other.query("SELECT a, count(*) FROM t GROUP BY a ORDER BY a").await?;
     let expected = vec![vec!["again".into(), 3.into()], vec!["other".into(), 3.into()]];
-    assert_eq!(rows, Said::Rows(expected, 1));
+    assert_eq!(rows, RawResponse::Rows(expected, 1));
     Ok(())
 }
 
@@ -429,7 +429,7 @@ async fn counters_belong_to_the_session() -> Result<()> {
     one.run("CREATE TABLE t(a INTEGER PRIMARY KEY)").await?;
     const COUNTERS: &str = "SELECT last_insert_rowid(), changes(), total_changes()";
     let counters =
-        |a: i64, b: i64, c: i64| Said::Rows(vec![[a, b, c].map(Value::Integer).to_vec()], 1);
+        |a: i64, b: i64, c: i64| RawResponse::Rows(vec![[a, b, c].map(Value::Integer).to_vec()], 1);
     assert_eq!(one.run("INSERT INTO t VALUES(10), (11), (12)").await?, (12, 3));
     assert_eq!(two.query(COUNTERS).await?, counters(0, 0, 0));
     assert_eq!(two.run("INSERT INTO t VALUES(20)").await?, (20, 1));
@@ -463,13 +463,13 @@ async fn requests_sent_ahead_are_answered_in_their_order() -> Result<()> {
     for row in 0..200 {
         let inserted = raw.answer().await?;
         ensure!(
-            matches!(inserted, Said::Message(Response::Result { last_insert_id, .. })
+            matches!(inserted, RawResponse::Message(Response::Result { last_insert_id, .. })
                 if last_insert_id == row),
             "{row}: {inserted:?}"
         );
         assert_eq!(raw.answer().await?.integer(), Some(row + 1));
         let leader = raw.answer().await?;
-        ensure!(matches!(leader, Said::Message(Response::Node { .. })), "{leader:?}");
+        ensure!(matches!(leader, RawResponse::Message(Response::Node { .. })), "{leader:?}");
     }
     Ok(())
 }
@@ -489,7 +489,7 @@ async fn a_large_result_is_streamed_to_a_slow_reader_while_writes_go_on() -> Res
     loop {
         let Response::Rows(body) = reader.response().await? else { anyhow::bail!("no rows") };
         parts += 1;
-        if add_rows(&body, &mut read)? == End::Done {
+        if add_rows(&body, &mut read)? == RowsEnd::Done {
             break;
         }
         // During these writes the reader's socket is full, so its SELECT is paused. The SELECT must
@@ -529,7 +529,7 @@ async fn databases_are_apart_and_do_not_wait_for_each_other() -> Result<()> {
 async fn prepare(raw: &mut Raw, sql: &str) -> Result<u32> {
     let request = Request::Prepare { database: 0, sql: sql.into(), tail: false };
     match raw.ask(&request).await? {
-        Said::Message(Response::Stmt { statement, .. }) => Ok(statement),
+        RawResponse::Message(Response::Stmt { statement, .. }) => Ok(statement),
         other => anyhow::bail!("{sql}: {other:?}"),
     }
 }
@@ -545,9 +545,9 @@ async fn prepared_statements_follow_the_schema() -> Result<()> {
     one.run("CREATE TABLE t(a); INSERT INTO t VALUES(1)").await?;
     let all = prepare(&mut one, "SELECT * FROM t").await?;
     let insert = prepare(&mut one, "INSERT INTO t VALUES(2)").await?;
-    assert_eq!(one.ask(&query_of(all)).await?, Said::Rows(vec![vec![1.into()]], 1));
+    assert_eq!(one.ask(&query_of(all)).await?, RawResponse::Rows(vec![vec![1.into()]], 1));
     two.run("ALTER TABLE t ADD COLUMN b DEFAULT 'new'").await?;
-    let wider = Said::Rows(vec![vec![1.into(), "new".into()]], 1);
+    let wider = RawResponse::Rows(vec![vec![1.into(), "new".into()]], 1);
     assert_eq!(one.ask(&query_of(all)).await?, wider);
     let exec = Request::Exec { database: 0, statement: insert, params: Params::new([]) };
     let refused = one.ask(&exec).await?.failure().context("one value for two columns")?;
@@ -555,7 +555,7 @@ async fn prepared_statements_follow_the_schema() -> Result<()> {
     two.run("DROP TABLE t").await?;
     assert_eq!(one.ask(&query_of(all)).await?.failure(), failure(1, "no such table: t"));
     two.run("CREATE TABLE t(a, b, c)").await?;
-    assert_eq!(one.ask(&query_of(all)).await?, Said::Rows(vec![], 1));
+    assert_eq!(one.ask(&query_of(all)).await?, RawResponse::Rows(vec![], 1));
     Ok(())
 }
 

@@ -276,7 +276,7 @@ fn salvage(dir: &str) -> Result<std::process::Output> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_node_serves_what_is_whole_and_the_rest_can_be_salvaged() -> Result<()> {
+async fn a_single_node_serves_what_is_whole_and_the_rest_can_be_salvaged() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let client = cluster.client()?;
     let shop = client.database("shop");

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use cluster_tests::raw::{Raw, Said};
+use cluster_tests::raw::{Raw, RawResponse};
 use cluster_tests::{Cluster, Options, wait_for};
 use quire_base::limits;
 
@@ -228,7 +228,7 @@ async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
     let said = raw.exec(&rows(1_000_000, 1_000, 1000)).await?;
     ensure!(matches!(said.failure(), Some((FULL, _))), "{said:?}");
     ensure!(raw.integer("SELECT count(*) FROM t").await? == i64::try_from(acknowledged)?);
-    ensure!(matches!(raw.query("SELECT sum(length(x)) FROM t").await?, Said::Rows(..)));
+    ensure!(matches!(raw.query("SELECT sum(length(x)) FROM t").await?, RawResponse::Rows(..)));
     for id in [1, 2, 3] {
         cluster.memory_bytes(id, "RssAnon").with_context(|| format!("node {id} has died"))?;
         ensure!(!cluster.log(id).contains("the Raft log cannot be written"));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{refused, run};
-use cluster_tests::raw::{Raw, Said};
+use cluster_tests::raw::{Raw, RawResponse};
 use cluster_tests::{Cluster, Options, free_address, leader_known_to, quire_on, wait_for};
 use quire_client::wire::{Request, Response};
 use quire_client::{Client, ReadLevel, Rows, Value};
@@ -79,13 +79,13 @@ async fn clients_are_told_the_addresses_that_are_theirs() -> Result<()> {
         let mut raw = Raw::connect(cluster.address(id)).await?;
         wait_for("the addresses to be listed", async || {
             let told = raw.ask(&Request::Cluster { format: 1 }).await?;
-            let Said::Message(Response::Nodes { nodes }) = &told else { anyhow::bail!("{told:?}") };
+            let RawResponse::Message(Response::Nodes { nodes }) = &told else { anyhow::bail!("{told:?}") };
             let listed: Vec<&str> = nodes.iter().filter_map(|node| node.address.as_str()).collect();
             Ok((listed == outside.each_ref().map(String::as_str)).then_some(()))
         })
         .await?;
         let told = raw.ask(&Request::Leader).await?;
-        let Said::Message(Response::Node { address, .. }) = &told else {
+        let RawResponse::Message(Response::Node { address, .. }) = &told else {
             anyhow::bail!("{told:?}")
         };
         ensure!(outside.iter().any(|at| address.as_str() == Some(at)), "{told:?}");
@@ -151,7 +151,7 @@ async fn refuses(raw: &mut Raw, request: Request, code: u64, text: &str) -> Resu
 
 async fn agrees(raw: &mut Raw, request: Request) -> Result<()> {
     let said = raw.ask(&request).await?;
-    assert_eq!(said, Said::Message(Response::Empty), "{request:?}");
+    assert_eq!(said, RawResponse::Message(Response::Empty), "{request:?}");
     Ok(())
 }
 
@@ -263,7 +263,7 @@ async fn members_are_added_and_given_roles_and_removed() -> Result<()> {
     agrees(&mut raw, Request::Assign { id: id(new), role: None }).await?;
     cluster.wait_for_roles("VVVV").await?;
     let mut at = Raw::connect(&address).await?;
-    let described = |weight| Said::Message(Response::Metadata { failure_domain: 7, weight });
+    let described = |weight| RawResponse::Message(Response::Metadata { failure_domain: 7, weight });
     assert_eq!(at.ask(&Request::Describe { format: 0 }).await?, described(3));
     agrees(&mut at, Request::Weight { weight: 5 }).await?;
     assert_eq!(at.ask(&Request::Describe { format: 0 }).await?, described(5));

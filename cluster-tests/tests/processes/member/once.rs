@@ -9,7 +9,7 @@ use std::task::{Context as TaskContext, Poll, ready};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::raw::{Raw, Said, exec_sql, query_sql};
+use cluster_tests::raw::{Raw, RawResponse, exec_sql, query_sql};
 use cluster_tests::{Cluster, Options, PATIENCE, Shared, wait_for};
 use quire_client::params;
 use quire_client::wire::{Params, Request, Response};
@@ -24,16 +24,16 @@ fn id(number: u8) -> Request {
 }
 
 /// Sends a request id and a statement together. Returns the answer to the statement.
-async fn once(raw: &mut Raw, number: u8, statement: Request) -> Result<Said> {
+async fn once(raw: &mut Raw, number: u8, statement: Request) -> Result<RawResponse> {
     raw.send(&[id(number), statement]).await?;
-    ensure!(raw.answer().await? == Said::Message(Response::Empty));
+    ensure!(raw.answer().await? == RawResponse::Message(Response::Empty));
     raw.answer().await
 }
 
 async fn counters(raw: &mut Raw) -> Result<String> {
     let sql = "SELECT last_insert_rowid() || ' ' || changes() || ' ' || total_changes()";
     match raw.query(sql).await? {
-        Said::Rows(rows, _) => match &rows[0][0] {
+        RawResponse::Rows(rows, _) => match &rows[0][0] {
             Value::Text(text) => Ok(text.to_string()),
             other => anyhow::bail!("{other:?}"),
         },
@@ -49,7 +49,7 @@ async fn statements_with_ids() -> Result<()> {
     raw.run("INSERT INTO t VALUES(10, 'x')").await?;
     let insert = exec_sql("INSERT INTO t(b) VALUES('y'), ('z')");
     let first = once(&mut raw, 1, insert.clone()).await?;
-    let told = Said::Message(Response::Result { last_insert_id: 12, rows_affected: 2 });
+    let told = RawResponse::Message(Response::Result { last_insert_id: 12, rows_affected: 2 });
     assert_eq!(first, told);
     assert_eq!(counters(&mut raw).await?, "12 2 3", "the bookkeeping is not counted");
     let mut other = cluster.raw("statements").await?;
@@ -58,7 +58,7 @@ async fn statements_with_ids() -> Result<()> {
     // The node also stores the rows of RETURNING, so a repeated request gets the same rows.
     let returning = query_sql("UPDATE t SET b = hex(randomblob(8)) RETURNING a, b");
     let rows = once(&mut raw, 2, returning.clone()).await?;
-    assert!(matches!(&rows, Said::Rows(rows, _) if rows.len() == 3), "{rows:?}");
+    assert!(matches!(&rows, RawResponse::Rows(rows, _) if rows.len() == 3), "{rows:?}");
     assert_eq!(once(&mut other, 2, returning).await?, rows);
     // A statement that calls `changes()` runs on a SQLite connection of the session's own, not on a
     // pooled one. The loop then creates a temporary table in each session, so that both sessions
@@ -66,7 +66,7 @@ async fn statements_with_ids() -> Result<()> {
     let own = exec_sql("INSERT INTO t(a) VALUES(100 + changes())");
     raw.run("UPDATE t SET b = 1 WHERE a = 10").await?;
     for raw in [&mut raw, &mut other] {
-        let told = Said::Message(Response::Result { last_insert_id: 101, rows_affected: 1 });
+        let told = RawResponse::Message(Response::Result { last_insert_id: 101, rows_affected: 1 });
         assert_eq!(once(raw, 3, own.clone()).await?, told);
         raw.run("CREATE TEMP TABLE mine(x)").await?;
     }
@@ -140,7 +140,7 @@ async fn a_refused_query_does_not_use_its_id() -> Result<()> {
         ensure!(said.failure().is_some(), "{query:?}: {said:?}");
         raw.run("INSERT INTO t VALUES(1); INSERT INTO t VALUES(2)").await?;
         let written = once(&mut raw, number, exec_sql("DELETE FROM t")).await?;
-        let Said::Message(Response::Result { rows_affected, .. }) = written else {
+        let RawResponse::Message(Response::Result { rows_affected, .. }) = written else {
             anyhow::bail!("{query:?}: {written:?}");
         };
         assert_eq!(rows_affected, 2, "{query:?}: another one had used its id");
@@ -159,17 +159,17 @@ async fn transactions_with_ids() -> Result<()> {
         once(&mut raw, number, exec_sql(begin)).await?;
         raw.run("INSERT INTO t(a) VALUES(NULL); ROLLBACK").await?;
         let begun = once(&mut raw, number, exec_sql(begin)).await?;
-        assert!(matches!(begun, Said::Message(Response::Result { .. })), "{begun:?}");
+        assert!(matches!(begun, RawResponse::Message(Response::Result { .. })), "{begun:?}");
         let (row, _) = raw.run("INSERT INTO t(a) VALUES(NULL)").await?;
         let outcome = Request::Outcome { database: 0, outcome: format!("row {row}").into() };
-        assert_eq!(raw.ask(&outcome).await?, Said::Message(Response::Empty));
+        assert_eq!(raw.ask(&outcome).await?, RawResponse::Message(Response::Empty));
         assert_eq!(raw.run("COMMIT").await?, (row, 1));
         assert_eq!(counters(&mut raw).await?, format!("{row} 1 {}", row * 2));
         let mut other = cluster.raw("transactions").await?;
         let before = once(&mut other, number, exec_sql(begin)).await?;
         let outcome = format!("row {row}").into();
         let told = Response::AlreadyExecuted { last_insert_id: row, rows_affected: 1, outcome };
-        assert_eq!(before, Said::Message(told));
+        assert_eq!(before, RawResponse::Message(told));
         // The repeated BEGIN has not opened a transaction.
         let said = other.exec("COMMIT").await?;
         assert!(said.failure().is_some_and(|(_, text)| text.contains("no transaction")));
@@ -204,7 +204,7 @@ async fn a_repeat_while_the_first_still_runs() -> Result<()> {
     }
     while let Some(said) = tasks.join_next().await {
         let told = Response::Result { last_insert_id: 1, rows_affected: 1 };
-        assert_eq!(said??, Said::Message(told));
+        assert_eq!(said??, RawResponse::Message(told));
     }
     assert_eq!(raw.integer("SELECT count(*) FROM t").await?, 1);
     Ok(())
@@ -219,16 +219,16 @@ async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Resul
     let insert = exec_sql("INSERT INTO t VALUES(1)");
     let again = Request::RequestId { database: 0, id: [1; 16], age_ms: 1 };
     raw.send(&[again, insert.clone()]).await?;
-    ensure!(raw.answer().await? == Said::Message(Response::Empty));
+    ensure!(raw.answer().await? == RawResponse::Message(Response::Empty));
     ensure!(raw.answer().await?.failure().is_none());
     // These answers are more than the node's table of requests may hold.
     let large = query_sql("INSERT INTO t VALUES(2) RETURNING zeroblob(65000)");
     for number in 0..600_u128 {
         let id = (number << 8 | 2).to_le_bytes();
         raw.send(&[Request::RequestId { database: 0, id, age_ms: 0 }, large.clone()]).await?;
-        ensure!(raw.answer().await? == Said::Message(Response::Empty));
+        ensure!(raw.answer().await? == RawResponse::Message(Response::Empty));
         let said = raw.answer().await?;
-        ensure!(matches!(said, Said::Rows(..)), "{number}: {said:?}");
+        ensure!(matches!(said, RawResponse::Rows(..)), "{number}: {said:?}");
     }
     assert_eq!(once(&mut late, 1, insert).await?.failure(), None);
     assert_eq!(raw.integer("SELECT count(*) FROM t WHERE a = 1").await?, 1);

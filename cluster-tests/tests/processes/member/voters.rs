@@ -144,11 +144,11 @@ async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     all_vote_again(&cluster, 3).await
 }
 
-/// Waits until node `silent` logs `why`, the reason why it does not vote. Fails if there is a
+/// Waits until node `nonvoting` logs `why`, the reason why it does not vote. Fails if there is a
 /// leader.
-async fn no_leader_but(cluster: &Cluster, silent: usize, why: &str) -> Result<()> {
+async fn no_leader_but(cluster: &Cluster, nonvoting: usize, why: &str) -> Result<()> {
     wait_for("the node to say why it is recovering, or a leader", async || {
-        let said = cluster.log(silent).contains(why);
+        let said = cluster.log(nonvoting).contains(why);
         Ok((said || cluster.leader().await.is_some()).then_some(()))
     })
     .await?;
@@ -156,14 +156,14 @@ async fn no_leader_but(cluster: &Cluster, silent: usize, why: &str) -> Result<()
     Ok(())
 }
 
-/// Waits until node `silent` has lost its vote, has caught up, and votes again. No row may be lost.
-async fn all_vote_again(cluster: &Cluster, silent: usize) -> Result<()> {
+/// Waits until node `nonvoting` has lost its vote, has caught up, and votes again. No row may be lost.
+async fn all_vote_again(cluster: &Cluster, nonvoting: usize) -> Result<()> {
     let client = patient(cluster)?;
     let rows = count(&client).await?;
     ensure!(rows > 0, "the acknowledged row is gone");
     wait_for("the node to be let in", async || {
         // A node with an empty directory joins like a new one.
-        let log = cluster.log(silent);
+        let log = cluster.log(nonvoting);
         let said = ["this node's vote was removed", "this node has joined the cluster"];
         Ok(said.iter().any(|text| log.contains(text)).then_some(()))
     })
@@ -250,14 +250,14 @@ async fn of_two_members_either_may_stop() -> Result<()> {
 /// A stand-by replaces a stopping voter only if the stand-by answers at that moment.
 #[tokio::test]
 #[ignore = "long"]
-async fn a_silent_stand_by_gets_no_vote() -> Result<()> {
+async fn an_unresponsive_stand_by_gets_no_vote() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
     create(&cluster.client()?).await?;
-    let silent = cluster.grow()?;
+    let nonvoting = cluster.grow()?;
     cluster.wait_for_roles("VVVS").await?;
     let leader = cluster.wait_for_leader().await?;
     let stopped = (1..=3).find(|of| *of != leader).context("a follower")?;
-    cluster.pause(silent)?;
+    cluster.pause(nonvoting)?;
     assert_eq!(cluster.stop(stopped)?, Some(0));
     wait_for("the three to vote as before", async || {
         Ok(cluster.roles().await.starts_with("VVV").then_some(()))
@@ -265,7 +265,7 @@ async fn a_silent_stand_by_gets_no_vote() -> Result<()> {
     .await?;
     insert(&patient(&cluster)?, 1).await?;
     // The resumed stand-by replaces the stopped member as a voter.
-    cluster.resume(silent)?;
+    cluster.resume(nonvoting)?;
     let roles: String = (1..=4).map(|of| if of == stopped { '-' } else { 'V' }).collect();
     cluster.wait_for_roles(&roles).await?;
     insert(&patient(&cluster)?, 2).await

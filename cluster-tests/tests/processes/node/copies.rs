@@ -249,7 +249,7 @@ async fn a_copied_cluster_starts_and_then_is_an_original() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copied_lone_node_starts() -> Result<()> {
+async fn a_copied_single_node_starts() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
     insert(&cluster, ROWS).await?;
     cluster.kill(1)?;

@@ -50,16 +50,16 @@ fn start_elsewhere(cluster: &mut Cluster) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_member_moves_freely_until_it_has_a_destination() -> Result<()> {
+async fn a_single_member_moves_freely_until_it_has_a_destination() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
-    let place = cluster.scratch("place");
+    let destination = cluster.scratch("place");
     insert(&cluster, ROWS).await?;
     for (on, off) in [
-        (format!("archive on shop {place}"), "archive off shop".to_owned()),
-        (format!("archive on t_* {place}"), "archive off --all".to_owned()),
+        (format!("archive on shop {destination}"), "archive off shop".to_owned()),
+        (format!("archive on t_* {destination}"), "archive off --all".to_owned()),
         (
-            format!("backup schedule add shop {place} --every 1h --keep 1"),
-            format!("backup schedule remove shop {place}"),
+            format!("backup schedule add shop {destination} --every 1h --keep 1"),
+            format!("backup schedule remove shop {destination}"),
         ),
     ] {
         // After a kill, only the log has the setting.
@@ -146,8 +146,8 @@ async fn a_copy_starts_behind_a_forwarded_port() -> Result<()> {
 }
 
 /// Returns the backups of `shop` below a destination.
-fn backups(place: &str) -> BTreeSet<PathBuf> {
-    let (mut found, mut dirs) = (BTreeSet::new(), vec![Path::new(place).to_owned()]);
+fn backups(destination: &str) -> BTreeSet<PathBuf> {
+    let (mut found, mut dirs) = (BTreeSet::new(), vec![Path::new(destination).to_owned()]);
     while let Some(dir) = dirs.pop() {
         // The cluster may remove a directory meanwhile.
         for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path()) {
@@ -165,14 +165,14 @@ fn backups(place: &str) -> BTreeSet<PathBuf> {
 /// Writes rows until each destination has `count` backups that `before` lacks.
 async fn wait_for_backups(
     cluster: &Cluster,
-    places: &[String],
+    destinations: &[String],
     before: &BTreeSet<PathBuf>,
     count: usize,
 ) -> Result<()> {
     wait_for("new backups", async || {
         insert(cluster, 1).await?;
-        let has_enough = |place: &String| backups(place).difference(before).count() >= count;
-        Ok(places.iter().all(has_enough).then_some(()))
+        let has_enough = |destination: &String| backups(destination).difference(before).count() >= count;
+        Ok(destinations.iter().all(has_enough).then_some(()))
     })
     .await
 }
@@ -195,25 +195,25 @@ async fn strict_health_says(cluster: &Cluster, is_held: bool) -> Result<()> {
 #[ignore = "long"]
 async fn copies_of_all_voters_delete_nothing_until_they_are_confirmed() -> Result<()> {
     let mut cluster = Cluster::start_with(Options { listed: true, ..Options::new(3) }).await?;
-    let places = ["archive", "backups"].map(|name| cluster.scratch(name));
+    let destinations = ["archive", "backups"].map(|name| cluster.scratch(name));
     insert(&cluster, 1).await?;
-    run(&cluster, &format!("archive on shop {} --keep 2s", places[0]))?;
-    run(&cluster, &format!("backup schedule add shop {} --every 1s --keep 1", places[1]))?;
-    wait_for_backups(&cluster, &places, &BTreeSet::new(), 1).await?;
+    run(&cluster, &format!("archive on shop {} --keep 2s", destinations[0]))?;
+    run(&cluster, &format!("backup schedule add shop {} --every 1s --keep 1", destinations[1]))?;
+    wait_for_backups(&cluster, &destinations, &BTreeSet::new(), 1).await?;
     cluster.kill_all()?;
-    let all = || places.iter().flat_map(|place| backups(place)).collect::<BTreeSet<_>>();
+    let all = || destinations.iter().flat_map(|destination| backups(destination)).collect::<BTreeSet<_>>();
     let of_production = all();
 
     (1..=3).try_for_each(|id| replace_by_copy(&cluster, id))?;
     (1..=3).try_for_each(|id| cluster.restart(id))?;
-    wait_for_backups(&cluster, &places, &of_production, 3).await?;
+    wait_for_backups(&cluster, &destinations, &of_production, 3).await?;
     strict_health_says(&cluster, true).await?;
 
     cluster.kill_all()?;
     fs::remove_dir_all(cluster.dir(3))?;
     (1..=3).try_for_each(|id| cluster.restart(id))?;
     cluster.transfer(Some(3)).await?;
-    wait_for_backups(&cluster, &places, &all(), 4).await?;
+    wait_for_backups(&cluster, &destinations, &all(), 4).await?;
     strict_health_says(&cluster, true).await?;
     assert!(all().is_superset(&of_production));
 
@@ -253,8 +253,8 @@ async fn a_copy_warns_only_while_it_has_a_destination() -> Result<()> {
     insert(&cluster, 1).await?;
     strict_health_says(&cluster, false).await?;
 
-    let place = cluster.scratch("place");
-    run(&cluster, &format!("backup schedule add shop {place} --every 1h --keep 1"))?;
+    let destination = cluster.scratch("place");
+    run(&cluster, &format!("backup schedule add shop {destination} --every 1h --keep 1"))?;
     strict_health_says(&cluster, true).await?;
     run(&cluster, "cluster confirm-copy")?;
     strict_health_says(&cluster, false).await

@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use cluster_tests::{Cluster, wait_for};
 use quire::internal::raft::connection::PeerConnection;
-use quire::internal::raft::frames::{Admission, Hello, PREAMBLE, kind};
+use quire::internal::raft::frames::{HelloAnswer, Hello, PREAMBLE, kind};
 use quire::internal::raft::messages::{PeerRefusal, PeerRequest, decode_request, encode_answer};
-use quire::internal::raft::promises::Promise;
+use quire::internal::raft::promises::HighWaterMark;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -25,9 +25,9 @@ async fn answer(mut stream: TcpStream, is_0_17: bool) -> Result<()> {
     stream.read_exact(&mut [0; PREAMBLE.len()]).await?;
     let mut peer = PeerConnection::new(Box::new(stream));
     let Hello { cluster, .. } = Hello::decode(peer.expect().await?.1)?;
-    let promise = Promise::default();
+    let high_water_mark = HighWaterMark::default();
     peer.send(
-        Admission::Admitted { cluster, node: 3, promise, lease_ms: 0, claim: Bytes::new() }
+        HelloAnswer::Admitted { cluster, node: 3, mark: high_water_mark, lease_ms: 0, claim: Bytes::new() }
             .encode(),
     )
     .await?;

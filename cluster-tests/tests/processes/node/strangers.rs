@@ -105,9 +105,9 @@ async fn of_two_listed_clusters_an_empty_node_takes_the_one_that_lists_it() -> R
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stranger_stops_no_member_unless_it_was_restored_from_their_cluster() -> Result<()> {
     let mut cluster = Cluster::start_with(Options { listed: true, ..Options::new(3) }).await?;
-    let place = cluster.scratch("place");
+    let destination = cluster.scratch("place");
     insert(&cluster, ROWS).await?;
-    run(&cluster, &["archive", "on", "--all", &place])?;
+    run(&cluster, &["archive", "on", "--all", &destination])?;
     cluster.kill_all()?;
 
     let stranger = Empty::found(cluster.address(3)).await?;
@@ -118,7 +118,7 @@ async fn a_stranger_stops_no_member_unless_it_was_restored_from_their_cluster() 
     ensure!(cluster.log(2).contains("belongs to another cluster: this node goes on"));
 
     cluster.kill_all()?;
-    stranger.run(&format!("restore --all {place} --as-of latest"))?;
+    stranger.run(&format!("restore --all {destination} --as-of latest"))?;
     cluster.restart(2)?;
     assert_eq!(exits(&mut cluster, 2, "recovered or restored from this one").await?, Some(2));
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
+use cluster_tests::raw::{Raw, RawResponse, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, Shared, file_names, free_ports, program, wait_for};
 use quire_client::Value;
 use quire_client::wire::{Params, Request, Response};
@@ -114,7 +114,7 @@ async fn a_frame_that_is_malformed_closes_its_connection_and_is_logged_once() ->
     log.has(&["WARN", "a frame of 671088", "more than the 67108864 allowed"], 1).await
 }
 
-fn is_too_long(said: &Said, words: &str) -> Result<()> {
+fn is_too_long(said: &RawResponse, words: &str) -> Result<()> {
     let is_right = said.failure().is_some_and(|(code, text)| code == 18 && text.contains(words));
     ensure!(is_right, "expected 18 and `{words}`: {said:?}");
     Ok(())
@@ -189,7 +189,7 @@ async fn a_large_request_may_follow_open_at_once() -> Result<()> {
     let mut raw = Raw::connect(cluster.address(leader)).await?;
     let text = "x".repeat(1 << 20);
     raw.send(&[open("behind"), query_sql(&format!("SELECT length('{text}')"))]).await?;
-    ensure!(matches!(raw.answer().await?, Said::Message(Response::Db { .. })));
+    ensure!(matches!(raw.answer().await?, RawResponse::Message(Response::Db { .. })));
     assert_eq!(raw.answer().await?.integer(), Some(1 << 20));
     Ok(())
 }
@@ -279,7 +279,7 @@ async fn a_client_that_stops_within_a_frame_is_forgotten_with_its_transaction() 
     let mut raw = Raw::connect(cluster.address(leader)).await?;
     raw.send_bytes(&[frame(1, 0, 0, &[0; 8]), vec![1, 0]].concat()).await?;
     raw.finish_sending().await?;
-    ensure!(matches!(raw.answer().await?, Said::Message(Response::Node { .. })));
+    ensure!(matches!(raw.answer().await?, RawResponse::Message(Response::Node { .. })));
     ensure!(raw.is_closed().await?);
     Ok(())
 }

@@ -7,9 +7,9 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use quire::internal::raft::connection::PeerConnection;
 use quire::internal::raft::frames::{
-    Channel, FrameBuilder, Hello, PREAMBLE, Standing, VERSION, kind,
+    Channel, FrameBuilder, Hello, PREAMBLE, ListedRole, VERSION, kind,
 };
-use quire::internal::tls::{Issued, Secret};
+use quire::internal::tls::{IssuedCert, Secret};
 use quire_client::{Dial, PlainDial, TlsDial};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 use rustls::pki_types::pem::PemObject;
@@ -20,13 +20,13 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use super::{Http, Secure, control, follower, logged, quire};
 
 /// Returns a dialer that says in its handshake that it is a peer.
-fn as_peer(authority: &str, identity: Option<&Issued>) -> Result<Arc<dyn Dial>> {
+fn as_peer(authority: &str, identity: Option<&IssuedCert>) -> Result<Arc<dyn Dial>> {
     announcing("quire-peer/1", authority, identity)
 }
 
 // The node uses the same provider: see docs/decisions/0039.
 #[allow(deprecated)]
-fn announcing(alpn: &str, authority: &str, identity: Option<&Issued>) -> Result<Arc<dyn Dial>> {
+fn announcing(alpn: &str, authority: &str, identity: Option<&IssuedCert>) -> Result<Arc<dyn Dial>> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authority.as_bytes()).flatten());
     let builder = rustls::ClientConfig::builder_with_provider(
@@ -36,7 +36,7 @@ fn announcing(alpn: &str, authority: &str, identity: Option<&Issued>) -> Result<
     .with_root_certificates(roots);
     let mut config = match identity {
         None => builder.with_no_client_auth(),
-        Some(Issued { certificate, key }) => builder.with_client_auth_cert(
+        Some(IssuedCert { certificate, key }) => builder.with_client_auth_cert(
             vec![CertificateDer::from_pem_slice(certificate.as_bytes())?],
             PrivateKeyDer::from_pem_slice(key.as_bytes())?,
         )?,
@@ -55,15 +55,15 @@ async fn greet(
 ) -> Result<bool> {
     let stored = std::fs::read_to_string(cluster.dir(1).join("node.toml"))?;
     let id = stored.lines().find_map(|line| line.strip_prefix("cluster = ")).context("an id")?;
-    let (id, standing) = (u64::from_str_radix(id.trim_matches('"'), 16)?, Standing::Unknown);
+    let (id, standing) = (u64::from_str_radix(id.trim_matches('"'), 16)?, ListedRole::Unknown);
     let hello = Hello {
         version: VERSION,
         cluster: id,
         from,
         to: 1,
         channel: channel as u8,
-        standing,
-        promise: Default::default(),
+        listed_role: standing,
+        mark: Default::default(),
     };
     let mut frame = FrameBuilder::new(kind, 0);
     frame.payload(&body.to_vec().into());
@@ -159,7 +159,7 @@ impl Authority {
     }
 
     /// Issues a certificate that ends in the year `until`. `name` is a host, or a user's URI.
-    fn issue(&self, name: &str, until: i32) -> Result<Issued> {
+    fn issue(&self, name: &str, until: i32) -> Result<IssuedCert> {
         let (mut params, key) =
             (CertificateParams::new(["127.0.0.1".to_owned()])?, KeyPair::generate()?);
         params.subject_alt_names.push(match name.contains(':') {
@@ -167,11 +167,11 @@ impl Authority {
             false => rcgen::SanType::DnsName(name.try_into()?),
         });
         params.not_after = date_time_ymd(until, 1, 1);
-        Ok(Issued { certificate: params.signed_by(&key, &self.0)?.pem(), key: key.serialize_pem() })
+        Ok(IssuedCert { certificate: params.signed_by(&key, &self.0)?.pem(), key: key.serialize_pem() })
     }
 }
 
-fn write(dir: &Path, id: usize, issued: &Issued) -> Result<()> {
+fn write(dir: &Path, id: usize, issued: &IssuedCert) -> Result<()> {
     std::fs::write(dir.join(format!("{id}.pem")), &issued.certificate)?;
     Ok(std::fs::write(dir.join(format!("{id}.key")), &issued.key)?)
 }
@@ -216,7 +216,7 @@ async fn a_running_cluster_changes_to_certificates_that_tell_members_apart() -> 
             Http::plain(cluster.address(id)).rows("shop", "INSERT INTO t VALUES(1)").await?;
         }
     }
-    let admits = async |from, issued: Issued| {
+    let admits = async |from, issued: IssuedCert| {
         greet(&cluster, &*as_peer(&ca, Some(&issued))?, from, PING).await
     };
     let swapped = async || Ok((!admits(2, authority.issue("db3", 2100)?).await?).then_some(()));
@@ -245,7 +245,7 @@ async fn a_running_cluster_changes_to_certificates_that_tell_members_apart() -> 
         ("quire:user/unknown", 2100, &authority, false),
         ("db2", 2100, &authority, false),
     ] {
-        let Issued { certificate, key } = signer.issue(name, until)?;
+        let IssuedCert { certificate, key } = signer.issue(name, until)?;
         let mut http = Http::plain(cluster.address(cluster.wait_for_leader().await?));
         http.dial =
             Arc::new(TlsDial::new(ca.as_bytes(), Some((certificate.as_bytes(), key.as_bytes())))?);

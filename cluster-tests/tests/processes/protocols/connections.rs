@@ -7,14 +7,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::BytesMut;
 use cluster_tests::chaos::hostile;
-use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
+use cluster_tests::raw::{Raw, RawResponse, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, wait_for};
 use quire::internal::raft::connection::PeerConnection;
-use quire::internal::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
+use quire::internal::raft::frames::{Channel, Hello, PREAMBLE, ListedRole, VERSION};
 use quire::internal::raft::messages::{
-    PeerRequest, Question, decode_answer, decode_request, encode_request,
+    PeerRequest, PeerQuestion, decode_answer, decode_request, encode_request,
 };
-use quire::internal::raft::promises::Promise;
+use quire::internal::raft::promises::HighWaterMark;
 use quire_client::DriverError;
 use quire_client::wire::{Handshake, Params, Request, Response};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
@@ -53,7 +53,7 @@ async fn client(address: String) -> Result<Raw> {
     ensure!(raw.ask(&sql(true, "SELECT count(*) FROM t")).await?.integer() == Some(1));
     let prepare = Request::Prepare { database: 0, sql: "SELECT n FROM t".into(), tail: false };
     let prepared = raw.ask(&prepare).await?;
-    ensure!(matches!(prepared, Said::Message(Response::Stmt { .. })), "{prepared:?}");
+    ensure!(matches!(prepared, RawResponse::Message(Response::Stmt { .. })), "{prepared:?}");
     Ok(raw)
 }
 
@@ -170,7 +170,7 @@ async fn idle_connections_are_cheap_and_closed_ones_leave_nothing() -> Result<()
 }
 
 /// Opens a database on a new connection. Returns the answer and the open connection.
-async fn leak(address: &str) -> Result<(Raw, Said)> {
+async fn leak(address: &str) -> Result<(Raw, RawResponse)> {
     let mut raw = Raw::connect(address).await?;
     let said = raw.ask(&open("leaked")).await?;
     Ok((raw, said))
@@ -189,7 +189,7 @@ fn answers_an_operator(cluster: &Cluster, id: usize) -> Result<()> {
 #[tokio::test]
 async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
     const LEAKED: usize = 1100;
-    const PLACES: usize = 768;
+    const SLOTS: usize = 768;
     raise_file_limit()?;
     let mut cluster = Cluster::start(1).await?;
     let address = cluster.address(1).to_owned();
@@ -197,8 +197,8 @@ async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
     let mut leaked = Vec::new();
     for count in 0..LEAKED {
         let (mut raw, said) = leak(&address).await?;
-        if count < PLACES {
-            ensure!(matches!(said, Said::Message(Response::Db { .. })), "{count}: {said:?}");
+        if count < SLOTS {
+            ensure!(matches!(said, RawResponse::Message(Response::Db { .. })), "{count}: {said:?}");
         } else {
             let (code, text) = said.failure().with_context(|| format!("{count} was let in"))?;
             ensure!(code == 14 && text.contains("limits.connections_per_address"), "{text}");
@@ -215,7 +215,7 @@ async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
     ensure!(matches!(refused, Err(DriverError::Sqlite { code: 14, .. })), "{refused:?}");
     let mut other = Raw::connect_from(Ipv4Addr::new(127, 0, 0, 2), &address).await?;
     let opened = other.ask(&open("other")).await?;
-    ensure!(matches!(opened, Said::Message(Response::Db { .. })), "{opened:?}");
+    ensure!(matches!(opened, RawResponse::Message(Response::Db { .. })), "{opened:?}");
     other.run("CREATE TABLE t(n); INSERT INTO t VALUES (1)").await?;
     let new = cluster.grow()?;
     cluster.wait_for_roles("VS").await?;
@@ -231,12 +231,12 @@ async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
 
 /// Connects with the members' protocol, as a node that is in no cluster yet. Only exchanges the
 /// greetings (`Hello`), and sends no request.
-async fn stranger(address: &str, promise: Promise) -> Result<PeerConnection> {
+async fn stranger(address: &str, high_water_mark: HighWaterMark) -> Result<PeerConnection> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(&PREAMBLE).await?;
     let mut connection = PeerConnection::new(Box::new(stream));
-    let (channel, standing) = (Channel::Requests as u8, Standing::Unknown);
-    let hello = Hello { version: VERSION, cluster: 0, from: 99, to: 0, channel, standing, promise };
+    let (channel, standing) = (Channel::Requests as u8, ListedRole::Unknown);
+    let hello = Hello { version: VERSION, cluster: 0, from: 99, to: 0, channel, listed_role: standing, mark: high_water_mark };
     connection.send(hello.encode()).await?;
     connection.expect().await?;
     Ok(connection)
@@ -248,16 +248,16 @@ async fn stranger(address: &str, promise: Promise) -> Result<PeerConnection> {
 #[tokio::test]
 async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     let cluster = Cluster::start(1).await?;
-    let call = async |question: Question, body: &'static [u8]| {
-        let promise = Promise { term: u64::MAX, entries: u64::MAX };
-        let mut connection = stranger(cluster.address(1), promise).await?;
+    let call = async |question: PeerQuestion, body: &'static [u8]| {
+        let high_water_mark = HighWaterMark { term: u64::MAX, entries: u64::MAX };
+        let mut connection = stranger(cluster.address(1), high_water_mark).await?;
         connection.send(encode_request(0, &PeerRequest::of(question, body.into()))).await?;
         anyhow::Ok(decode_answer(connection.expect().await?.1)?.1?)
     };
     // The first byte (2) says that the node is in a cluster. The next eight bytes are the cluster's
     // id, which the node replaces with 0 for a caller that is no member.
-    assert_eq!(call(Question::Found, &[0; 17]).await?[..9], [2, 0, 0, 0, 0, 0, 0, 0, 0]);
-    for question in [Question::Describe, Question::ReadIndex] {
+    assert_eq!(call(PeerQuestion::Found, &[0; 17]).await?[..9], [2, 0, 0, 0, 0, 0, 0, 0, 0]);
+    for question in [PeerQuestion::Describe, PeerQuestion::ReadIndex] {
         ensure!(call(question, b"").await.is_err(), "{question:?} was answered");
     }
     cluster.raw("shop").await?.run("CREATE TABLE t(n)").await?;
@@ -276,7 +276,7 @@ async fn a_stranger_gets_no_vote() -> Result<()> {
     let (most, id) = (u64::MAX.to_le_bytes(), 99u64.to_le_bytes());
     let body = [&id[..], &[1], &most, &id, &[0], &[1], &id, &id, &[1]].concat();
     let (_, vote) = decode_request(body.into())?;
-    let mut connection = stranger(cluster.address(1), Promise::default()).await?;
+    let mut connection = stranger(cluster.address(1), HighWaterMark::default()).await?;
     connection.send(encode_request(0, &vote)).await?;
     let answer = connection.expect().await;
     cluster.kill(1)?;
@@ -312,7 +312,7 @@ async fn unread_dumps_shut_out_no_operator() -> Result<()> {
 
 /// If they stayed open, the node would have no file descriptor left for its log.
 #[tokio::test]
-async fn silent_connections_are_closed() -> Result<()> {
+async fn idle_connections_are_closed() -> Result<()> {
     const CLIENTS: usize = 8;
     const SPARE: usize = quire_base::limits::SOCKETS_SPARE;
     raise_file_limit()?;
@@ -333,9 +333,9 @@ async fn silent_connections_are_closed() -> Result<()> {
     let lines = cluster.log(1).lines().filter(|line| line.contains("timeouts.frame")).count();
     ensure!((1..=3).contains(&lines), "{lines} lines in the log");
 
-    let mut silent = Vec::new();
+    let mut idle_peers = Vec::new();
     for _ in 0..2 * SPARE {
-        silent.push(stranger(address, Promise::default()).await?);
+        idle_peers.push(stranger(address, HighWaterMark::default()).await?);
     }
     answers_an_operator(&cluster, 1)?;
     wait_for("the bound on all sockets", async || {
@@ -343,7 +343,7 @@ async fn silent_connections_are_closed() -> Result<()> {
     })
     .await?;
     cluster.raw("main").await?.run("CREATE TABLE t(n)").await?;
-    drop(silent);
+    drop(idle_peers);
     wait_for("all to be closed", async || Ok((open_files(&cluster)? <= files + 16).then_some(())))
         .await
 }
@@ -442,7 +442,7 @@ async fn an_operator_sees_who_is_in_the_way_and_ends_it() -> Result<()> {
     println!("{said}");
     ensure!(said.contains("its transaction was rolled back"), "{said}");
     let written = waiting.answer().await?;
-    ensure!(matches!(written, Said::Message(Response::Result { .. })), "{written:?}");
+    ensure!(matches!(written, RawResponse::Message(Response::Result { .. })), "{written:?}");
     let ended = "the transaction was rolled back because an operator ended it";
     let refused = Some((10753, format!("{ended}: send ROLLBACK first")));
     assert_eq!(holder.exec("INSERT INTO t VALUES('late')").await?.failure(), refused);
@@ -482,7 +482,7 @@ async fn an_operator_ends_a_statement() -> Result<()> {
                 loop {
                     match raw.response().await? {
                         Response::Rows(_) => {}
-                        other => return anyhow::Ok((raw, Said::Message(other))),
+                        other => return anyhow::Ok((raw, RawResponse::Message(other))),
                     }
                 }
             });

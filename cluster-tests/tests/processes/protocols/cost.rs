@@ -31,7 +31,7 @@ fn processor_time(pid: u32) -> Result<f64> {
 }
 
 #[derive(Clone, Copy)]
-enum Door {
+enum Protocol {
     Binary,
     /// A pipeline that closes its stream.
     Http,
@@ -48,15 +48,15 @@ async fn send(
     secure: &Secure,
     leader: usize,
     dial: Arc<dyn Dial>,
-    door: Door,
+    protocol: Protocol,
     sql: &str,
 ) -> Result<()> {
     let mut http = secure.http(leader, &secure.admin)?;
     http.dial = dial.clone();
     let statement = json!({ "sql": sql, "args": [{ "type": "integer", "value": "1" }] });
     let execute = json!({ "type": "execute", "stream_id": 1, "stmt": statement });
-    match door {
-        Door::Binary => {
+    match protocol {
+        Protocol::Binary => {
             let token = Some(secure.admin.clone());
             let options = quire_client::Options { dial, token, ..Default::default() };
             let shop = Client::new([secure.cluster.address(leader)], options)?.database("shop");
@@ -64,9 +64,9 @@ async fn send(
                 shop.query(sql, (1,)).await?;
             }
         }
-        Door::Http | Door::HttpStream => {
+        Protocol::Http | Protocol::HttpStream => {
             let mut body = json!({ "requests": [execute] });
-            if let Door::Http = door {
+            if let Protocol::Http = protocol {
                 body = json!({ "requests": [execute, { "type": "close" }] });
             }
             for _ in 0..REQUESTS {
@@ -75,12 +75,12 @@ async fn send(
                 body["baton"] = answer["baton"].take();
             }
         }
-        Door::Socket | Door::SocketStream => {
+        Protocol::Socket | Protocol::SocketStream => {
             let mut socket = Socket::open(&http, "shop", Some(&secure.admin)).await?;
             let [open, close] =
                 ["open_stream", "close_stream"].map(|kind| json!({ "type": kind, "stream_id": 1 }));
             let mut requests = vec![open, execute, close];
-            if let Door::SocketStream = door {
+            if let Protocol::SocketStream = protocol {
                 requests = vec![requests.swap_remove(1)];
                 socket.open_stream(1).await?;
             }
@@ -124,13 +124,13 @@ async fn manual_processor_time_of_a_request() -> Result<()> {
         let mut rounds = Vec::new();
         for _ in 0..ROUNDS {
             let mut times = Vec::new();
-            let plain = [(Door::Binary, false), (Door::Binary, true), (Door::Http, false)];
-            let others = [Door::Http, Door::Socket, Door::HttpStream, Door::SocketStream];
-            for (door, is_tls) in plain.into_iter().chain(others.map(|door| (door, true))) {
+            let plain = [(Protocol::Binary, false), (Protocol::Binary, true), (Protocol::Http, false)];
+            let others = [Protocol::Http, Protocol::Socket, Protocol::HttpStream, Protocol::SocketStream];
+            for (protocol, is_tls) in plain.into_iter().chain(others.map(|protocol| (protocol, true))) {
                 let dial = if is_tls { secure.tls()? } else { Arc::new(PlainDial) };
                 let before = processor_time(pid)?;
                 futures::future::try_join_all(
-                    (0..CLIENTS).map(|_| send(&secure, leader, dial.clone(), door, sql)),
+                    (0..CLIENTS).map(|_| send(&secure, leader, dial.clone(), protocol, sql)),
                 )
                 .await?;
                 times.push((processor_time(pid)? - before) / (REQUESTS * CLIENTS) as f64);

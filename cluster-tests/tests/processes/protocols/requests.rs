@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::raw::{INTERRUPT, Raw, Said, add_rows, exec_sql, open, query_sql};
+use cluster_tests::raw::{INTERRUPT, Raw, RawResponse, add_rows, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, Shared};
-use quire_client::wire::{BatchItem, End, Handshake, Params, Request, Response, Value};
+use quire_client::wire::{BatchItem, RowsEnd, Handshake, Params, Request, Response, Value};
 
 static CLUSTER: Shared = Shared::new(|| Options::new(3));
 
@@ -17,7 +17,7 @@ fn prepare(sql: &str, tail: bool) -> Request {
 
 async fn prepared(raw: &mut Raw, sql: &str) -> Result<u32> {
     match raw.ask(&prepare(sql, false)).await? {
-        Said::Message(Response::Stmt { statement, .. }) => Ok(statement),
+        RawResponse::Message(Response::Stmt { statement, .. }) => Ok(statement),
         other => anyhow::bail!("{sql}: {other:?}"),
     }
 }
@@ -64,7 +64,7 @@ async fn a_database_id_that_is_not_the_connections_is_refused() -> Result<()> {
         }
         // Interrupt accepts any database id when no statement is running.
         let interrupt = Request::Interrupt { database: wide };
-        assert_eq!(raw.ask(&interrupt).await?, Said::Message(Response::Empty));
+        assert_eq!(raw.ask(&interrupt).await?, RawResponse::Message(Response::Empty));
     }
     assert_eq!(raw.integer("SELECT count(*) FROM t").await?, 0);
     assert_eq!(prepared(&mut raw, "SELECT 1").await?, 1, "the first statement is still there");
@@ -85,7 +85,7 @@ async fn statements_belong_to_their_connection() -> Result<()> {
             assert_eq!(two.ask(&request).await?.failure(), none(NO_STATEMENT), "{request:?}");
         }
     }
-    assert_eq!(one.ask(&finalize(1)).await?, Said::Message(Response::Empty));
+    assert_eq!(one.ask(&finalize(1)).await?, RawResponse::Message(Response::Empty));
     for request in [exec(1), query(1), finalize(1), exec(3), exec(u32::MAX)] {
         assert_eq!(one.ask(&request).await?.failure(), none(NO_STATEMENT), "{request:?}");
     }
@@ -117,7 +117,7 @@ async fn without_a_database_each_request_says_so_and_a_follower_says_who_it_is_n
         assert_eq!(failure, Some((10250, "not leader".to_owned())), "{request:?}");
     }
     assert_eq!(raw.ask(&finalize(0)).await?.failure(), none(NO_DATABASE));
-    ensure!(matches!(raw.ask(&Request::Leader).await?, Said::Message(Response::Node { .. })));
+    ensure!(matches!(raw.ask(&Request::Leader).await?, RawResponse::Message(Response::Node { .. })));
     Ok(())
 }
 
@@ -136,7 +136,7 @@ async fn the_texts_of_prepared_statements_have_a_bound() -> Result<()> {
     // A refused statement changes nothing. A finalized one frees its memory.
     assert_eq!(raw.ask(&query(1)).await?.integer(), Some(15 << 20));
     assert_eq!(prepared(&mut raw, "SELECT 3").await?, 2);
-    assert_eq!(raw.ask(&finalize(0)).await?, Said::Message(Response::Empty));
+    assert_eq!(raw.ask(&finalize(0)).await?, RawResponse::Message(Response::Empty));
     assert_eq!(prepared(&mut raw, &long).await?, 0);
     assert_eq!(raw.ask(&query(2)).await?.integer(), Some(3));
     Ok(())
@@ -154,7 +154,7 @@ async fn the_tail_of_a_text_is_counted_in_its_bytes() -> Result<()> {
         ("SELECT 1;;;", ";;"),
     ] {
         match raw.ask(&prepare(sql, true)).await? {
-            Said::Message(Response::Stmt { tail: Some(tail), .. }) => {
+            RawResponse::Message(Response::Stmt { tail: Some(tail), .. }) => {
                 assert_eq!(&sql[usize::try_from(tail)?..], rest, "{sql}");
             }
             other => anyhow::bail!("{sql}: {other:?}"),
@@ -192,7 +192,7 @@ async fn texts_are_bytes_and_statements_are_utf8() -> Result<()> {
     let odd = Value::Text(b"\xFF\xFE"[..].into());
     let params = Params::new([odd.as_ref()]);
     let request = Request::QuerySql { database: 0, sql: "SELECT ?, hex(?1)".into(), params };
-    let Said::Rows(rows, _) = raw.ask(&request).await? else { anyhow::bail!("no rows") };
+    let RawResponse::Rows(rows, _) = raw.ask(&request).await? else { anyhow::bail!("no rows") };
     assert_eq!(rows, [[odd, Value::from("FFFE")]]);
     Ok(())
 }
@@ -209,12 +209,12 @@ async fn an_interrupt_means_the_request_right_before_it() -> Result<()> {
                 SELECT count(*) FROM n";
     raw.send(&[query_sql(slow), query_sql(endless), INTERRUPT, query_sql("SELECT 7")]).await?;
     assert_eq!(raw.answer().await?.integer(), Some(300_000));
-    assert_eq!(raw.answer().await?, Said::Message(Response::Empty), "one for both");
+    assert_eq!(raw.answer().await?, RawResponse::Message(Response::Empty), "one for both");
     assert_eq!(raw.answer().await?.integer(), Some(7));
     // When no query runs, each Interrupt gets its own Empty answer.
     raw.send(&[INTERRUPT, INTERRUPT, query_sql("SELECT 8")]).await?;
-    assert_eq!(raw.answer().await?, Said::Message(Response::Empty));
-    assert_eq!(raw.answer().await?, Said::Message(Response::Empty));
+    assert_eq!(raw.answer().await?, RawResponse::Message(Response::Empty));
+    assert_eq!(raw.answer().await?, RawResponse::Message(Response::Empty));
     assert_eq!(raw.answer().await?.integer(), Some(8));
     Ok(())
 }
@@ -305,7 +305,7 @@ async fn leadership_that_comes_back_finds_an_empty_connection() -> Result<()> {
         cluster_tests::wait_for("the leadership to move", async || {
             let request = Request::Transfer { id: u64::try_from(to)? };
             let said = Raw::connect(cluster.address(at)).await?.ask(&request).await?;
-            Ok((said == Said::Message(Response::Empty)).then_some(()))
+            Ok((said == RawResponse::Message(Response::Empty)).then_some(()))
         })
         .await?;
     }
@@ -314,7 +314,7 @@ async fn leadership_that_comes_back_finds_an_empty_connection() -> Result<()> {
         assert_eq!(raw.ask(&request).await?.failure(), none(NO_DATABASE), "{request:?}");
     }
     let open = Request::Open { name: "regained".into(), flags: 0, vfs: "".into() };
-    assert_eq!(raw.ask(&open).await?, Said::Message(Response::Db { id: 0 }));
+    assert_eq!(raw.ask(&open).await?, RawResponse::Message(Response::Db { id: 0 }));
     assert_eq!(raw.ask(&exec(0)).await?.failure(), none(NO_STATEMENT));
     assert_eq!(prepared(&mut raw, "SELECT count(*) FROM t").await?, 0);
     assert_eq!(raw.ask(&query(0)).await?.integer(), Some(0), "the transaction was rolled back");
@@ -333,9 +333,9 @@ async fn open_is_answered_where_the_client_was_sent_a_moment_ago() -> Result<()>
     let mut sent = Raw::connect(cluster.address(leader)).await?;
     let told = sent.ask(&Request::Leader).await?;
     let address = cluster.address(leader).into();
-    assert_eq!(told, Said::Message(Response::Node { id: u64::try_from(leader)?, address }));
+    assert_eq!(told, RawResponse::Message(Response::Node { id: u64::try_from(leader)?, address }));
     cluster.transfer(None).await?;
-    assert_eq!(sent.ask(&open("sent")).await?, Said::Message(Response::Db { id: 0 }));
+    assert_eq!(sent.ask(&open("sent")).await?, RawResponse::Message(Response::Db { id: 0 }));
     let not_leader = Some((10250, "not leader".to_owned()));
     assert_eq!(sent.exec("CREATE TABLE t(a)").await?.failure(), not_leader);
     let mut other = Raw::connect(cluster.address(leader)).await?;
@@ -371,8 +371,8 @@ async fn formats_that_are_not_known_are_refused_everywhere() -> Result<()> {
             assert_eq!(failure, Some((15, "bad format version".to_owned())));
         }
         for weight in [u64::MAX, 0] {
-            assert_eq!(raw.ask(&Request::Weight { weight }).await?, Said::Message(Response::Empty));
-            let Said::Message(Response::Metadata { weight: kept, .. }) =
+            assert_eq!(raw.ask(&Request::Weight { weight }).await?, RawResponse::Message(Response::Empty));
+            let RawResponse::Message(Response::Metadata { weight: kept, .. }) =
                 raw.ask(&Request::Describe { format: 0 }).await?
             else {
                 anyhow::bail!("no metadata")
@@ -394,7 +394,7 @@ async fn the_older_handshake_is_served() -> Result<()> {
     let frame = raw.frame().await?.context("an answer")?;
     ensure!(frame.header.kind == 1 && frame.body.starts_with(cluster.address(leader).as_bytes()));
     let open = Request::Open { name: "legacy".into(), flags: 0, vfs: "".into() };
-    ensure!(matches!(raw.ask(&open).await?, Said::Message(Response::Db { id: 0 })));
+    ensure!(matches!(raw.ask(&open).await?, RawResponse::Message(Response::Db { id: 0 })));
     assert_eq!(raw.integer("SELECT 4").await?, 4);
     Ok(())
 }
@@ -433,13 +433,13 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     cluster.resume(leader)?;
     match late.answer().await? {
         // The query has overtaken the write, and a quorum had confirmed its BEGIN.
-        Said::Rows(rows, _) => assert_eq!(rows.len(), 20_000),
+        RawResponse::Rows(rows, _) => assert_eq!(rows.len(), 20_000),
         said => assert_eq!(said.failure(), Some((10250, "not leader".to_owned()))),
     }
     loop {
         let Some(frame) = early.frame().await? else { break };
         match Response::decode(&frame)? {
-            Response::Rows(body) if add_rows(&body, &mut Vec::new())? == End::Done => break,
+            Response::Rows(body) if add_rows(&body, &mut Vec::new())? == RowsEnd::Done => break,
             Response::Rows(_) => {}
             Response::Failure { code, message } => {
                 assert_eq!((code, message.to_string()), (10250, "not leader".to_owned()));
@@ -478,7 +478,7 @@ async fn a_deposed_leader_answers_no_read_that_lacks_an_acknowledged_write() -> 
 
     for reader in &mut readers {
         reader.answer().await?;
-        if let Said::Rows(rows, _) = reader.answer().await? {
+        if let RawResponse::Rows(rows, _) = reader.answer().await? {
             assert_eq!(rows, [[Value::Integer(0)]]);
         }
     }
@@ -504,13 +504,13 @@ async fn a_batch_is_a_part_of_the_open_transaction() -> Result<()> {
     let insert = ("INSERT INTO t(b) VALUES(1), (2)", None);
     let create = ("CREATE TABLE t(a INTEGER PRIMARY KEY, b)", None);
     let said = raw.ask(&batch(&[create, insert, ("DELETE FROM t WHERE b = 2", Some(1))])).await?;
-    assert!(matches!(&said, Said::Rows(told, _) if *told == rows(&[[0, 0], [2, 2], [2, 1]])));
+    assert!(matches!(&said, RawResponse::Rows(told, _) if *told == rows(&[[0, 0], [2, 2], [2, 1]])));
     let counters = "SELECT last_insert_rowid() * 10 + changes()";
     assert_eq!(raw.integer(counters).await?, 21);
     for (end, kept) in [("ROLLBACK", 1), ("COMMIT", 4)] {
         raw.run("BEGIN").await?;
         raw.run("INSERT INTO t(b) VALUES(3)").await?;
-        ensure!(matches!(raw.ask(&batch(&[insert])).await?, Said::Rows(..)));
+        ensure!(matches!(raw.ask(&batch(&[insert])).await?, RawResponse::Rows(..)));
         for (wrong, code) in [
             (("DELETE FROM t WHERE b = 9", Some(1)), 1102),
             (("INSERT INTO nothing VALUES(1)", None), 1),
@@ -526,7 +526,7 @@ async fn a_batch_is_a_part_of_the_open_transaction() -> Result<()> {
     }
     // A batch is also one transaction on a connection with a temporary table.
     raw.run("CREATE TEMP TABLE mine(a)").await?;
-    ensure!(matches!(raw.ask(&batch(&[insert, insert])).await?, Said::Rows(..)));
+    ensure!(matches!(raw.ask(&batch(&[insert, insert])).await?, RawResponse::Rows(..)));
     assert_eq!(raw.integer("SELECT count(*) FROM t").await?, 8);
     ensure!(raw.ask(&batch(&[])).await?.failure().is_some());
     Ok(())

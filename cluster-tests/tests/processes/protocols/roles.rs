@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine as _;
-use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
+use cluster_tests::raw::{Raw, RawResponse, exec_sql, open, query_sql};
 use cluster_tests::{Options, wait_for};
 use quire_client::wire::{
     CatalogAction, DatabaseVersion, ImportAction, Params, Request, Response, ScheduleAction, code,
@@ -136,7 +136,7 @@ impl Callers {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Door {
+enum Protocol {
     Query,
     Pipeline,
     Cursor,
@@ -148,7 +148,7 @@ enum Door {
 /// Returns true if `sql` succeeded, and false if it was refused for lack of a role.
 async fn run_sql(
     secure: &Secure,
-    door: Door,
+    protocol: Protocol,
     (who, token): (Who, &str),
     sql: &str,
 ) -> Result<bool> {
@@ -158,14 +158,14 @@ async fn run_sql(
     let steps: Vec<_> = statements.iter().map(|sql| json!({ "stmt": { "sql": sql } })).collect();
     let requests: Vec<_> =
         statements.iter().map(|sql| execute(sql)).chain([json!({ "type": "close" })]).collect();
-    let (path, body) = match door {
-        Door::Query => ("query", sql.to_owned()),
-        Door::Pipeline => ("v2/pipeline", json!({ "requests": requests }).to_string()),
-        Door::Cursor => ("v3/cursor", json!({ "batch": { "steps": steps } }).to_string()),
-        _ => return run_binary(secure, door, (who, token), &statements).await,
+    let (path, body) = match protocol {
+        Protocol::Query => ("query", sql.to_owned()),
+        Protocol::Pipeline => ("v2/pipeline", json!({ "requests": requests }).to_string()),
+        Protocol::Cursor => ("v3/cursor", json!({ "batch": { "steps": steps } }).to_string()),
+        _ => return run_binary(secure, protocol, (who, token), &statements).await,
     };
     // The follower forwards, and the leader must judge the caller and not the follower.
-    let id = if matches!(door, Door::Cursor) { leader } else { follower(&secure.cluster).await? };
+    let id = if matches!(protocol, Protocol::Cursor) { leader } else { follower(&secure.cluster).await? };
     let reply = secure.http(id, token)?.send(&format!("POST /db/shop/{path}"), body).await?;
     match (reply.status, reply.text()) {
         (401 | 403, _) => Ok(false),
@@ -177,17 +177,17 @@ async fn run_sql(
 
 async fn run_binary(
     secure: &Secure,
-    door: Door,
+    protocol: Protocol,
     (who, token): (Who, &str),
     statements: &[&str],
 ) -> Result<bool> {
     let mut options =
         quire_client::Options { dial: secure.tls()?, connections_max: 1, ..Default::default() };
     let mut name = "shop".to_owned();
-    match door {
+    match protocol {
         _ if who == Stranger => {}
-        Door::TokenInName => name = format!("shop?token={token}"),
-        Door::AuthRequest => options.token = Some(token.to_owned()),
+        Protocol::TokenInName => name = format!("shop?token={token}"),
+        Protocol::AuthRequest => options.token = Some(token.to_owned()),
         _ => {
             let user = if who == ClusterAdmin { "admin".to_owned() } else { format!("{who:?}") };
             let issued = secure
@@ -212,23 +212,23 @@ async fn run_binary(
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn each_role_against_each_statement_at_each_door() -> Result<()> {
-    use Door::{AuthRequest, Certificate, Cursor, Pipeline, Query, TokenInName};
+async fn each_role_against_each_statement_over_each_protocol() -> Result<()> {
+    use Protocol::{AuthRequest, Certificate, Cursor, Pipeline, Query, TokenInName};
     let callers = Callers::start(3).await?;
     let mut attempts = 0;
-    for door in [Query, Pipeline, Cursor, TokenInName, AuthRequest, Certificate] {
+    for protocol in [Query, Pipeline, Cursor, TokenInName, AuthRequest, Certificate] {
         for (sql, lowest) in SQL {
             let attempt = async |who, token: &str| {
                 attempts += 1;
                 run_sql(
                     &callers.secure,
-                    door,
+                    protocol,
                     (who, token),
                     &sql.replace('$', &format!("n{attempts}")),
                 )
                 .await
             };
-            callers.check(&format!("{door:?}: {sql}"), *lowest, attempt).await?;
+            callers.check(&format!("{protocol:?}: {sql}"), *lowest, attempt).await?;
         }
     }
     Ok(())
@@ -286,13 +286,13 @@ async fn connect(secure: &Secure, token: &str) -> Result<Raw> {
     if !token.is_empty() {
         ensure!(
             raw.ask(&Request::Auth { token: token.into() }).await?
-                == Said::Message(Response::Empty)
+                == RawResponse::Message(Response::Empty)
         );
     }
     Ok(raw)
 }
 
-fn is_refused(said: &Said) -> bool {
+fn is_refused(said: &RawResponse) -> bool {
     said.failure().is_some_and(|(code, _)| code == code::AUTH)
 }
 
@@ -309,7 +309,7 @@ async fn each_role_against_each_request_of_the_binary_protocol() -> Result<()> {
     let mut raw = connect(secure, reader).await?;
     ensure!(
         raw.ask(&Request::Databases).await?
-            == Said::Message(Response::DatabasesOk { names: vec!["shop".into()] })
+            == RawResponse::Message(Response::DatabasesOk { names: vec!["shop".into()] })
     );
     raw.ask(&open("shop")).await?;
     ensure!(is_refused(&raw.exec("BEGIN IMMEDIATE").await?), "a reader took the write slot");
@@ -430,8 +430,8 @@ async fn a_refused_statement_is_logged_with_its_user_and_without_its_values() ->
     let sql = |mark: &str| {
         format!("DELETE FROM t AS [{mark}\n\u{1b}] WHERE n IN ('hush', \"hush\", 987654321)")
     };
-    for door in [Door::Cursor, Door::AuthRequest] {
-        ensure!(!run_sql(secure, door, (Read, reader), &sql(&format!("{door:?}"))).await?);
+    for protocol in [Protocol::Cursor, Protocol::AuthRequest] {
+        ensure!(!run_sql(secure, protocol, (Read, reader), &sql(&format!("{protocol:?}"))).await?);
     }
     secure.http(1, reader)?.send("POST /db/shop/query", sql("Query")).await?;
     let mut raw = connect(secure, reader).await?;

@@ -23,7 +23,7 @@ const REBUILD: &str = "CREATE TABLE next(id INTEGER PRIMARY KEY, name TEXT); \
 const CHILDREN: &str = "SELECT count(*) FROM child";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rebuild_keeps_the_children_at_each_door() -> Result<()> {
+async fn a_rebuild_keeps_the_children_over_each_protocol() -> Result<()> {
     let (cluster, mut http) = database("rebuilt", FAMILY).await?;
     let mut raw = cluster.raw("rebuilt").await?;
     for (at, off) in ["=OFF", " = 0", "('no')", "=-1", "=maybe"].into_iter().enumerate() {

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::raw::{Raw, Said, exec_sql, query_sql};
+use cluster_tests::raw::{Raw, RawResponse, exec_sql, query_sql};
 use cluster_tests::{Cluster, wait_for};
 use quire_client::params;
 use quire_client::wire::Response;
@@ -349,19 +349,19 @@ impl Held {
             }
         }
         for (at, raw) in self.writers.iter_mut().enumerate() {
-            if matches!(raw.answer().await?, Said::Message(Response::Result { .. })) {
+            if matches!(raw.answer().await?, RawResponse::Message(Response::Result { .. })) {
                 acknowledged.push(format!("paused {at}"));
             }
             let sql = format!("INSERT INTO stray VALUES('resumed {at}')");
-            if matches!(raw.exec(&sql).await?, Said::Message(Response::Result { .. })) {
+            if matches!(raw.exec(&sql).await?, RawResponse::Message(Response::Result { .. })) {
                 acknowledged.push(format!("resumed {at}"));
             }
         }
         let transaction = &mut self.transactions[0];
         let inserted =
-            matches!(transaction.answer().await?, Said::Message(Response::Result { .. }));
+            matches!(transaction.answer().await?, RawResponse::Message(Response::Result { .. }));
         let committed = transaction.exec("COMMIT").await?;
-        if inserted && matches!(committed, Said::Message(Response::Result { .. })) {
+        if inserted && matches!(committed, RawResponse::Message(Response::Result { .. })) {
             acknowledged.push("transaction".to_owned());
         }
         Ok(acknowledged)

@@ -239,7 +239,7 @@ async fn a_founder_without_its_log_founds_nothing() -> Result<()> {
 /// The only node of a cluster cannot fetch the lost end of its log. The node starts only when the
 /// operator accepts the loss.
 #[tokio::test]
-async fn a_lone_node_goes_on_without_its_end_when_it_is_told_to() -> Result<()> {
+async fn a_single_node_goes_on_without_its_end_when_it_is_told_to() -> Result<()> {
     let mut cluster = start(Options::new(1)).await?;
     cluster.kill(1)?;
     lose_end(cluster.dir(1))?;

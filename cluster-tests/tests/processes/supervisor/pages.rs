@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use cluster_tests::commands::{at_control, printed, run};
 use cluster_tests::{Cluster, PATIENCE};
-use quire_client::wire::supervisor::{Committed, Piece, Supervise, SupervisorAction};
+use quire_client::wire::supervisor::{CommittedVersion, CommitPiece, SupervisorRequest, SupervisorAction};
 use quire_client::{Client, DriverError, SupervisorConnection};
 use quire_store::pages::page_hash;
 
@@ -16,12 +16,12 @@ impl Caller {
         Caller(SupervisorConnection::new(client), id)
     }
 
-    async fn ask(&mut self, action: SupervisorAction) -> Result<Option<Committed>, DriverError> {
-        let request = Supervise { supervisor: self.1, databases: vec!["shop".into()], action };
+    async fn ask(&mut self, action: SupervisorAction) -> Result<Option<CommittedVersion>, DriverError> {
+        let request = SupervisorRequest { supervisor: self.1, databases: vec!["shop".into()], action };
         Ok(self.0.send(request, PATIENCE).await?.databases.pop())
     }
 
-    async fn take(&mut self) -> Result<Committed> {
+    async fn take(&mut self) -> Result<CommittedVersion> {
         Ok(self.ask(SupervisorAction::Take { machine: "a\nb".into() }).await?.unwrap())
     }
 
@@ -43,10 +43,10 @@ fn file_of(cluster: &Cluster) -> Result<Vec<u8>> {
 }
 
 /// Returns the commit that replaces page 2 of `file` with `page`.
-fn commit(base: Committed, file: &[u8], page: &[u8]) -> Piece {
+fn commit(base: CommittedVersion, file: &[u8], page: &[u8]) -> CommitPiece {
     let digest = base.digest ^ page_hash(2, &file[4096..]) ^ page_hash(2, page);
     let pages = [&2_u32.to_le_bytes(), page].concat().into();
-    Piece { base: base.at, page_count: 2, digest, number: 0, is_last: true, pages }
+    CommitPiece { base: base.at, page_count: 2, digest, number: 0, is_last: true, pages }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -66,19 +66,19 @@ async fn wrong_pages_are_refused_and_damaged_ones_stop_no_node() -> Result<()> {
     let mut later = base.at;
     later.version += 1;
     for (piece, words) in [
-        (Piece { pages: record(0, &[0; 4096]), ..good.clone() }, "no page 0"),
-        (Piece { pages: record(2, &[0; 100]), ..good.clone() }, "whole pages"),
-        (Piece { pages: record(1, &[0; 4096]), ..good.clone() }, "page size"),
-        (Piece { pages: record(u32::MAX, &[0; 4096]), ..good.clone() }, "expected digest"),
+        (CommitPiece { pages: record(0, &[0; 4096]), ..good.clone() }, "no page 0"),
+        (CommitPiece { pages: record(2, &[0; 100]), ..good.clone() }, "whole pages"),
+        (CommitPiece { pages: record(1, &[0; 4096]), ..good.clone() }, "page size"),
+        (CommitPiece { pages: record(u32::MAX, &[0; 4096]), ..good.clone() }, "expected digest"),
         (
-            Piece { pages: record(1, &huge), page_count: u32::MAX, ..good.clone() },
+            CommitPiece { pages: record(1, &huge), page_count: u32::MAX, ..good.clone() },
             "each added page",
         ),
-        (Piece { page_count: 1, ..good.clone() }, "needs page 1"),
-        (Piece { pages: record(1, &huge), page_count: 0, ..good.clone() }, "needs page 1"),
-        (Piece { digest: 1, ..good.clone() }, "expected digest"),
-        (Piece { number: 1, ..good.clone() }, "out of order"),
-        (Piece { base: later, ..good.clone() }, "another version"),
+        (CommitPiece { page_count: 1, ..good.clone() }, "needs page 1"),
+        (CommitPiece { pages: record(1, &huge), page_count: 0, ..good.clone() }, "needs page 1"),
+        (CommitPiece { digest: 1, ..good.clone() }, "expected digest"),
+        (CommitPiece { number: 1, ..good.clone() }, "out of order"),
+        (CommitPiece { base: later, ..good.clone() }, "another version"),
     ] {
         one.ask(Renew).await?;
         one.is_refused(Commit(piece), words).await?;
@@ -125,11 +125,11 @@ async fn each_action_needs_the_role_admin_on_each_database() -> Result<()> {
     for action in [
         SupervisorAction::Take { machine: "".into() },
         SupervisorAction::Renew,
-        SupervisorAction::Commit(Piece::default()),
+        SupervisorAction::Commit(CommitPiece::default()),
         SupervisorAction::Release { alert: "".into() },
     ] {
         for databases in [vec!["shop".into()], vec!["other".into(), "shop".into()]] {
-            let request = Supervise { supervisor: 1, databases, action: action.clone() };
+            let request = SupervisorRequest { supervisor: 1, databases, action: action.clone() };
             let answer = low.0.send(request, PATIENCE).await;
             ensure!(matches!(answer, Err(DriverError::Sqlite { code: 23, .. })), "{answer:?}");
         }

@@ -25,10 +25,10 @@ async fn archives(cluster: &Cluster) -> Result<Vec<String>> {
     let mut lines = Vec::new();
     for it in statuses(cluster).await? {
         let name = it["database"].as_str().context("a name")?;
-        let place = it["destination"].as_str().and_then(|it| it.rsplit('/').next());
+        let destination = it["destination"].as_str().and_then(|it| it.rsplit('/').next());
         let days = it["keep_seconds"].as_u64().context("a time")? / 86_400;
         if name != "_quire" && it["is_dropped"] == false {
-            lines.push(format!("{name} {} {days}", place.context("a destination")?));
+            lines.push(format!("{name} {} {days}", destination.context("a destination")?));
         }
     }
     lines.sort();
@@ -79,8 +79,8 @@ async fn a_command_on_a_set_changes_nothing_outside_of_it() -> Result<()> {
     Ok(())
 }
 
-fn count_segments(place: &str) -> Result<usize> {
-    let root = Path::new(place).join("_archive");
+fn count_segments(destination: &str) -> Result<usize> {
+    let root = Path::new(destination).join("_archive");
     let directories = file_names(&root)?.into_iter().map(|it| root.join(it));
     let files: Result<Vec<_>> =
         directories.filter(|it| it.is_dir()).map(|it| file_names(&it)).collect();
@@ -92,18 +92,18 @@ fn count_segments(place: &str) -> Result<usize> {
 async fn busy_tenants_take_turns_and_each_commit_survives_the_leader() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client()?;
-    let place = &cluster.scratch("archive");
+    let destination = &cluster.scratch("archive");
     let tenants = names(80);
     on_each(&client, &tenants, CREATE).await?;
-    run(&cluster, &["archive", "on", "t_*", place])?;
+    run(&cluster, &["archive", "on", "t_*", destination])?;
 
-    let (began, segments_before) = (Instant::now(), count_segments(place)?);
+    let (began, segments_before) = (Instant::now(), count_segments(destination)?);
     let mut moments = BTreeMap::new();
     for value in 2..=6 {
         on_each(&client, &tenants, CHANGE).await?;
         moments.insert(value, next_moment().await?);
     }
-    let segments = count_segments(place)? - segments_before;
+    let segments = count_segments(destination)? - segments_before;
     let segments_max = 20 * (began.elapsed().as_secs() as usize + 2) + tenants.len();
     ensure!((1..=segments_max).contains(&segments), "{segments}");
 
@@ -127,15 +127,15 @@ async fn busy_tenants_take_turns_and_each_commit_survives_the_leader() -> Result
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_gets_the_rules_of_sets_back() -> Result<()> {
     let mut old = Cluster::start(1).await?;
-    let place = &old.scratch("archive");
+    let destination = &old.scratch("archive");
     on_each(&old.client()?, &["t_a", "t_own", "shop"], CREATE).await?;
-    run(&old, &["archive", "on", "--all", place, "--keep=3d", "--except=tmp_*"])?;
-    run(&old, &["archive", "on", "t_*", place, "--keep=5d"])?;
-    run(&old, &["archive", "on", "t_own", place, "--keep=8d"])?;
+    run(&old, &["archive", "on", "--all", destination, "--keep=3d", "--except=tmp_*"])?;
+    run(&old, &["archive", "on", "t_*", destination, "--keep=5d"])?;
+    run(&old, &["archive", "on", "t_own", destination, "--keep=8d"])?;
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    run(&new, &["restore", "--all", place, "--as-of=latest"])?;
+    run(&new, &["restore", "--all", destination, "--as-of=latest"])?;
     on_each(&new.client()?, &["t_b", "tmp_a", "later"], CREATE).await?;
     let expected =
         ["later archive 3", "shop archive 3", "t_a archive 5", "t_b archive 5", "t_own archive 8"];
@@ -149,15 +149,15 @@ async fn a_new_cluster_gets_the_rules_of_sets_back() -> Result<()> {
 async fn a_copy_of_the_template_follows_a_dropped_tenant() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client()?;
-    let (place, backups) = (&cluster.scratch("archive"), &cluster.scratch("backups"));
+    let (destination, backups) = (&cluster.scratch("archive"), &cluster.scratch("backups"));
     on_each(&client, &["template", "t_a"], CREATE).await?;
     on_each(&client, &["t_a"], CHANGE).await?;
-    run(&cluster, &["archive", "on", "t_*", place])?;
+    run(&cluster, &["archive", "on", "t_*", destination])?;
     run(&cluster, &["backup", "t_a", backups])?;
 
     client.drop_database("t_a").await?;
     run(&cluster, &["database", "copy", "template", "t_a"])?;
-    run(&cluster, &["archive", "on", "t_*", place])?;
+    run(&cluster, &["archive", "on", "t_*", destination])?;
     run(&cluster, &["backup", "t_a", backups])?;
 
     let of_backup = cluster.quire(&["restore", "t_a", backups, "--replace"])?;
@@ -166,7 +166,7 @@ async fn a_copy_of_the_template_follows_a_dropped_tenant() -> Result<()> {
     run(&cluster, &["restore", "t_*", backups, "--only-missing"])?;
     refused_to_begin(&cluster.quire(&["restore", "t_*", "--as-of=latest"])?, &["needs the place"])?;
     for which in ["t_a", "t_*"] {
-        let output = cluster.quire(&["restore", which, place, "--as-of=latest", "--replace"])?;
+        let output = cluster.quire(&["restore", which, destination, "--as-of=latest", "--replace"])?;
         warned(&output, "then it was dropped or replaced")?;
         assert_eq!(number(&cluster, "t_a", "SELECT n FROM t").await?, 1);
     }
@@ -177,9 +177,9 @@ async fn a_copy_of_the_template_follows_a_dropped_tenant() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_of_a_set_asks_only_about_the_databases_that_it_needs() -> Result<()> {
     let cluster = Cluster::start(1).await?;
-    let place = &cluster.scratch("archive");
+    let destination = &cluster.scratch("archive");
     on_each(&cluster.client()?, &["shop", "t_a", "t_b", "t_off"], CREATE).await?;
-    let on = ["archive", "on", "--all", place, "--except=t_off"];
+    let on = ["archive", "on", "--all", destination, "--except=t_off"];
     run(&cluster, &on)?;
     for name in ["shop", "t_a"] {
         cluster.client()?.drop_database(name).await?;
@@ -190,7 +190,7 @@ async fn a_restore_of_a_set_asks_only_about_the_databases_that_it_needs() -> Res
     let new = Cluster::start(1).await?;
     on_each(&new.client()?, &["t_a", "t_off"], "CREATE TABLE t AS SELECT 7 AS n").await?;
     for _ in 0..2 {
-        run(&new, &["restore", "t_*", place, "--as-of=latest", "--only-missing"])?;
+        run(&new, &["restore", "t_*", destination, "--as-of=latest", "--only-missing"])?;
     }
     assert_eq!(sorted_names(&new).await?, ["t_a", "t_b", "t_off"]);
     assert_eq!(number(&new, "t_a", "SELECT n FROM t").await?, 7);
@@ -202,15 +202,15 @@ async fn a_restore_of_a_set_asks_only_about_the_databases_that_it_needs() -> Res
 async fn a_missing_tenant_is_named_also_after_a_rename() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client()?;
-    let place = &cluster.scratch("archive");
+    let destination = &cluster.scratch("archive");
     on_each(&client, &["t_a", "t_b"], CREATE).await?;
-    run(&cluster, &["archive", "on", "t_*", place])?;
+    run(&cluster, &["archive", "on", "t_*", destination])?;
     run(&cluster, &["archive", "off", "t_b"])?;
     let moment = next_moment().await?;
     client.rename_database("t_b", "left").await?;
     run(&cluster, &["cluster", "name", "written"])?;
 
-    let output = cluster.quire(&["restore", "t_*", place, "--as-of", &moment, "--replace"])?;
+    let output = cluster.quire(&["restore", "t_*", destination, "--as-of", &moment, "--replace"])?;
     refused_at_last(&output, "quire: left: ")
 }
 
@@ -230,16 +230,16 @@ async fn with_tokens(cluster: &Cluster) -> Result<Vec<String>> {
 async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()> {
     let mut old = Cluster::start(1).await?;
     let client = old.client()?;
-    let (place, earlier) = (&old.scratch("archive"), &old.scratch("earlier"));
+    let (destination, earlier) = (&old.scratch("archive"), &old.scratch("earlier"));
     let tenants = ["t_a", "t_b", "t_c"];
     on_each(&client, &tenants, CREATE).await?;
     run(&old, &["user", "add", "app", "--role", "t_*=write"])?;
     for tenant in tenants {
         run(&old, &["user", "token", "app", "--database", tenant])?;
     }
-    run(&old, &["archive", "on", "t_*", place])?;
+    run(&old, &["archive", "on", "t_*", destination])?;
     old.stop(1)?;
-    copy_dir(Path::new(place), Path::new(earlier))?;
+    copy_dir(Path::new(destination), Path::new(earlier))?;
     old.restart(1)?;
     client.rename_database("t_a", "t_old").await?;
     client.rename_database("t_b", "t_a").await?;
@@ -247,16 +247,16 @@ async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()>
     old.kill(1)?;
 
     // The destination keeps only the earlier files of the users.
-    let root = |place: &str| Path::new(place).join("_archive");
-    for directory in file_names(&root(place))? {
-        let (now, then) = (root(place).join(&directory), root(earlier).join(&directory));
+    let root = |destination: &str| Path::new(destination).join("_archive");
+    for directory in file_names(&root(destination))? {
+        let (now, then) = (root(destination).join(&directory), root(earlier).join(&directory));
         if now.is_dir() && file_names(&now)?.iter().any(|it| it.contains("__quire.")) {
             std::fs::remove_dir_all(&now)?;
             copy_dir(&then, &now)?;
         }
     }
     let new = Cluster::start(1).await?;
-    let output = new.quire(&["restore", "--all", place, "--as-of=latest", "--allow-stale"])?;
+    let output = new.quire(&["restore", "--all", destination, "--as-of=latest", "--allow-stale"])?;
     refused_at_last(&output, "the tokens and roles of t_a, t_b: ")?;
     assert_eq!(with_tokens(&new).await?, ["t_c"]);
     Ok(())
@@ -266,16 +266,16 @@ async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()>
 #[tokio::test(flavor = "multi_thread")]
 async fn no_token_comes_back_for_a_database_that_is_not_restored() -> Result<()> {
     let cluster = Cluster::start(1).await?;
-    let place = &cluster.scratch("archive");
+    let destination = &cluster.scratch("archive");
     on_each(&cluster.client()?, &["t_a", "t_b"], CREATE).await?;
     run(&cluster, &["user", "add", "app", "--role", "t_*=write"])?;
     run(&cluster, &["user", "token", "app", "--database", "t_a"])?;
-    run(&cluster, &["archive", "on", "t_*", place, "--except=t_a"])?;
+    run(&cluster, &["archive", "on", "t_*", destination, "--except=t_a"])?;
     let moment = next_moment().await?;
     run(&cluster, &["database", "drop", "t_a"])?;
     on_each(&cluster.client()?, &["t_a"], CREATE).await?;
 
-    let restore = ["restore", "--all", place, "--as-of", &moment, "--replace", "--with-users"];
+    let restore = ["restore", "--all", destination, "--as-of", &moment, "--replace", "--with-users"];
     refused_at_last(&cluster.quire(&restore)?, "the tokens and roles of t_a")?;
     assert_eq!(with_tokens(&cluster).await?, [""; 0]);
     Ok(())

@@ -286,7 +286,7 @@ fn it_agrees_with_a_search_through_all_orders() {
         for _ in 0..dice.below(4) {
             change(&mut dice, &mut history);
         }
-        agreement.note(&history, check(&history), has_order(&history));
+        agreement.compare(&history, check(&history), has_order(&history));
     }
     agreement.assert_both(5_000);
 }

@@ -1,4 +1,4 @@
-use cluster_tests::check::bank::{Checked, Rules, check};
+use cluster_tests::check::bank::{ReadCounts, Rules, check};
 use cluster_tests::check::{BankOp, Event, Outcome, Violation};
 
 use super::support::{Dice, Run, assert_found, event, explained, refused, run, unknown};
@@ -67,7 +67,7 @@ fn an_overdrawn_account_is_found() {
     let history = [event(1, 0, 10, transfer(0, 1, 11)), event(2, 11, 20, read(&[-1, 21, 10]))];
     found(&history, "overdrawn: account 0");
     let rules = Rules { may_overdraw: true, ..rules() };
-    assert_eq!(check(&rules, &history), Ok(Checked { reads: 1, explained: 1 }));
+    assert_eq!(check(&rules, &history), Ok(ReadCounts { reads: 1, explained: 1 }));
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_transfer_that_was_seen_and_is_gone_is_found() {
         event(2, 21, 30, read(&[10, 10, 10])),
     ];
     found(&history, "unexplained");
-    assert_eq!(check(&rules(), &history[..2]), Ok(Checked { reads: 1, explained: 1 }));
+    assert_eq!(check(&rules(), &history[..2]), Ok(ReadCounts { reads: 1, explained: 1 }));
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn an_unfinished_search_reports_no_violation() {
         .collect();
     history.push(event(99, 10, 20, read(&[11, 10, 9])));
     let rules = Rules { may_overdraw: true, ..rules() };
-    assert_eq!(check(&rules, &history), Ok(Checked { reads: 1, explained: 0 }));
+    assert_eq!(check(&rules, &history), Ok(ReadCounts { reads: 1, explained: 0 }));
 }
 
 proptest::proptest! {
@@ -162,7 +162,7 @@ fn it_agrees_with_a_search_through_all_orders() {
         }
         let checked = check(&rules, &history);
         let explained = has_order(&rules, &history);
-        let one_read = checked == Ok(Checked { reads: 1, explained: 1 });
+        let one_read = checked == Ok(ReadCounts { reads: 1, explained: 1 });
         assert!(checked.is_ok() || !explained, "{history:#?}\n{checked:?}");
         assert!(explained || !one_read, "{history:#?}\n{checked:?}");
         *if explained { &mut right } else { &mut wrong } += 1;
@@ -177,7 +177,7 @@ fn a_lost_transfer_in_a_long_history_is_found_nearly_always() {
         let mut dice = Dice::new(seed);
         let with = Run { clients: 5, operations: 500, unknown_percent: 3, refused_percent: 5 };
         let (rules, mut history) = correct(&mut dice, with, 5);
-        let checked: Result<Checked, Violation> = check(&rules, &history);
+        let checked: Result<ReadCounts, Violation> = check(&rules, &history);
         let checked = checked.unwrap();
         explained += checked.explained;
         reads += checked.reads;

@@ -195,7 +195,7 @@ fn it_agrees_with_a_search_through_all_orders() {
                 event.op = ask(&mut dice, keys, values);
             }
         }
-        agreement.note(&history, check(&history), has_order(&history));
+        agreement.compare(&history, check(&history), has_order(&history));
     }
     agreement.assert_both(3_000);
 }

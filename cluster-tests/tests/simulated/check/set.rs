@@ -131,7 +131,7 @@ fn it_agrees_with_a_search_through_all_orders() {
                 *elements = (0..7).filter(|_| dice.percent(30)).collect();
             }
         }
-        agreement.note(&history, check(&history), has_order(&history));
+        agreement.compare(&history, check(&history), has_order(&history));
     }
     agreement.assert_both(3_000);
 }

@@ -129,7 +129,7 @@ pub struct Agreement {
 
 impl Agreement {
     #[track_caller]
-    pub fn note<Op: std::fmt::Debug>(
+    pub fn compare<Op: std::fmt::Debug>(
         &mut self,
         history: &[Event<Op>],
         checked: Result<(), Violation>,

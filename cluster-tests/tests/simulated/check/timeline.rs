@@ -1,7 +1,7 @@
 //! Tests of the SVG timeline that shows the operations, leaders and faults of a test run.
 
 use cluster_tests::check::{Event, Outcome, RegisterOp};
-use cluster_tests::timeline::{BARS_MAX, Bar, Fault, Led, Timeline};
+use cluster_tests::timeline::{BARS_MAX, Bar, Fault, LeaderTerm, Timeline};
 
 use super::support::{event, refused, unknown};
 
@@ -55,8 +55,8 @@ fn picture() -> Timeline {
         title: "kill, seed 7\nwrites & reads".to_owned(),
         operations: history.iter().map(Bar::from).collect(),
         leaders: vec![
-            Led { node: 1, term: 1, from: 0, until: 1_200_000_000 },
-            Led { node: 3, term: 2, from: 1_500_000_000, until: 4_000_000_000 },
+            LeaderTerm { node: 1, term: 1, from: 0, until: 1_200_000_000 },
+            LeaderTerm { node: 3, term: 2, from: 1_500_000_000, until: 4_000_000_000 },
         ],
         faults: vec![
             Fault { from: 1_200_000_000, until: 1_200_000_000, label: "kill -9 of 1".to_owned() },
@@ -123,7 +123,7 @@ fn a_long_run_is_drawn_in_part_and_what_went_wrong_comes_first() {
         timeline.operations.push(Bar { client, called, returned: called + 5, outcome, label });
         let label = format!("fault {at}");
         timeline.faults.push(Fault { from: called, until: called, label });
-        timeline.leaders.push(Led { node: at % 300, term: at, from: called, until: called + 5 });
+        timeline.leaders.push(LeaderTerm { node: at % 300, term: at, from: called, until: called + 5 });
     }
     let svg = timeline.svg();
     parse(&svg).unwrap();

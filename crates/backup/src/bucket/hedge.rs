@@ -25,12 +25,12 @@ const SLOW_BYTES_PER_SECOND: u32 = 32 << 10;
 const REQUEST_BYTES_MAX: u32 = 1 << 20;
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
-type Outcome = Result<HttpResponse, HttpError>;
+type HedgedResult = Result<HttpResponse, HttpError>;
 
-pub(super) async fn send<F: Future<Output = Outcome>>(
+pub(super) async fn send<F: Future<Output = HedgedResult>>(
     request: HttpRequest,
     send_once: impl Fn(HttpRequest) -> F,
-) -> Outcome {
+) -> HedgedResult {
     let Some(first_wait) = first_wait(&request) else { return send_once(request).await };
     let attempt = || async { read_if_small(send_once(request.clone()).await?).await };
 
@@ -66,7 +66,7 @@ fn first_wait(request: &HttpRequest) -> Option<Duration> {
 }
 
 /// An answer can also hang after its head. One without a length is a page of a listing, or shorter.
-async fn read_if_small(answer: HttpResponse) -> Outcome {
+async fn read_if_small(answer: HttpResponse) -> HedgedResult {
     let length = answer.headers().get(CONTENT_LENGTH);
     let bytes = length.and_then(|it| it.to_str().ok()?.parse::<u64>().ok());
     let is_range = answer.status() == reqwest::StatusCode::PARTIAL_CONTENT;

@@ -25,7 +25,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// Numbers of requests, by the kinds that a store charges for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Requests {
+pub struct RequestCounts {
     /// The time in which they were sent.
     pub seconds: u64,
     pub writes: u64,
@@ -38,7 +38,7 @@ pub struct Requests {
 pub(super) struct Traffic {
     began: Instant,
     /// By the number of their hour since `began`, the oldest first.
-    hours: Mutex<VecDeque<(u64, Requests)>>,
+    hours: Mutex<VecDeque<(u64, RequestCounts)>>,
     /// The end and the length of the last pause, unless the store has served a request since.
     pause: Mutex<Option<(Instant, Duration)>>,
 }
@@ -49,17 +49,17 @@ impl Traffic {
     }
 
     pub(super) fn connector(self: &Arc<Traffic>) -> impl HttpConnector {
-        Connector(self.clone())
+        TrafficConnector(self.clone())
     }
 
-    pub(super) fn requests(&self) -> Requests {
+    pub(super) fn requests(&self) -> RequestCounts {
         self.requests_at(self.began.elapsed().as_secs())
     }
 
-    fn requests_at(&self, second: u64) -> Requests {
+    fn requests_at(&self, second: u64) -> RequestCounts {
         let first_hour = (second / HOUR_SECONDS).saturating_sub(HOURS_KEPT);
         let mut sum =
-            Requests { seconds: second - first_hour * HOUR_SECONDS, ..Default::default() };
+            RequestCounts { seconds: second - first_hour * HOUR_SECONDS, ..Default::default() };
         for (_, counted) in self.hours.lock().iter().filter(|(hour, _)| *hour >= first_hour) {
             sum.writes += counted.writes;
             sum.listings += counted.listings;
@@ -74,7 +74,7 @@ impl Traffic {
         let mut hours = self.hours.lock();
         if hours.back().is_none_or(|(last, _)| *last < hour) {
             hours.retain(|(earlier, _)| earlier + HOURS_KEPT >= hour);
-            hours.push_back((hour, Requests::default()));
+            hours.push_back((hour, RequestCounts::default()));
         }
 
         let Some((_, counted)) = hours.back_mut() else { return };
@@ -104,29 +104,29 @@ impl Traffic {
 }
 
 #[derive(Debug)]
-struct Connector(Arc<Traffic>);
+struct TrafficConnector(Arc<Traffic>);
 
-impl HttpConnector for Connector {
+impl HttpConnector for TrafficConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let client = ReqwestConnector::default().connect(options)?;
-        Ok(HttpClient::new(Service { client, traffic: self.0.clone() }))
+        Ok(HttpClient::new(TrafficService { client, traffic: self.0.clone() }))
     }
 }
 
 #[derive(Debug)]
-struct Service {
+struct TrafficService {
     client: HttpClient,
     traffic: Arc<Traffic>,
 }
 
 #[async_trait::async_trait]
-impl HttpService for Service {
+impl HttpService for TrafficService {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         hedge::send(request, |request| self.send_once(request)).await
     }
 }
 
-impl Service {
+impl TrafficService {
     async fn send_once(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let traffic = &self.traffic;
         let pause = traffic.pause_left(Instant::now());
@@ -157,7 +157,7 @@ mod tests {
         traffic.count(&Method::HEAD, "", now);
 
         let seconds = 24 * HOUR_SECONDS + 60;
-        let expected = Requests { seconds, writes: 25, listings: 1, reads: 1, removals: 0 };
+        let expected = RequestCounts { seconds, writes: 25, listings: 1, reads: 1, removals: 0 };
         assert_eq!(traffic.requests_at(now), expected);
         assert_eq!(traffic.hours.lock().len(), 25);
     }

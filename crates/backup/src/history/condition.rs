@@ -1,28 +1,28 @@
 //! What the leader finds when it inspects the files of its own run.
 //!
-//! *Invariant*: a [`Condition`] comes from one listing, and reads no file.
+//! *Invariant*: a [`RunCondition`] comes from one listing, and reads no file.
 
 use anyhow::Result;
 
-use super::directory::Directory;
-use super::name::Link;
+use super::directory::ArchiveListing;
+use super::name::RunLink;
 use super::summary::spans;
-use super::timeline::{Piece, Timeline};
-use super::writer::Run;
+use super::timeline::{TimelineFile, Timeline};
+use super::writer::ArchiveRun;
 use crate::encryption::Recipients;
-use crate::place::{DestinationError, Place};
+use crate::place::{DestinationError, StoragePath};
 
 /// The timeline that a run writes, as a listing shows it.
-pub struct Condition {
+pub struct RunCondition {
     /// `None` if no file of it is left.
     timeline: Option<Timeline>,
 }
 
-fn run_of(piece: &Piece) -> u64 {
+fn run_of(piece: &TimelineFile) -> u64 {
     piece.file.name.run
 }
 
-fn time_of(piece: &Piece) -> u64 {
+fn time_of(piece: &TimelineFile) -> u64 {
     piece.file.name.latest_ms
 }
 
@@ -38,16 +38,16 @@ fn timeline_of(timelines: &[Timeline], id: u64) -> Option<Timeline> {
     Some(timeline)
 }
 
-impl Condition {
-    pub fn of(run: &Run, listed: &Directory) -> Condition {
+impl RunCondition {
+    pub fn of(run: &ArchiveRun, listed: &ArchiveListing) -> RunCondition {
         let timelines = listed.timelines();
         let timeline = timeline_of(&timelines, run.id).or_else(|| match run.link {
             // A run of an idle database has no file yet.
-            Link::Continues(before) => timeline_of(&timelines, before),
-            Link::Follows(_) | Link::Gap(_) => None,
+            RunLink::Continues(before) => timeline_of(&timelines, before),
+            RunLink::Follows(_) | RunLink::Gap(_) => None,
         });
 
-        Condition { timeline }
+        RunCondition { timeline }
     }
 
     /// True when a backup and the segments after it lead to `version`.
@@ -82,11 +82,11 @@ impl Condition {
         self.backup().map(|backup| (backup.to, time_of(backup)))
     }
 
-    fn backup(&self) -> Option<&Piece> {
+    fn backup(&self) -> Option<&TimelineFile> {
         self.timeline.as_ref()?.backups().next_back()
     }
 
-    fn segment(&self) -> Option<&Piece> {
+    fn segment(&self) -> Option<&TimelineFile> {
         self.timeline.as_ref()?.segments().max_by_key(|it| (it.to, time_of(it)))
     }
 
@@ -98,7 +98,7 @@ impl Condition {
         backups.map(|it| now_ms.abs_diff(time_of(it))).min()
     }
 
-    /// Like [`Condition::backup_age_ms`], for the segments that end with the newest version.
+    /// Like [`RunCondition::backup_age_ms`], for the segments that end with the newest version.
     pub fn segment_age_ms(&self, now_ms: u64) -> Option<u64> {
         let version = self.segment()?.to;
         let segments = self.timeline.as_ref()?.segments().filter(|it| it.to == version);
@@ -116,8 +116,8 @@ impl Condition {
     }
 }
 
-async fn is_for(piece: Option<&Piece>, keys: &Recipients) -> Result<bool> {
-    let Some(Piece { file, .. }) = piece else { return Ok(false) };
+async fn is_for(piece: Option<&TimelineFile>, keys: &Recipients) -> Result<bool> {
+    let Some(TimelineFile { file, .. }) = piece else { return Ok(false) };
     if keys.is_empty() || !file.name.is_encrypted {
         return Ok(keys.is_empty() && !file.name.is_encrypted);
     }
@@ -128,11 +128,11 @@ async fn is_for(piece: Option<&Piece>, keys: &Recipients) -> Result<bool> {
 }
 
 /// A file that one member writes, so that the others can show that they have the same storage.
-pub struct Witness(Place);
+pub struct ProbeFile(StoragePath);
 
-impl Witness {
-    pub fn at(path: &Place, number: u64) -> Witness {
-        Witness(path.join(&format!(".quire-probe-{number:x}")))
+impl ProbeFile {
+    pub fn at(path: &StoragePath, number: u64) -> ProbeFile {
+        ProbeFile(path.join(&format!(".quire-probe-{number:x}")))
     }
 
     pub async fn write(&self) -> Result<()> {

@@ -17,13 +17,13 @@ use rusqlite::{Connection, OpenFlags};
 use quire_base::codec::Reader;
 use quire_store::pages::{ChangedPage, PageNo};
 
-use super::rebuild::{Rebuilt, is_damage, is_outdated, rebuild};
-use super::segment::{self, Record};
-use super::summary::{Notable, Report};
-use super::timeline::{Piece, Timeline};
+use super::rebuild::{RebuiltFile, is_damage, is_outdated, rebuild};
+use super::segment::{self, DeltaRecord};
+use super::summary::{NotableCommit, HistoryReport};
+use super::timeline::{TimelineFile, Timeline};
 use crate::encryption::{Identities, KeyError};
 use crate::file::read_header;
-use schema::Schema;
+use schema::SchemaRows;
 
 /// The size of backups and segments up to which a caller should replay without being asked to.
 pub const REPLAYED_BYTES_MAX: u64 = 256 << 20;
@@ -35,12 +35,12 @@ const TABLES_MAX: usize = 20;
 
 #[derive(Debug, thiserror::Error)]
 #[error("that takes a long replay, which `quire history --full` makes")]
-struct TooLong;
+struct ReplayTooLong;
 
 /// The notable commits that one backup leads to.
-struct Replay<'a> {
+struct ReplayGroup<'a> {
     timeline: &'a Timeline,
-    backup: &'a Piece,
+    backup: &'a TimelineFile,
     /// For each version, its index in the report.
     wanted: BTreeMap<u64, usize>,
 }
@@ -48,7 +48,7 @@ struct Replay<'a> {
 /// Adds details to the commits of `timelines`, the newest first, until `bytes_max` are replayed.
 /// The report gets a note for what is left out. This blocks its thread while it uses the file.
 pub async fn add_details(
-    report: &mut Report,
+    report: &mut HistoryReport,
     timelines: &[Timeline],
     keys: &Identities,
     directory: &Path,
@@ -72,19 +72,19 @@ pub async fn add_details(
         } else {
             "they are encrypted for another key".to_owned()
         };
-        report.note(format!("SQL and tables of some commits are not shown: {why}"));
+        report.add_note(format!("SQL and tables of some commits are not shown: {why}"));
     }
 }
 
 /// SQLite's errors do not count: a sound archive may hold a database that SQLite cannot read.
 fn is_of_damaged_file(error: &anyhow::Error) -> bool {
-    let is_of_details = error.is::<TooLong>() || error.is::<rusqlite::Error>();
+    let is_of_details = error.is::<ReplayTooLong>() || error.is::<rusqlite::Error>();
     is_damage(error) && !is_outdated(error) && !is_of_details
 }
 
 /// Groups the commits by the last backup before them. The group of the newest commit comes first.
-fn plan<'a>(report: &mut Report, timelines: &'a [Timeline]) -> Vec<Replay<'a>> {
-    let mut replays: Vec<Replay<'a>> = Vec::new();
+fn plan<'a>(report: &mut HistoryReport, timelines: &'a [Timeline]) -> Vec<ReplayGroup<'a>> {
+    let mut replays: Vec<ReplayGroup<'a>> = Vec::new();
     let mut lacks_backup = false;
     for (index, notable) in report.commits.iter().enumerate().rev() {
         let version = notable.commit.version;
@@ -100,20 +100,20 @@ fn plan<'a>(report: &mut Report, timelines: &'a [Timeline]) -> Vec<Replay<'a>> {
         if let Some(replay) = replays.iter_mut().find(|it| std::ptr::eq(it.backup, backup)) {
             replay.wanted.insert(version, index);
         } else {
-            replays.push(Replay { timeline, backup, wanted: BTreeMap::from([(version, index)]) });
+            replays.push(ReplayGroup { timeline, backup, wanted: BTreeMap::from([(version, index)]) });
         }
     }
     if lacks_backup {
         let why = "the versions before them have expired or are missing";
-        report.note(format!("SQL and tables of some commits are not shown: {why}"));
+        report.add_note(format!("SQL and tables of some commits are not shown: {why}"));
     }
     replays
 }
 
-impl Replay<'_> {
+impl ReplayGroup<'_> {
     async fn run(
         &self,
-        report: &mut Report,
+        report: &mut HistoryReport,
         keys: &Identities,
         directory: &Path,
         bytes_left: &mut u64,
@@ -122,7 +122,7 @@ impl Replay<'_> {
         let (segments, _) = self.timeline.chain(self.backup.to, last);
 
         let bytes = database_bytes(self.backup).await? + file_bytes(&segments);
-        *bytes_left = bytes_left.checked_sub(bytes).ok_or(TooLong)?;
+        *bytes_left = bytes_left.checked_sub(bytes).ok_or(ReplayTooLong)?;
 
         let mut rebuilt = rebuild(self.timeline, self.backup.to, keys, directory).await?;
         for fault in rebuilt.faults.drain(..) {
@@ -131,8 +131,8 @@ impl Replay<'_> {
 
         let commits = &mut report.commits;
         let mut open: Option<OpenCommit> = None;
-        for Piece { file, to } in segments {
-            let mut each = |_: &segment::Head, record: Record<'_>| {
+        for TimelineFile { file, to } in segments {
+            let mut each = |_: &segment::SegmentHead, record: DeltaRecord<'_>| {
                 let version = record.header.base_version + 1;
                 // A segment may begin before the backup, and go on in another timeline.
                 if version <= rebuilt.version || version > last.min(*to) {
@@ -162,16 +162,16 @@ impl Replay<'_> {
     }
 }
 
-async fn database_bytes(backup: &Piece) -> Result<u64> {
+async fn database_bytes(backup: &TimelineFile) -> Result<u64> {
     Ok(read_header(&backup.file.path, backup.file.bytes).await?.bytes())
 }
 
-fn file_bytes(segments: &[&Piece]) -> u64 {
+fn file_bytes(segments: &[&TimelineFile]) -> u64 {
     segments.iter().map(|it| it.file.bytes).sum()
 }
 
 /// Adds the numbers of the pages that a record changes.
-fn add_pages(pages: &mut BTreeSet<PageNo>, record: &Record<'_>) -> Result<()> {
+fn add_pages(pages: &mut BTreeSet<PageNo>, record: &DeltaRecord<'_>) -> Result<()> {
     let mut reader = Reader::new(record.pages);
     while !reader.is_empty() {
         pages.insert(ChangedPage::decode(&mut reader)?.number);
@@ -182,23 +182,23 @@ fn add_pages(pages: &mut BTreeSet<PageNo>, record: &Record<'_>) -> Result<()> {
 /// A notable commit of which some records are applied.
 struct OpenCommit {
     /// Only for a change of the schema.
-    schema_before: Option<Schema>,
+    schema_before: Option<SchemaRows>,
     pages: BTreeSet<PageNo>,
 }
 
 impl OpenCommit {
-    fn begin(notable: &Notable, rebuilt: &mut Rebuilt) -> Result<OpenCommit> {
+    fn begin(notable: &NotableCommit, rebuilt: &mut RebuiltFile) -> Result<OpenCommit> {
         let mut schema_before = None;
         if notable.commit.changes_schema {
-            schema_before = Some(Schema::read(&connect(rebuilt)?)?);
+            schema_before = Some(SchemaRows::read(&connect(rebuilt)?)?);
         }
         Ok(OpenCommit { schema_before, pages: BTreeSet::new() })
     }
 
-    fn describe(self, notable: &mut Notable, rebuilt: &mut Rebuilt) -> Result<()> {
+    fn describe(self, notable: &mut NotableCommit, rebuilt: &mut RebuiltFile) -> Result<()> {
         let connection = connect(rebuilt)?;
         if let Some(before) = &self.schema_before {
-            let statements = before.statements_to(&Schema::read(&connection)?, &self.pages);
+            let statements = before.statements_to(&SchemaRows::read(&connection)?, &self.pages);
             notable.sql = Some(schema::join(&statements));
             if !statements.is_empty() && notable.commit.pages < LARGE_PAGES_MIN {
                 return Ok(());
@@ -216,7 +216,7 @@ impl OpenCommit {
 }
 
 /// Opens the version that the replay has reached.
-fn connect(rebuilt: &mut Rebuilt) -> Result<Connection> {
+fn connect(rebuilt: &mut RebuiltFile) -> Result<Connection> {
     rebuilt.flush()?;
     rebuilt.file.as_file().set_len(u64::from(rebuilt.pages) * u64::from(rebuilt.page_size))?;
     Ok(Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?)

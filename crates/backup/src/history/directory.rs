@@ -1,7 +1,7 @@
 //! The files of one database, and the timelines that they form.
 //!
 //! No file lists them. The name of each file has its run, its versions, and the run before it. So
-//! a listing gives the runs, and [`Directory::timeline`] follows them back from the newest one.
+//! a listing gives the runs, and [`ArchiveListing::timeline`] follows them back from the newest one.
 //!
 //! *Invariant*: a timeline has one history. The newest backup before the retention period stays,
 //! with all files after it. So does a timeline that no later run has replaced: another cluster may
@@ -18,19 +18,19 @@ use futures::future::BoxFuture;
 use quire_base::millis;
 
 use super::forks;
-use super::name::{Kind, Link, Name};
-use super::segment::{Position, read_head};
-use super::timeline::{File, Piece, Timeline};
-use crate::place::{DestinationError, Place};
+use super::name::{ArchiveFileKind, RunLink, ArchiveFileName};
+use super::segment::{ArchivePosition, read_head};
+use super::timeline::{ArchiveFile, TimelineFile, Timeline};
+use crate::place::{DestinationError, StoragePath};
 
 /// A file that is written to learn the time of the destination's own clock.
 const CLOCK: &str = "clock";
 
 /// Leaves out the copies that other programs make beside a file, such as `…_shop-copy.log.zst`.
 /// They would pass for a rename. `files` are those of one run.
-fn remove_stray_copies(files: &mut Vec<Arc<File>>) {
+fn remove_stray_copies(files: &mut Vec<Arc<ArchiveFile>>) {
     // A copy differs only in a longer name of the database, so it sorts right after its original.
-    let key = |name: &Name| (name.kind, name.from, name.to, name.earliest_ms, name.latest_ms);
+    let key = |name: &ArchiveFileName| (name.kind, name.from, name.to, name.earliest_ms, name.latest_ms);
     files.sort_by(|a, b| (key(&a.name), &a.name.database).cmp(&(key(&b.name), &b.name.database)));
     files.dedup_by(|copy, original| {
         let suffix = copy.name.database.strip_prefix(&original.name.database);
@@ -41,7 +41,7 @@ fn remove_stray_copies(files: &mut Vec<Arc<File>>) {
 impl Timeline {
     /// Lists its files again, because a leader may have merged some. It gets no further runs.
     pub async fn list_again(&mut self) -> Result<()> {
-        let mut listed = Directory::list_names(self.directory.clone()).await?;
+        let mut listed = ArchiveListing::list_names(self.directory.clone()).await?;
         listed.retain_runs(|run| self.runs.contains(&run));
         self.pieces = listed.timeline(self.run()).pieces;
         Ok(())
@@ -49,23 +49,23 @@ impl Timeline {
 }
 
 /// The last segment of a timeline, from which the next run goes on.
-pub struct End {
+pub struct ArchiveEnd {
     pub run: u64,
-    pub position: Position,
+    pub position: ArchivePosition,
     pub database: String,
     pub file: String,
     pub is_dropped: bool,
 }
 
 /// One listing of the files of a database.
-pub struct Directory {
+pub struct ArchiveListing {
     /// `CLUSTER-ID`.
     name: String,
-    pub(super) path: Place,
+    pub(super) path: StoragePath,
     /// The files of each run. A later run has a higher id.
-    runs: BTreeMap<u64, Vec<Arc<File>>>,
+    runs: BTreeMap<u64, Vec<Arc<ArchiveFile>>>,
     /// The segment that each run wrote last.
-    tips: BTreeMap<u64, Arc<File>>,
+    tips: BTreeMap<u64, Arc<ArchiveFile>>,
     /// The last run of each timeline, the newest first.
     ends: Vec<u64>,
     /// Time of the destination when it got the file [`CLOCK`].
@@ -74,20 +74,20 @@ pub struct Directory {
     newest_file_ms: Option<u64>,
 }
 
-impl Directory {
+impl ArchiveListing {
     /// Lists the files, and finds their timelines.
-    pub fn list(path: Place) -> BoxFuture<'static, Result<Directory>> {
+    pub fn list(path: StoragePath) -> BoxFuture<'static, Result<ArchiveListing>> {
         Box::pin(async move {
-            let mut listed = Directory::list_names(path).await?;
+            let mut listed = ArchiveListing::list_names(path).await?;
             listed.find_timelines().await?;
             Ok(listed)
         })
     }
 
     /// Lists the files, and reads none. The result has no timelines until
-    /// [`Directory::find_timelines`] has run.
-    pub(super) async fn list_names(path: Place) -> Result<Directory> {
-        let mut runs = BTreeMap::<u64, Vec<Arc<File>>>::new();
+    /// [`ArchiveListing::find_timelines`] has run.
+    pub(super) async fn list_names(path: StoragePath) -> Result<ArchiveListing> {
+        let mut runs = BTreeMap::<u64, Vec<Arc<ArchiveFile>>>::new();
         let mut clock_ms = None;
         let mut newest_file_ms = None;
         for entry in path.list().await? {
@@ -95,10 +95,10 @@ impl Directory {
             let modified_ms = modified.map(millis);
             newest_file_ms = newest_file_ms.max(modified_ms);
 
-            if let Some(name) = Name::parse(&entry.name)
+            if let Some(name) = ArchiveFileName::parse(&entry.name)
                 && let Some(bytes) = entry.bytes
             {
-                let file = File { name, path: path.join(&entry.name), bytes };
+                let file = ArchiveFile { name, path: path.join(&entry.name), bytes };
                 runs.entry(file.name.run).or_default().push(Arc::new(file));
             } else if entry.name == CLOCK {
                 clock_ms = modified_ms;
@@ -109,7 +109,7 @@ impl Directory {
         }
 
         let name = path.to_string().rsplit('/').next().unwrap_or_default().to_owned();
-        Ok(Directory {
+        Ok(ArchiveListing {
             name,
             path,
             runs,
@@ -120,7 +120,7 @@ impl Directory {
         })
     }
 
-    /// Forgets some runs. This must come before [`Directory::find_timelines`].
+    /// Forgets some runs. This must come before [`ArchiveListing::find_timelines`].
     pub(super) fn retain_runs(&mut self, is_kept: impl Fn(u64) -> bool) {
         self.runs.retain(|run, _| is_kept(*run));
     }
@@ -163,17 +163,17 @@ impl Directory {
     /// True when the newest run has more than a backup.
     pub fn has_segments(&self) -> bool {
         let Some(newest_run) = self.runs.values().next_back() else { return false };
-        newest_run.iter().any(|file| file.name.kind != Kind::Backup)
+        newest_run.iter().any(|file| file.name.kind != ArchiveFileKind::Backup)
     }
 
     /// Returns how each run began.
-    fn links(&self) -> impl DoubleEndedIterator<Item = (u64, Link)> {
+    fn links(&self) -> impl DoubleEndedIterator<Item = (u64, RunLink)> {
         self.runs.iter().filter_map(|(run, files)| Some((*run, files.first()?.name.link)))
     }
 
     /// Returns the runs that began after a gap.
     pub fn gaps(&self) -> Vec<u64> {
-        self.links().filter(|(_, link)| matches!(link, Link::Gap(_))).map(|(run, _)| run).collect()
+        self.links().filter(|(_, link)| matches!(link, RunLink::Gap(_))).map(|(run, _)| run).collect()
     }
 
     /// Returns the run that `run` continues.
@@ -183,7 +183,7 @@ impl Directory {
     /// restore must start earlier. Then the timeline has a hole.
     fn parent(&self, run: u64) -> Option<u64> {
         let files = self.runs.get(&run)?;
-        let Link::Continues(named) = files.first()?.name.link else { return None };
+        let RunLink::Continues(named) = files.first()?.name.link else { return None };
 
         // A parent is always an earlier run, whatever a name says. So no timeline has a cycle.
         let latest_possible = named.min(run.checked_sub(1)?);
@@ -198,7 +198,7 @@ impl Directory {
         let own_start = files.iter().map(|file| file.name.from).min();
         let mut later_files = self.runs.range(run..).flat_map(|(_, files)| files);
         let is_needed =
-            found_end == own_start || later_files.all(|file| file.name.kind != Kind::Backup);
+            found_end == own_start || later_files.all(|file| file.name.kind != ArchiveFileKind::Backup);
         is_needed.then_some(found)
     }
 
@@ -223,7 +223,7 @@ impl Directory {
     }
 
     /// Returns the start of the timeline that has replaced `timeline`, if `later` has one.
-    fn replacement(&self, timeline: &Timeline, later: &[Timeline]) -> Option<Link> {
+    fn replacement(&self, timeline: &Timeline, later: &[Timeline]) -> Option<RunLink> {
         let run = timeline.run();
         // Versions only grow. A timeline that begins lower is that of a copy of the cluster.
         let mut possible = later.iter().filter(|it| it.first_version() >= timeline.last_version());
@@ -233,7 +233,7 @@ impl Directory {
         }
 
         // Only a run that names this one has replaced it. Any other may be another cluster's.
-        let names_run = |link: Link| link == Link::Follows(run) || link == Link::Gap(run);
+        let names_run = |link: RunLink| link == RunLink::Follows(run) || link == RunLink::Gap(run);
         let (start, link) = self.links().find(|(_, link)| names_run(*link))?;
         possible.any(|it| it.runs.contains(&start)).then_some(link)
     }
@@ -242,7 +242,7 @@ impl Directory {
     fn timeline(&self, run: u64) -> Timeline {
         let mut pieces = Vec::new();
         let mut runs = Vec::new();
-        let mut link = Link::Follows(0);
+        let mut link = RunLink::Follows(0);
 
         // Walk from each run to the one that it continues.
         let mut next = Some(run);
@@ -254,7 +254,7 @@ impl Directory {
             // repetition, or another history.
             let end = first_version;
             for file in files.iter().filter(|it| it.name.from < end || it.name.to <= end) {
-                pieces.push(Piece { file: file.clone(), to: file.name.to.min(end) });
+                pieces.push(TimelineFile { file: file.clone(), to: file.name.to.min(end) });
                 first_version = first_version.min(file.name.from);
                 link = file.name.link;
             }
@@ -283,17 +283,17 @@ impl Directory {
     }
 
     /// Reads the end of the newest timeline. `None` if that has no segment, or a damaged last one.
-    pub fn end(&self) -> BoxFuture<'_, Result<Option<End>>> {
+    pub fn end(&self) -> BoxFuture<'_, Result<Option<ArchiveEnd>>> {
         Box::pin(async move {
             let Some(timeline) = self.timelines().pop() else { return Ok(None) };
             let Some(file) = &timeline.tip else { return Ok(None) };
             match read_head(&file.path, file.bytes).await {
-                Ok(head) => Ok(Some(End {
+                Ok(head) => Ok(Some(ArchiveEnd {
                     run: file.name.run,
                     position: head.end,
                     database: file.name.database.clone(),
                     file: file.name.to_string(),
-                    is_dropped: file.name.kind == Kind::Last,
+                    is_dropped: file.name.kind == ArchiveFileKind::Last,
                 })),
                 // A failure of the storage may pass. It must not begin a new timeline.
                 Err(error) if error.is::<DestinationError>() => Err(error),
@@ -306,7 +306,7 @@ impl Directory {
     }
 
     /// Returns the files that no restore to a time from `start_ms` on needs, the oldest first.
-    fn expired(&self, start_ms: u64) -> Vec<&Arc<File>> {
+    fn expired(&self, start_ms: u64) -> Vec<&Arc<ArchiveFile>> {
         let mut needed = BTreeSet::new();
         for timeline in self.timelines() {
             // Only a timeline that has ended can expire as a whole. Any other may still be written,
@@ -342,7 +342,7 @@ impl Directory {
         expired
     }
 
-    /// True when [`Directory::expire`] may find work, if the retention period begins at `start_ms`.
+    /// True when [`ArchiveListing::expire`] may find work, if the retention period begins at `start_ms`.
     pub fn has_expired_files(&self, start_ms: u64) -> bool {
         !self.expired(start_ms).is_empty()
     }
@@ -361,9 +361,9 @@ impl Directory {
 
     /// Removes what is older than `keep_ms`, by this machine's clock and by that of the
     /// destination. Returns the files that are left.
-    pub fn expire(path: Place, now_ms: u64, keep_ms: u64) -> BoxFuture<'static, Result<Directory>> {
+    pub fn expire(path: StoragePath, now_ms: u64, keep_ms: u64) -> BoxFuture<'static, Result<ArchiveListing>> {
         Box::pin(async move {
-            let listed = Directory::list(path.clone()).await?;
+            let listed = ArchiveListing::list(path.clone()).await?;
             if !listed.has_expired_files(now_ms.saturating_sub(keep_ms)) {
                 return Ok(listed);
             }
@@ -371,7 +371,7 @@ impl Directory {
             // A clock that is far ahead would remove the whole history. So learn the time of the
             // destination too, from a new file, and take the earlier of the two.
             let stamped = path.join(CLOCK).put(now_ms.to_string().into()).await;
-            let listed = Directory::list(path.clone()).await?;
+            let listed = ArchiveListing::list(path.clone()).await?;
             // A full disk takes no file, and only this removal can make room there. The time of
             // the newest file that it has is safe too, because the true time is later.
             let destination_ms =
@@ -384,7 +384,7 @@ impl Directory {
             }
             path.join(CLOCK).remove().await?;
             path.remove_if_empty().await;
-            Directory::list(path).await
+            ArchiveListing::list(path).await
         })
     }
 }

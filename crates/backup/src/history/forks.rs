@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
-use super::name::{Kind, began_ms};
-use super::segment::{Head, read_head};
-use super::timeline::{File, Piece, Timeline};
+use super::name::{ArchiveFileKind, began_ms};
+use super::segment::{SegmentHead, read_head};
+use super::timeline::{ArchiveFile, TimelineFile, Timeline};
 use crate::place::DestinationError;
 
 /// The clocks of two members may differ by this much.
@@ -25,7 +25,7 @@ const OVERLAP_MAX_MS: u64 = 5000;
 const HEADS_MAX: usize = 64;
 
 /// Returns `None` for a file that is damaged, or was merged since the listing.
-async fn head_of(file: &File) -> Result<Option<Head>> {
+async fn head_of(file: &ArchiveFile) -> Result<Option<SegmentHead>> {
     match read_head(&file.path, file.bytes).await {
         Ok(head) => Ok(Some(head)),
         Err(error) if error.is::<DestinationError>() && !DestinationError::is_missing(&error) => {
@@ -36,16 +36,16 @@ async fn head_of(file: &File) -> Result<Option<Head>> {
 }
 
 /// Returns the segment that a run wrote last. `files` are those of the run.
-pub(super) async fn last_segment(files: &[Arc<File>]) -> Result<Option<Arc<File>>> {
-    let mut last: Vec<Arc<File>> =
-        files.iter().filter(|it| it.name.kind != Kind::Backup).cloned().collect();
+pub(super) async fn last_segment(files: &[Arc<ArchiveFile>]) -> Result<Option<Arc<ArchiveFile>>> {
+    let mut last: Vec<Arc<ArchiveFile>> =
+        files.iter().filter(|it| it.name.kind != ArchiveFileKind::Backup).cloned().collect();
     let version = last.iter().map(|it| it.name.to).max();
     last.retain(|it| Some(it.name.to) == version);
     last.sort_by_key(|it| (it.name.kind, it.name.from, it.name.earliest_ms, it.name.latest_ms));
 
     // While the clock goes forward, each segment begins at the time at which the one before ended.
     let is_ordered = last.windows(2).all(|two| two[0].name.latest_ms == two[1].name.earliest_ms);
-    if is_ordered || last.last().is_some_and(|it| it.name.kind == Kind::Last) {
+    if is_ordered || last.last().is_some_and(|it| it.name.kind == ArchiveFileKind::Last) {
         return Ok(last.pop());
     }
 
@@ -54,7 +54,7 @@ pub(super) async fn last_segment(files: &[Arc<File>]) -> Result<Option<Arc<File>
     for file in last.split_off(last.len().saturating_sub(HEADS_MAX)) {
         heads.push((head_of(&file).await?, file));
     }
-    let is_followed = |file: &File| {
+    let is_followed = |file: &ArchiveFile| {
         let name = file.name.to_string();
         heads.iter().any(|(head, _)| head.as_ref().is_some_and(|head| head.previous == name))
     };
@@ -68,22 +68,22 @@ pub(super) async fn last_segment(files: &[Arc<File>]) -> Result<Option<Arc<File>
 /// `tip` is its last segment.
 pub(super) async fn contains(
     timeline: &Timeline,
-    files: &[Arc<File>],
-    tip: Option<&Arc<File>>,
+    files: &[Arc<ArchiveFile>],
+    tip: Option<&Arc<ArchiveFile>>,
 ) -> Result<bool> {
     if files.iter().any(|it| it.name.to > timeline.last_version()) {
         return Ok(false);
     }
     let Some(tip) = tip else { return Ok(true) };
     let version = tip.name.to;
-    if tip.name.kind == Kind::Last {
+    if tip.name.kind == ArchiveFileKind::Last {
         return Ok(timeline.is_dropped() && timeline.last_version() == version);
     }
 
     // The usual case needs no request: a later run begins exactly where this one ended.
-    let later: Vec<&Piece> =
+    let later: Vec<&TimelineFile> =
         timeline.segments().filter(|it| it.file.name.run > tip.name.run).collect();
-    let next: Vec<&Piece> =
+    let next: Vec<&TimelineFile> =
         later.iter().copied().filter(|it| it.file.name.from == version).collect();
     if next.iter().any(|it| it.file.name.earliest_ms == tip.name.latest_ms) {
         return Ok(true);
@@ -125,7 +125,7 @@ pub(super) async fn contains(
 
 /// True when the segment `other` has the last commit of the segment `own`. The run of `other`
 /// began at `began_ms`.
-fn repeats(own: &Head, other: &Head, began_ms: u64) -> bool {
+fn repeats(own: &SegmentHead, other: &SegmentHead, began_ms: u64) -> bool {
     if own.end.version == other.end.version {
         return (own.end.digest, own.end.delta) == (other.end.digest, other.end.delta);
     }

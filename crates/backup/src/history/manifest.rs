@@ -18,7 +18,7 @@ use quire_base::DatabaseId;
 use super::name::RANDOM_BITS;
 use super::root::root_of;
 use crate::format::{Predecessor, format_of};
-use crate::place::{DestinationError, Place};
+use crate::place::{DestinationError, StoragePath};
 
 const FORMAT: u32 = 1;
 
@@ -46,14 +46,14 @@ pub struct Manifest {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_from: Vec<Predecessor>,
     /// The cluster's last leaders. The last one has written this manifest.
-    pub leaders: Vec<Leader>,
+    pub leaders: Vec<LeaderRecord>,
     pub written_ms: u64,
     /// The index after the last log entry that this leader had applied.
     pub next_index: u64,
     /// The archives that are on at this destination, each with a version that it must have.
     pub archived: BTreeMap<DatabaseId, u64>,
     /// Ordered by id.
-    pub databases: Vec<Known>,
+    pub databases: Vec<ManifestEntry>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ pub struct Ancestor {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
+pub struct ManifestEntry {
     pub id: DatabaseId,
     /// Its last name.
     pub name: String,
@@ -72,7 +72,7 @@ pub struct Known {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_names: Vec<String>,
     /// `None` if neither the cluster's records nor its log told it.
-    pub origin: Option<Origin>,
+    pub origin: Option<DatabaseOrigin>,
     /// For a restored database: the first one that it continues, as `CLUSTER-ID`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<String>,
@@ -90,7 +90,7 @@ pub struct Known {
     pub keep_ms: Option<u64>,
 }
 
-impl Known {
+impl ManifestEntry {
     /// False if the database has certainly had other names only.
     pub(super) fn may_have_had_name(&self, name: &str) -> bool {
         self.has_had_name(name) || self.earlier_names.len() >= EARLIER_NAMES_MAX
@@ -113,7 +113,7 @@ impl Known {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Origin {
+pub enum DatabaseOrigin {
     /// It began empty. Any client may have done that, just by opening the name.
     Created,
     /// An import or a restore has made it, so an operator meant it to have this name.
@@ -122,23 +122,23 @@ pub enum Origin {
     Copied,
 }
 
-impl Origin {
+impl DatabaseOrigin {
     /// True if someone has chosen the database's name and content, which no stray client does.
     pub fn is_deliberate(self) -> bool {
-        self != Origin::Created
+        self != DatabaseOrigin::Created
     }
 }
 
 /// One member's time as the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Leader {
+pub struct LeaderRecord {
     pub token: u64,
     /// The leaders before it have made only the log entries below this index.
     pub first_index: u64,
     pub since_ms: u64,
 }
 
-impl Leader {
+impl LeaderRecord {
     /// Returns the token of the runs that [`Run::begin`](crate::history::Run::begin) makes with `random`.
     pub fn token_for(random: u64) -> u64 {
         random >> (64 - RANDOM_BITS)
@@ -151,7 +151,7 @@ impl Manifest {
         Manifest { format: FORMAT, cluster: cluster.to_owned(), ..Manifest::default() }
     }
 
-    pub fn database(&self, id: DatabaseId) -> Option<&Known> {
+    pub fn database(&self, id: DatabaseId) -> Option<&ManifestEntry> {
         let at = self.databases.binary_search_by_key(&id, |it| it.id).ok()?;
         self.databases.get(at)
     }
@@ -165,7 +165,7 @@ impl Manifest {
         self.leaders.iter().any(|it| it.token == token)
     }
 
-    pub(crate) fn leader_after(&self, token: u64) -> Option<&Leader> {
+    pub(crate) fn leader_after(&self, token: u64) -> Option<&LeaderRecord> {
         self.leaders.iter().skip_while(|it| it.token != token).nth(1)
     }
 
@@ -194,8 +194,8 @@ impl Manifest {
         }
 
         let since_ms = |manifest: &Manifest| manifest.leaders.first().map_or(0, |it| it.since_ms);
-        let is_copy = |own: &Known| {
-            own.origin == Some(Origin::Imported)
+        let is_copy = |own: &ManifestEntry| {
+            own.origin == Some(DatabaseOrigin::Imported)
                 && named.databases.iter().any(|it| it.name == own.name)
         };
         let has_later_copy = since_ms(self) > since_ms(named) && self.databases.iter().any(is_copy);
@@ -222,7 +222,7 @@ impl Manifest {
         let new = present.keys().copied().collect();
         let since_ms = self.written_ms.min(now_ms);
         for (id, name) in present {
-            self.databases.push(Known { id, name, since_ms, ..Known::default() });
+            self.databases.push(ManifestEntry { id, name, since_ms, ..ManifestEntry::default() });
         }
         self.written_ms = now_ms;
         self.tidy();
@@ -230,7 +230,7 @@ impl Manifest {
     }
 
     /// Removes what may have happened since `leader` began.
-    pub(super) fn forget_from(&mut self, leader: &Leader) {
+    pub(super) fn forget_from(&mut self, leader: &LeaderRecord) {
         self.databases.retain(|it| it.id < leader.first_index);
         for known in &mut self.databases {
             known.until_ms.take_if(|ms| *ms >= leader.since_ms);
@@ -315,7 +315,7 @@ impl Manifest {
 
     /// Returns `None` if the next leader has removed the file since the listing.
     pub(super) async fn read_file(
-        root: &Place,
+        root: &StoragePath,
         name: &str,
         bytes: u64,
     ) -> Result<Option<Manifest>> {
@@ -356,7 +356,7 @@ impl Manifest {
 
     /// Returns the manifests of the cluster's leaders, and the tokens of the damaged files.
     async fn read_with_damaged(
-        archive: &Place,
+        archive: &StoragePath,
         cluster: &str,
     ) -> Result<(Vec<Manifest>, Vec<u64>)> {
         let root = root_of(archive);
@@ -378,13 +378,13 @@ impl Manifest {
     }
 
     /// Returns the readable manifests that the leaders of `cluster` have left at the destination.
-    pub async fn read_all(archive: &Place, cluster: &str) -> Result<Vec<Manifest>> {
+    pub async fn read_all(archive: &StoragePath, cluster: &str) -> Result<Vec<Manifest>> {
         Ok(Manifest::read_with_damaged(archive, cluster).await?.0)
     }
 
     /// Writes the manifest, with the databases that the destination knows from earlier leaders.
     /// Then it removes the files of those leaders. Returns the manifests of the other copies.
-    pub async fn publish(mut self, archive: &Place) -> Result<Vec<Manifest>> {
+    pub async fn publish(mut self, archive: &StoragePath) -> Result<Vec<Manifest>> {
         let (stored, mut damaged) = Manifest::read_with_damaged(archive, &self.cluster).await?;
         if let Some(nearest) = self.nearest_in(&stored) {
             self.inherit(nearest);

@@ -20,7 +20,7 @@ pub(super) fn token_of(run: u64) -> u64 {
 
 /// How a run begins, with the id of the run before it, or 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Link {
+pub enum RunLink {
     /// With the commits after a version of that run.
     Continues(u64),
     /// With a backup, because the archive was off.
@@ -30,7 +30,7 @@ pub enum Link {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(super) enum ArchiveFileKind {
     Backup,
     Segment,
     /// The segment that ends with the drop or the replacement of its database.
@@ -38,9 +38,9 @@ pub(super) enum Kind {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Name {
+pub(super) struct ArchiveFileName {
     pub run: u64,
-    pub link: Link,
+    pub link: RunLink,
     /// The version before the file's commits, and the one after them. Equal for a backup.
     pub from: u64,
     pub to: u64,
@@ -48,15 +48,15 @@ pub(super) struct Name {
     pub earliest_ms: u64,
     pub latest_ms: u64,
     pub database: String,
-    pub kind: Kind,
+    pub kind: ArchiveFileKind,
     pub is_encrypted: bool,
 }
 
-const KINDS: [(Kind, &str); 3] =
-    [(Kind::Backup, "db"), (Kind::Segment, "log"), (Kind::Last, "last")];
+const KINDS: [(ArchiveFileKind, &str); 3] =
+    [(ArchiveFileKind::Backup, "db"), (ArchiveFileKind::Segment, "log"), (ArchiveFileKind::Last, "last")];
 
-impl Name {
-    pub(super) fn parse(text: &str) -> Option<Name> {
+impl ArchiveFileName {
+    pub(super) fn parse(text: &str) -> Option<ArchiveFileName> {
         let plain = text.strip_suffix(SUFFIX);
         let (fields, kind) = plain.unwrap_or(text).strip_suffix(".zst")?.rsplit_once('.')?;
         let fields: Vec<&str> = fields.splitn(7, '_').collect();
@@ -64,12 +64,12 @@ impl Name {
         DatabaseName::stored(database).ok()?;
         let before = u64::from_str_radix(link.get(1..)?, 16).ok()?;
         let link = match link.get(..1)? {
-            "c" => Link::Continues(before),
-            "f" => Link::Follows(before),
-            "g" => Link::Gap(before),
+            "c" => RunLink::Continues(before),
+            "f" => RunLink::Follows(before),
+            "g" => RunLink::Gap(before),
             _ => return None,
         };
-        Some(Name {
+        Some(ArchiveFileName {
             run: u64::from_str_radix(run, 16).ok()?,
             link,
             from: from.parse().ok()?,
@@ -83,13 +83,13 @@ impl Name {
     }
 }
 
-impl fmt::Display for Name {
+impl fmt::Display for ArchiveFileName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Name { run, from, to, earliest_ms, latest_ms, database, .. } = self;
+        let ArchiveFileName { run, from, to, earliest_ms, latest_ms, database, .. } = self;
         let (link, before) = match self.link {
-            Link::Continues(before) => ('c', before),
-            Link::Follows(before) => ('f', before),
-            Link::Gap(before) => ('g', before),
+            RunLink::Continues(before) => ('c', before),
+            RunLink::Follows(before) => ('f', before),
+            RunLink::Gap(before) => ('g', before),
         };
         let (_, kind) = KINDS[self.kind as usize];
         let suffix = if self.is_encrypted { SUFFIX } else { "" };

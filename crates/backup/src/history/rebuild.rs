@@ -16,13 +16,13 @@ use tempfile::NamedTempFile;
 use quire_base::codec::Reader;
 use quire_store::pages::{ChangedPage, PageNo, page_hash};
 
-use super::segment::{self, Record, read_head};
+use super::segment::{self, DeltaRecord, read_head};
 use super::summary::{show_time, spans};
-use super::timeline::{Piece, Timeline};
+use super::timeline::{TimelineFile, Timeline};
 use crate::encryption::{Identities, KeyError};
 use crate::file::{BackupReader, read_header};
 use crate::format::Header;
-use crate::place::{DestinationError, Place};
+use crate::place::{DestinationError, StoragePath};
 use crate::scratch;
 
 /// Size of the changed pages that wait in memory.
@@ -60,7 +60,7 @@ pub(super) fn is_damage(error: &anyhow::Error) -> bool {
 }
 
 /// A temporary SQLite file with one version of a database.
-pub struct Rebuilt {
+pub struct RebuiltFile {
     pub file: NamedTempFile,
     pub version: u64,
     pub digest: u128,
@@ -74,9 +74,9 @@ pub struct Rebuilt {
     changed: HashMap<PageNo, Vec<u8>>,
 }
 
-impl Rebuilt {
+impl RebuiltFile {
     /// Copies the pages of a backup into a new temporary file in `directory`.
-    async fn from_backup(backup: &Piece, keys: &Identities, directory: &Path) -> Result<Rebuilt> {
+    async fn from_backup(backup: &TimelineFile, keys: &Identities, directory: &Path) -> Result<RebuiltFile> {
         let mut reader = BackupReader::open(&backup.file.path, keys).await?;
         let Header { version, digest, page_size, pages, .. } = *reader.header();
         // The backup was chosen by its name alone.
@@ -87,7 +87,7 @@ impl Rebuilt {
             file.write_all(&pages)?;
         }
 
-        Ok(Rebuilt {
+        Ok(RebuiltFile {
             file,
             version,
             digest,
@@ -104,7 +104,7 @@ impl Rebuilt {
     }
 
     /// Applies a record of the segment `file`. The version moves with the last record of a delta.
-    pub(super) fn apply(&mut self, record: &Record<'_>, file: &Place) -> Result<()> {
+    pub(super) fn apply(&mut self, record: &DeltaRecord<'_>, file: &StoragePath) -> Result<()> {
         let header = &record.header;
         let page_size = self.page_size as usize;
         let misfit = || anyhow!("{file} does not fit version {}", header.base_version);
@@ -161,11 +161,11 @@ impl Rebuilt {
     }
 
     /// Applies the commits of a segment, but none after the version `to`.
-    async fn replay(&mut self, segment: &Piece, to: u64, keys: &Identities) -> Result<()> {
+    async fn replay(&mut self, segment: &TimelineFile, to: u64, keys: &Identities) -> Result<()> {
         let file = &segment.file.path;
         // A segment can begin before the backup, and end after the wanted version.
         let wanted = self.version..segment.to.min(to);
-        let mut apply_if_wanted = |_: &segment::Head, record: Record<'_>| -> Result<()> {
+        let mut apply_if_wanted = |_: &segment::SegmentHead, record: DeltaRecord<'_>| -> Result<()> {
             if wanted.contains(&record.header.base_version) {
                 self.apply(&record, file)?;
             }
@@ -210,7 +210,7 @@ pub async fn rebuild(
     version: u64,
     keys: &Identities,
     directory: &Path,
-) -> Result<Rebuilt> {
+) -> Result<RebuiltFile> {
     // Each attempt that meets a damaged file takes it out of this copy of the timeline.
     let mut timeline = timeline.clone();
     let mut faults = Vec::new();
@@ -226,7 +226,7 @@ pub async fn rebuild(
 
         let BuildError { piece, error } =
             match build(backup, &segments, version, keys, directory).await {
-                Ok(rebuilt) => return Ok(Rebuilt { faults, ..rebuilt }),
+                Ok(rebuilt) => return Ok(RebuiltFile { faults, ..rebuilt }),
                 Err(failed) => failed,
             };
 
@@ -234,7 +234,7 @@ pub async fn rebuild(
         let earlier = timeline.backups().rev().filter(|it| it.to <= version).nth(1);
         if error.is::<KeyError>()
             && !keys.is_empty()
-            && piece.is_some_and(Piece::is_backup)
+            && piece.is_some_and(TimelineFile::is_backup)
             && earlier.is_some_and(|earlier| timeline.chain(earlier.to, version).1 == version)
         {
             let locked = backup.file.clone();
@@ -260,19 +260,19 @@ pub async fn rebuild(
 /// Why [`build`] has failed.
 struct BuildError<'a> {
     /// The file that was being read. `None` if the last step has failed, which checks the result.
-    piece: Option<&'a Piece>,
+    piece: Option<&'a TimelineFile>,
     error: anyhow::Error,
 }
 
 /// Applies `segments` to `backup`, up to `version`.
 async fn build<'a>(
-    backup: &'a Piece,
-    segments: &[&'a Piece],
+    backup: &'a TimelineFile,
+    segments: &[&'a TimelineFile],
     version: u64,
     keys: &Identities,
     directory: &Path,
-) -> Result<Rebuilt, BuildError<'a>> {
-    let copied = Rebuilt::from_backup(backup, keys, directory).await;
+) -> Result<RebuiltFile, BuildError<'a>> {
+    let copied = RebuiltFile::from_backup(backup, keys, directory).await;
     let mut rebuilt = copied.map_err(|error| BuildError { piece: Some(backup), error })?;
 
     for &segment in segments {
@@ -304,13 +304,13 @@ async fn explain_hole(
 }
 
 /// Returns the first segment that begins later than the version `after`, or else the first of all.
-fn segment_after(timeline: &Timeline, after: Option<u64>) -> Option<&Piece> {
+fn segment_after(timeline: &Timeline, after: Option<u64>) -> Option<&TimelineFile> {
     timeline.segments().find(|segment| after.is_none_or(|after| segment.file.name.from > after))
 }
 
 /// Names the file that should follow the version `after`, or else the first backup.
 async fn name_missing(timeline: &Timeline, after: Option<u64>) -> String {
-    let Some(Piece { file, .. }) = segment_after(timeline, after) else {
+    let Some(TimelineFile { file, .. }) = segment_after(timeline, after) else {
         return "a file is missing".to_owned();
     };
     match read_head(&file.path, file.bytes).await {
@@ -345,7 +345,7 @@ fn name_lost_times(timeline: &Timeline) -> Vec<String> {
 }
 
 /// Reads a file with all checks. If its content cannot be decrypted, this checks only its header.
-async fn check_file(piece: &Piece, keys: &Identities, can_read: bool) -> Result<()> {
+async fn check_file(piece: &TimelineFile, keys: &Identities, can_read: bool) -> Result<()> {
     let file = &piece.file.path;
     let size = piece.file.bytes;
     match (piece.is_backup(), can_read) {

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 
 use quire_base::DatabaseId;
 
-use crate::place::{DestinationError, Place};
+use crate::place::{DestinationError, StoragePath};
 
 /// No database can have this name, so backups may use the same prefix.
 const ROOT: &str = "_archive";
@@ -17,17 +17,17 @@ pub(super) const REQUESTS_MAX: usize = 32;
 
 /// Returns the directory of all archives in the destination `archive`. Only [`mark`] creates it,
 /// because commits that went to a mount point without its storage would be hidden by the next mount.
-pub(super) fn root_of(archive: &Place) -> Place {
+pub(super) fn root_of(archive: &StoragePath) -> StoragePath {
     archive.join(ROOT).never_created()
 }
 
 /// Returns the directory of one database of one cluster, in the destination `archive`.
-pub fn directory_of(archive: &Place, cluster: &str, id: DatabaseId) -> Place {
+pub fn directory_of(archive: &StoragePath, cluster: &str, id: DatabaseId) -> StoragePath {
     root_of(archive).join(&format!("{cluster}-{id}"))
 }
 
 /// Gives a destination its mark. Returns false if it has the mark already.
-pub async fn mark(archive: &Place) -> Result<bool> {
+pub async fn mark(archive: &StoragePath) -> Result<bool> {
     let mark = archive.join(ROOT).join(MARK);
     let is_new = mark.size().await?.is_none();
     if is_new {
@@ -37,14 +37,14 @@ pub async fn mark(archive: &Place) -> Result<bool> {
 }
 
 /// Writes the mark again, so that a rule that removes files by their age spares it.
-pub async fn renew_mark(archive: &Place) -> Result<()> {
+pub async fn renew_mark(archive: &StoragePath) -> Result<()> {
     root_of(archive).join(MARK).put(MARK_TEXT.into()).await
 }
 
 /// Removes the empty directories of a cluster's databases. A leader may have died between the last
 /// file and its directory, and releases up to 0.17 have removed none.
-pub async fn remove_empty_directories(archive: &Place, cluster: &str) -> Result<()> {
-    let root @ Place::Local { .. } = root_of(archive) else { return Ok(()) };
+pub async fn remove_empty_directories(archive: &StoragePath, cluster: &str) -> Result<()> {
+    let root @ StoragePath::Local { .. } = root_of(archive) else { return Ok(()) };
     for entry in root.list().await? {
         if entry.bytes.is_none() && entry.name.starts_with(&format!("{cluster}-")) {
             root.join(&entry.name).remove_if_empty().await;
@@ -54,7 +54,7 @@ pub async fn remove_empty_directories(archive: &Place, cluster: &str) -> Result<
 }
 
 /// Fails if the destination has no mark.
-pub async fn check_mark(archive: &Place) -> Result<()> {
+pub async fn check_mark(archive: &StoragePath) -> Result<()> {
     let mark = root_of(archive).join(MARK);
     ensure!(
         mark.size().await?.is_some(),
@@ -65,7 +65,7 @@ pub async fn check_mark(archive: &Place) -> Result<()> {
 
 /// Fails if `destination` may be a mount point without its storage. If only the mark is gone, and
 /// the archive's `directory` is there, this writes the mark again.
-pub async fn check_storage(destination: &Place, directory: &Place) -> Result<()> {
+pub async fn check_storage(destination: &StoragePath, directory: &StoragePath) -> Result<()> {
     let Err(error) = check_mark(destination).await else { return Ok(()) };
 
     let is_mark_missing = !error.is::<DestinationError>();

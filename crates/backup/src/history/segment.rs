@@ -1,5 +1,5 @@
-//! The bytes of a segment: a skippable frame with the [`Head`], and compressed frames of records. A
-//! record is a delta with its time, or a part of a large delta. A [`Batch`] collects the records
+//! The bytes of a segment: a skippable frame with the [`SegmentHead`], and compressed frames of records. A
+//! record is a delta with its time, or a part of a large delta. A [`CommitBatch`] collects the records
 //! of the next segment in memory.
 //!
 //! *Invariant*: [`read`] succeeds only if the deltas lead from the head's `begin` to its `end`.
@@ -12,8 +12,8 @@ use quire_store::pages::{ChangedPage, DeltaHeader, is_page_size};
 
 use crate::encryption::{self, Identities};
 use crate::format::{format_of, hexadecimal, read_skippable, skippable};
-use crate::place::Place;
-use crate::stream::Collected;
+use crate::place::StoragePath;
+use crate::stream::StreamBuffer;
 use crate::threads::blocking;
 
 const FORMAT: u32 = 1;
@@ -44,7 +44,7 @@ const IS_LAST: u8 = 2;
 
 /// The time of a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Time {
+pub struct CommitTime {
     /// Milliseconds since 1970.
     pub ms: u64,
     /// False for a commit without a stamp, the log entry in which a leader records its clock. `ms`
@@ -54,7 +54,7 @@ pub struct Time {
 
 /// All that the next leader needs to go on from a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Position {
+pub struct ArchivePosition {
     pub version: u64,
     #[serde(with = "hexadecimal")]
     pub digest: u128,
@@ -63,7 +63,7 @@ pub struct Position {
     pub page_size: usize,
     /// SQLite's schema cookie, which changes with each change of the schema.
     pub cookie: [u8; 4],
-    pub time: Time,
+    pub time: CommitTime,
     /// No later commit, and none of their stamps, is before this index of the log.
     pub index: u64,
     /// Changed pages since the last backup.
@@ -72,7 +72,7 @@ pub struct Position {
 
 /// A commit that an operator may look for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Commit {
+pub struct CommitSummary {
     pub version: u64,
     pub time_ms: u64,
     /// The pages that it changed, or those that it freed if they are more.
@@ -102,20 +102,20 @@ impl PageUse {
 
 /// The start of a segment. It is readable even if the records are encrypted.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Head {
+pub(super) struct SegmentHead {
     format: u32,
     /// Name of the file before this one.
     pub previous: String,
-    pub begin: Position,
-    pub end: Position,
+    pub begin: ArchivePosition,
+    pub end: ArchivePosition,
     /// The changes of the schema and the largest other commits.
-    pub notable: Vec<Commit>,
+    pub notable: Vec<CommitSummary>,
 }
 
 /// Consecutive commits on their way into a segment.
-pub struct Batch {
-    pub begin: Position,
-    pub end: Position,
+pub struct CommitBatch {
+    pub begin: ArchivePosition,
+    pub end: ArchivePosition,
     /// Number of changed pages.
     pub pages: u64,
     /// The size of the database at `end`, if the caller has set it for `begin`.
@@ -123,15 +123,15 @@ pub struct Batch {
     pub(super) earliest_ms: u64,
     pub(super) latest_ms: u64,
     pub(super) records: Vec<u8>,
-    notable: Vec<Commit>,
+    notable: Vec<CommitSummary>,
     /// Room for page 1. Only its cookie and its number of free pages are right.
     first_page: Vec<u8>,
 }
 
-impl Batch {
+impl CommitBatch {
     /// Returns an empty batch for the commits after `begin`.
-    pub fn after(begin: Position) -> Batch {
-        Batch {
+    pub fn after(begin: ArchivePosition) -> CommitBatch {
+        CommitBatch {
             begin,
             end: begin,
             pages: 0,
@@ -173,20 +173,20 @@ impl Batch {
         let is_clock_set_back = before.saturating_sub(ms) >= SKEW_MAX_MS;
         let ms = if is_clock_set_back { ms } else { ms.max(before) };
 
-        self.end.time = Time { ms, is_known: true };
+        self.end.time = CommitTime { ms, is_known: true };
         self.earliest_ms = self.earliest_ms.min(ms);
         self.latest_ms = self.latest_ms.max(ms);
     }
 
     /// Adds a whole delta.
     pub fn push(&mut self, header: &DeltaHeader, delta: &[u8], time_ms: Option<u64>) {
-        self.note(header, delta, time_ms);
+        self.add_without_record(header, delta, time_ms);
         let is_last = true;
         put_record(&mut self.records, self.end.time, is_last, delta);
     }
 
     /// Moves the end past a delta, but adds no record. `start` is its first part.
-    pub fn note(&mut self, header: &DeltaHeader, start: &[u8], time_ms: Option<u64>) {
+    pub fn add_without_record(&mut self, header: &DeltaHeader, start: &[u8], time_ms: Option<u64>) {
         match time_ms {
             Some(ms) => self.pass_time(ms),
             None => self.end.time.is_known = false,
@@ -196,7 +196,7 @@ impl Batch {
         let cookie = self.patch_first_page(start).unwrap_or(self.end.cookie);
         let freed = self.count_freed(header.page_count);
         let version = header.base_version + 1;
-        self.list_if_notable(Commit {
+        self.list_if_notable(CommitSummary {
             version,
             time_ms: self.end.time.ms,
             pages: header.changed_count.max(freed),
@@ -235,7 +235,7 @@ impl Batch {
     }
 
     /// Lists a commit for the head, if it changes the schema or is one of the largest.
-    fn list_if_notable(&mut self, commit: Commit) {
+    fn list_if_notable(&mut self, commit: CommitSummary) {
         let schema_changes = self.schema_changes();
         if commit.changes_schema {
             if schema_changes < SCHEMA_CHANGES_MAX {
@@ -257,13 +257,13 @@ impl Batch {
     }
 
     /// Joins consecutive batches. `None` if one head cannot list their changes of the schema.
-    pub(super) fn join(all: &[&Batch]) -> Option<Batch> {
+    pub(super) fn join(all: &[&CommitBatch]) -> Option<CommitBatch> {
         let schema_changes: usize = all.iter().map(|batch| batch.schema_changes()).sum();
         if schema_changes > SCHEMA_CHANGES_MAX {
             return None;
         }
 
-        let mut joined = Batch::after(all.first()?.begin);
+        let mut joined = CommitBatch::after(all.first()?.begin);
         for batch in all {
             joined.end = batch.end;
             joined.earliest_ms = joined.earliest_ms.min(batch.earliest_ms);
@@ -278,7 +278,7 @@ impl Batch {
 
     /// Returns the first frame of this batch's segment, which follows the file `previous`.
     pub(super) fn head(&self, previous: &str) -> Result<Vec<u8>> {
-        let head = Head {
+        let head = SegmentHead {
             format: FORMAT,
             previous: previous.to_owned(),
             begin: self.begin,
@@ -290,7 +290,7 @@ impl Batch {
 }
 
 /// Adds a record to `out`. `is_last` is true for a whole delta, and for a large one's last part.
-pub(super) fn put_record(out: &mut Vec<u8>, time: Time, is_last: bool, bytes: &[u8]) {
+pub(super) fn put_record(out: &mut Vec<u8>, time: CommitTime, is_last: bool, bytes: &[u8]) {
     let mut bits = 0;
     if time.is_known {
         bits |= IS_KNOWN;
@@ -306,14 +306,14 @@ pub(super) fn put_record(out: &mut Vec<u8>, time: Time, is_last: bool, bytes: &[
 }
 
 /// Returns the head at the `start` of a file, and its length in bytes.
-fn decode_head(file: &Place, start: &[u8]) -> Result<(Head, usize)> {
+fn decode_head(file: &StoragePath, start: &[u8]) -> Result<(SegmentHead, usize)> {
     let damaged = || anyhow!("{file} is damaged or cut short in its header");
     let (json, length) = read_skippable(start, b"").ok_or_else(damaged)?;
 
     let format = format_of(json).map_err(|_| damaged())?;
     ensure!(format <= FORMAT, "{file} has format {format}, of a newer version of quire");
 
-    let head: Head = serde_json::from_slice(json).map_err(|_| damaged())?;
+    let head: SegmentHead = serde_json::from_slice(json).map_err(|_| damaged())?;
     if !is_page_size(head.end.page_size) {
         return Err(damaged());
     }
@@ -321,16 +321,16 @@ fn decode_head(file: &Place, start: &[u8]) -> Result<(Head, usize)> {
 }
 
 /// Reads only the head of a segment. That needs no private key.
-pub(super) async fn read_head(file: &Place, size: u64) -> Result<Head> {
+pub(super) async fn read_head(file: &StoragePath, size: u64) -> Result<SegmentHead> {
     let start = file.read(0..size.min(HEAD_BYTES_MAX)).await?;
     let (head, _) = decode_head(file, &encryption::plain_start(&start))?;
     Ok(head)
 }
 
 /// Changed pages of one delta: all, or those of one part.
-pub(super) struct Record<'a> {
+pub(super) struct DeltaRecord<'a> {
     pub header: DeltaHeader,
-    pub time: Time,
+    pub time: CommitTime,
     /// True when this record completes its delta.
     pub is_last: bool,
     pub pages: &'a [u8],
@@ -340,7 +340,7 @@ pub(super) struct Record<'a> {
 fn decode_record<'a>(
     reader: &mut Reader<&'a [u8]>,
     unfinished: Option<DeltaHeader>,
-) -> Result<Record<'a>, Malformed> {
+) -> Result<DeltaRecord<'a>, Malformed> {
     let ms = reader.u64()?;
     let bits = reader.u8()?;
     let mut delta = Reader::new(reader.bytes_u32()?);
@@ -350,18 +350,18 @@ fn decode_record<'a>(
         Some(header) => header,
         None => DeltaHeader::decode(&mut delta)?,
     };
-    let time = Time { ms, is_known: bits & IS_KNOWN != 0 };
-    Ok(Record { header, time, is_last: bits & IS_LAST != 0, pages: delta.rest() })
+    let time = CommitTime { ms, is_known: bits & IS_KNOWN != 0 };
+    Ok(DeltaRecord { header, time, is_last: bits & IS_LAST != 0, pages: delta.rest() })
 }
 
 /// Reads a whole segment with all checks, and gives each record to `each`.
 pub(super) async fn read(
-    file: &Place,
+    file: &StoragePath,
     size: u64,
     keys: &Identities,
-    each: &mut dyn FnMut(&Head, Record<'_>) -> Result<()>,
-) -> Result<Head> {
-    let mut input = Collected::new(encryption::read(file, size, keys).await?);
+    each: &mut dyn FnMut(&SegmentHead, DeltaRecord<'_>) -> Result<()>,
+) -> Result<SegmentHead> {
+    let mut input = StreamBuffer::new(encryption::read(file, size, keys).await?);
     input.fill(HEAD_BYTES_MAX as usize).await?;
     let (head, head_length) = decode_head(file, &input.bytes)?;
     drop(input.bytes.split_to(head_length));

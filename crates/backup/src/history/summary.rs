@@ -8,10 +8,10 @@ use anyhow::Result;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use super::name::Link;
+use super::name::RunLink;
 use super::root::REQUESTS_MAX;
-use super::segment::{Commit, Head, read_head};
-use super::timeline::{Piece, Timeline};
+use super::segment::{CommitSummary, SegmentHead, read_head};
+use super::timeline::{TimelineFile, Timeline};
 use crate::place::DestinationError;
 
 /// A summary has the newest changes of the schema, the largest other commits, and the first faults.
@@ -41,7 +41,7 @@ pub enum SpanEnd {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Span {
+pub struct VersionSpan {
     #[serde(rename = "line")]
     pub timeline: String,
     pub database: String,
@@ -52,9 +52,9 @@ pub struct Span {
     pub end: SpanEnd,
 }
 
-impl fmt::Display for Span {
+impl fmt::Display for VersionSpan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Span { timeline, database, first_version, last_version, .. } = self;
+        let VersionSpan { timeline, database, first_version, last_version, .. } = self;
         let first = show_time(self.first_ms);
         let last = show_time(self.last_ms);
         write!(f, "{database} from version {first_version} at {first} ")?;
@@ -63,8 +63,8 @@ impl fmt::Display for Span {
 }
 
 /// Returns the ranges of versions that a timeline can restore. Each begins with a backup.
-pub fn spans(timeline: &Timeline) -> Vec<Span> {
-    let mut spans: Vec<Span> = Vec::new();
+pub fn spans(timeline: &Timeline) -> Vec<VersionSpan> {
+    let mut spans: Vec<VersionSpan> = Vec::new();
     for backup in timeline.backups() {
         if spans.last().is_some_and(|span| backup.to <= span.last_version) {
             continue;
@@ -72,7 +72,7 @@ pub fn spans(timeline: &Timeline) -> Vec<Span> {
         let (_, last_version) = timeline.chain(backup.to, u64::MAX);
         let inside =
             timeline.pieces.iter().filter(|it| (backup.to..=last_version).contains(&it.to));
-        spans.push(Span {
+        spans.push(VersionSpan {
             timeline: timeline.name.clone(),
             database: timeline.database().to_owned(),
             first_version: backup.to,
@@ -82,7 +82,7 @@ pub fn spans(timeline: &Timeline) -> Vec<Span> {
             end: match timeline.replaced_by {
                 _ if timeline.segments().any(|it| it.to > last_version) => SpanEnd::MissingFile,
                 _ if timeline.is_dropped() => SpanEnd::Dropped,
-                Some(Link::Gap(_)) => SpanEnd::Gap,
+                Some(RunLink::Gap(_)) => SpanEnd::Gap,
                 Some(_) => SpanEnd::Off,
                 None if timeline.is_off() => SpanEnd::Off,
                 None => SpanEnd::Open,
@@ -94,9 +94,9 @@ pub fn spans(timeline: &Timeline) -> Vec<Span> {
 
 /// A commit that an operator may look for. Its details are `None` until a replay has found them.
 #[derive(Serialize, Deserialize)]
-pub struct Notable {
+pub struct NotableCommit {
     #[serde(flatten)]
-    pub commit: Commit,
+    pub commit: CommitSummary,
     #[serde(rename = "line")]
     pub timeline: String,
     /// Statements that lead from the schema before the commit to the one after it.
@@ -107,24 +107,24 @@ pub struct Notable {
 
 /// What an archive can restore, and its notable commits.
 #[derive(Default, Serialize, Deserialize)]
-pub struct Report {
-    pub spans: Vec<Span>,
+pub struct HistoryReport {
+    pub spans: Vec<VersionSpan>,
     /// Ordered by time.
-    pub commits: Vec<Notable>,
+    pub commits: Vec<NotableCommit>,
     /// Files that cannot be read.
     pub faults: Vec<String>,
     /// Why details are missing.
     pub notes: Vec<String>,
 }
 
-impl Report {
+impl HistoryReport {
     pub(super) fn add_fault(&mut self, text: String) {
         if self.faults.len() < FAULTS_MAX && !self.faults.contains(&text) {
             self.faults.push(text);
         }
     }
 
-    pub fn note(&mut self, text: String) {
+    pub fn add_note(&mut self, text: String) {
         if self.notes.len() < FAULTS_MAX && !self.notes.contains(&text) {
             self.notes.push(text);
         }
@@ -132,16 +132,16 @@ impl Report {
 }
 
 /// Returns the name of the timeline, and the notable commits that one of its segments has for it.
-async fn notable_in((timeline, piece): (String, Piece)) -> Result<(String, Vec<Commit>)> {
-    let Head { mut notable, .. } = read_head(&piece.file.path, piece.file.bytes).await?;
+async fn notable_in((timeline, piece): (String, TimelineFile)) -> Result<(String, Vec<CommitSummary>)> {
+    let SegmentHead { mut notable, .. } = read_head(&piece.file.path, piece.file.bytes).await?;
     notable.retain(|commit| commit.version <= piece.to);
     Ok((timeline, notable))
 }
 
 /// Reads the head of each segment.
-pub async fn report(timelines: &[Timeline]) -> Result<Report> {
+pub async fn report(timelines: &[Timeline]) -> Result<HistoryReport> {
     let mut report =
-        Report { spans: timelines.iter().flat_map(spans).collect(), ..Report::default() };
+        HistoryReport { spans: timelines.iter().flat_map(spans).collect(), ..HistoryReport::default() };
     let mut pieces = Vec::new();
     for timeline in timelines {
         for backup in timeline.backups().filter(|it| it.file.bytes == 0).take(FAULTS_MAX) {
@@ -151,8 +151,8 @@ pub async fn report(timelines: &[Timeline]) -> Result<Report> {
     }
 
     let mut heads = stream::iter(pieces).map(notable_in).buffered(REQUESTS_MAX);
-    let mut changes = Vec::<Notable>::new();
-    let mut largest = Vec::<Notable>::new();
+    let mut changes = Vec::<NotableCommit>::new();
+    let mut largest = Vec::<NotableCommit>::new();
     while let Some(read) = heads.next().await {
         let (timeline, commits) = match read {
             Ok(read) => read,
@@ -168,7 +168,7 @@ pub async fn report(timelines: &[Timeline]) -> Result<Report> {
             let list = if commit.changes_schema { &mut changes } else { &mut largest };
             // Two timelines share the commits before their fork.
             if list.iter().all(|known| known.commit != commit) {
-                list.push(Notable { commit, timeline: timeline.clone(), sql: None, tables: None });
+                list.push(NotableCommit { commit, timeline: timeline.clone(), sql: None, tables: None });
             }
         }
         changes.sort_by_key(|it| Reverse((it.commit.time_ms, it.commit.version)));

@@ -11,7 +11,7 @@ use quire_store::pages::{DeltaHeader, encode_changed, encode_whole, page_hash};
 
 use super::*;
 use crate::encryption::{Identities, Recipients};
-use crate::{Header, Place};
+use crate::{Header, StoragePath};
 
 const PAGE: usize = 512;
 
@@ -28,7 +28,7 @@ fn digest(pages: &[u8]) -> u128 {
 }
 
 /// Adds the next version. Each has the time of its number, in seconds.
-fn commit(batch: &mut Batch, fork: u8, is_stamped: bool) {
+fn commit(batch: &mut CommitBatch, fork: u8, is_stamped: bool) {
     let base_version = batch.end.version;
     let (old, new) = (pages(base_version, fork), pages(base_version + 1, fork));
     let (mut changes, mut changed_count) = (Vec::new(), 0);
@@ -61,7 +61,7 @@ fn commit(batch: &mut Batch, fork: u8, is_stamped: bool) {
     );
 }
 
-async fn back_up(run: &Run, version: u64, to: &Recipients) -> Result<String> {
+async fn back_up(run: &ArchiveRun, version: u64, to: &Recipients) -> Result<String> {
     let all = pages(version, 0);
     let size = (PAGE as u32, (all.len() / PAGE) as u32);
     let header = Header::new("shop", Duration::ZERO, version, size, digest(&all));
@@ -84,8 +84,8 @@ impl Archive {
         Ok(Archive { dir, to, keys: Identities::parse(&private)?, now_ms: Cell::new(0) })
     }
 
-    fn destination(&self) -> Place {
-        directory_of(&Place::local(self.dir.path()), "c", 1)
+    fn destination(&self) -> StoragePath {
+        directory_of(&StoragePath::local(self.dir.path()), "c", 1)
     }
 
     fn files(&self) -> Result<Vec<std::path::PathBuf>> {
@@ -94,21 +94,21 @@ impl Archive {
     }
 
     /// Does what a new leader does.
-    async fn resume(&self) -> Result<(Run, Writer, Position)> {
-        let listed = Directory::list(self.destination()).await?;
+    async fn resume(&self) -> Result<(ArchiveRun, SegmentWriter, ArchivePosition)> {
+        let listed = ArchiveListing::list(self.destination()).await?;
         if let Some(end) = listed.end().await? {
             let now_ms = end.position.time.ms.max(self.now_ms.get());
-            let run = Run::begin(&listed, Link::Continues(end.run), now_ms, 0);
-            return Ok((run.clone(), Writer::new(run, end.database, end.file), end.position));
+            let run = ArchiveRun::begin(&listed, RunLink::Continues(end.run), now_ms, 0);
+            return Ok((run.clone(), SegmentWriter::new(run, end.database, end.file), end.position));
         }
-        let run = Run::begin(&listed, Link::Follows(listed.last_run()), 0, 0);
-        let writer = Writer::new(run.clone(), "shop".into(), back_up(&run, 0, &self.to).await?);
-        let (digest, time) = (digest(&pages(0, 0)), Time { ms: 0, is_known: true });
+        let run = ArchiveRun::begin(&listed, RunLink::Follows(listed.last_run()), 0, 0);
+        let writer = SegmentWriter::new(run.clone(), "shop".into(), back_up(&run, 0, &self.to).await?);
+        let (digest, time) = (digest(&pages(0, 0)), CommitTime { ms: 0, is_known: true });
         let (version, delta, cookie) = (0, (1, 0), [0; 4]);
         Ok((
             run,
             writer,
-            Position { version, digest, delta, page_size: PAGE, cookie, time, index: 0, replay: 0 },
+            ArchivePosition { version, digest, delta, page_size: PAGE, cookie, time, index: 0, replay: 0 },
         ))
     }
 
@@ -116,7 +116,7 @@ impl Archive {
     async fn write_to(&self, last: u64) -> Result<()> {
         let (run, mut writer, mut at) = self.resume().await?;
         while at.version < last {
-            let mut batch = Batch::after(at);
+            let mut batch = CommitBatch::after(at);
             (0..2).for_each(|_| commit(&mut batch, 0, true));
             at = batch.end;
             writer.append(batch, &self.to).await?;
@@ -149,11 +149,11 @@ impl Archive {
 }
 
 async fn timelines_of_shop(directory: &Path) -> Result<Vec<Timeline>> {
-    Ok(Survey::read(&Place::local(directory), Some("shop")).await?.require_directories()?.lines)
+    Ok(ArchiveSurvey::read(&StoragePath::local(directory), Some("shop")).await?.require_directories()?.timelines)
 }
 
-fn shop_at(as_of: AsOf) -> Wanted<'static> {
-    Wanted {
+fn shop_at(as_of: AsOf) -> VersionQuery<'static> {
+    VersionQuery {
         database: "shop",
         as_of,
         from_cluster: None,
@@ -175,7 +175,7 @@ fn a_power_cut_at_each_step_loses_nothing() -> Result<()> {
         let (archive, mut left) = (Archive::new(false)?, steps);
         let mut work = Box::pin(async {
             archive.write_to(12).await?;
-            Directory::expire(archive.destination(), 12_000, 3000).await.map(drop)
+            ArchiveListing::expire(archive.destination(), 12_000, 3000).await.map(drop)
         });
         // The end of a runtime waits for the step that has begun.
         let is_done = runtime().block_on(std::future::poll_fn(|context| {
@@ -291,13 +291,13 @@ fn an_overlap_is_one_timeline_and_a_fork_is_two() -> Result<()> {
             archive.write_to(2).await?;
             archive.write_to(4).await?;
             let (_, mut old, at) = archive.resume().await?;
-            let mut batch = Batch::after(at);
+            let mut batch = CommitBatch::after(at);
             batch.pass_time(4000);
             old.append(batch, &archive.to).await?;
             // The next leader begins after the commits that the deposed one repeats.
             archive.now_ms.set(6000);
             archive.write_to(14).await?;
-            let mut batch = Batch::after(at);
+            let mut batch = CommitBatch::after(at);
             (0..count).for_each(|_| commit(&mut batch, fork, true));
             old.append(batch, &archive.to).await?;
 
@@ -308,7 +308,7 @@ fn an_overlap_is_one_timeline_and_a_fork_is_two() -> Result<()> {
                 continue;
             }
             assert!(archive.refusal(AsOf::Time(5500)).await.contains("fits several histories"));
-            Directory::expire(archive.destination(), 1_000_000, 1000).await?;
+            ArchiveListing::expire(archive.destination(), 1_000_000, 1000).await?;
             for (timeline, fork) in archive.timelines().await?.iter().zip([1, 0]) {
                 let rebuilt = rebuild(timeline, 14, &archive.keys, archive.dir.path()).await?;
                 assert_eq!(std::fs::read(rebuilt.file.path())?, pages(14, fork));
@@ -325,16 +325,16 @@ fn a_fork_is_found_without_a_clock_and_without_a_key() -> Result<()> {
     runtime().block_on(async {
         let archive = Archive::new(true)?;
         archive.write_to(4).await?;
-        let listed = Directory::list(archive.destination()).await?;
+        let listed = ArchiveListing::list(archive.destination()).await?;
         let (_, mut first, at) = archive.resume().await?;
-        let run = Run::begin(&listed, Link::Continues(listed.last_run()), 9_000_000, 0);
-        let mut second = Writer::new(run, "shop".into(), String::new());
+        let run = ArchiveRun::begin(&listed, RunLink::Continues(listed.last_run()), 9_000_000, 0);
+        let mut second = SegmentWriter::new(run, "shop".into(), String::new());
 
-        let mut batch = Batch::after(at);
+        let mut batch = CommitBatch::after(at);
         batch.pass_time(5300);
         commit(&mut batch, 1, false);
         first.append(batch, &archive.to).await?;
-        let mut batch = Batch::after(at);
+        let mut batch = CommitBatch::after(at);
         (0..3).for_each(|_| commit(&mut batch, 0, true));
         second.append(batch, &archive.to).await?;
 
@@ -352,7 +352,7 @@ fn the_last_name_does_not_depend_on_a_clock() -> Result<()> {
         archive.write_to(2).await?;
         let (_, mut writer, mut at) = archive.resume().await?;
         for (ms, name) in [(9_000_000, "shop"), (3000, "shop"), (4000, "store")] {
-            let mut batch = Batch::after(at);
+            let mut batch = CommitBatch::after(at);
             batch.pass_time(ms);
             at = batch.end;
             writer.rename(name.into());
@@ -389,7 +389,7 @@ fn the_stored_manifest_opens_and_is_inherited() -> Result<()> {
     let dir = tempfile::tempdir()?;
     std::fs::create_dir(dir.path().join("_archive"))?;
     std::fs::copy(samples.join(&name), dir.path().join(&name))?;
-    let destination = Place::local(dir.path());
+    let destination = StoragePath::local(dir.path());
 
     runtime().block_on(async {
         let stored = Manifest::read_all(&destination, CLUSTER).await?.remove(0);
@@ -398,7 +398,7 @@ fn the_stored_manifest_opens_and_is_inherited() -> Result<()> {
 
         let mut manifest = Manifest::new(CLUSTER);
         manifest.leaders = stored.leaders;
-        manifest.leaders.push(Leader { token: 7, first_index: stored.next_index, since_ms: 8000 });
+        manifest.leaders.push(LeaderRecord { token: 7, first_index: stored.next_index, since_ms: 8000 });
         manifest.observe([(21, "store".into()), (40, "books".into())].into(), 9000);
         assert_eq!(manifest.publish(&destination).await?, []);
         assert!(!dir.path().join(&name).exists(), "the file of the earlier leader stays");
@@ -410,15 +410,15 @@ fn the_stored_manifest_opens_and_is_inherited() -> Result<()> {
             .map(|it| (it.name.as_str(), it.origin, it.since_ms, it.until_ms))
             .collect();
         let expected = [
-            ("shop", Some(Origin::Created), 0, Some(2250)),
+            ("shop", Some(DatabaseOrigin::Created), 0, Some(2250)),
             ("_quire", None, 0, Some(9000)),
-            ("store", Some(Origin::Imported), 2000, None),
+            ("store", Some(DatabaseOrigin::Imported), 2000, None),
             ("books", None, 5000, None),
         ];
         assert_eq!(known, expected);
 
         std::fs::write(dir.path().join(&name), r#"{"format": 2}"#)?;
-        let survey = Survey::read(&destination, None).await?;
+        let survey = ArchiveSurvey::read(&destination, None).await?;
         assert!(survey.unread_manifests[CLUSTER].to_string().contains("newer version"));
         Ok(())
     })
@@ -433,16 +433,16 @@ fn expiry_keeps_a_backup_before_the_kept_time_and_distrusts_a_clock() -> Result<
         }
         // This machine is 1,000 years ahead, and keeps 500.
         let year = 365 * 86_400_000;
-        Directory::expire(archive.destination(), 1000 * year, 500 * year).await?;
-        Directory::expire(archive.destination(), 12_000, 5000).await?;
+        ArchiveListing::expire(archive.destination(), 1000 * year, 500 * year).await?;
+        ArchiveListing::expire(archive.destination(), 12_000, 5000).await?;
         assert_eq!(archive.restore(AsOf::Version(0)).await?, pages(0, 0));
-        Directory::expire(archive.destination(), 1_000_000, 1000).await?;
+        ArchiveListing::expire(archive.destination(), 1_000_000, 1000).await?;
         assert!(archive.refusal(AsOf::Version(7)).await.contains("from version 8 at"));
         assert_eq!(archive.restore(AsOf::Latest).await?, pages(12, 0));
 
         let (_, writer, at) = archive.resume().await?;
-        writer.append_last(&Batch::after(at), &archive.to).await?;
-        Directory::expire(archive.destination(), 1_000_000, 1000).await?;
+        writer.append_last(&CommitBatch::after(at), &archive.to).await?;
+        ArchiveListing::expire(archive.destination(), 1_000_000, 1000).await?;
         assert!(!archive.destination().is_directory().await?, "a dropped database expires");
         Ok(())
     })
@@ -452,7 +452,7 @@ fn expiry_keeps_a_backup_before_the_kept_time_and_distrusts_a_clock() -> Result<
 fn only_a_clusters_own_empty_directories_are_removed() -> Result<()> {
     runtime().block_on(async {
         let dir = tempfile::tempdir()?;
-        let archive = Place::local(dir.path());
+        let archive = StoragePath::local(dir.path());
         let directories = [("ab", 1), ("ab", 2), ("cd", 1)];
         let [empty, used, foreign] = directories.map(|(of, id)| directory_of(&archive, of, id));
         for directory in [&empty, &used, &foreign] {
@@ -472,11 +472,11 @@ fn only_a_clusters_own_empty_directories_are_removed() -> Result<()> {
 fn only_a_new_mark_writes_to_an_empty_mount_point() -> Result<()> {
     runtime().block_on(async {
         let archive = Archive::new(false)?;
-        let destination = Place::local(archive.dir.path());
+        let destination = StoragePath::local(archive.dir.path());
         let (_, mut writer, at) = archive.resume().await?;
         std::fs::remove_dir_all(archive.dir.path().join("_archive"))?;
 
-        let mut batch = Batch::after(at);
+        let mut batch = CommitBatch::after(at);
         commit(&mut batch, 0, true);
         assert!(writer.append(batch, &archive.to).await.is_err());
         assert!(archive.resume().await.is_err(), "a backup");
@@ -493,7 +493,7 @@ fn a_time_among_commits_without_stamps_is_refused() -> Result<()> {
     runtime().block_on(async {
         let archive = Archive::new(false)?;
         let (_, mut writer, at) = archive.resume().await?;
-        let mut batch = Batch::after(at);
+        let mut batch = CommitBatch::after(at);
         [true, true, false, true, true].into_iter().for_each(|it| commit(&mut batch, 0, it));
         writer.append(batch, &archive.to).await?;
         assert!(archive.refusal(AsOf::Time(2500)).await.contains("version 3 have no time"));

@@ -5,28 +5,28 @@ use std::sync::Arc;
 
 use quire_base::DatabaseId;
 
-use super::manifest::{Known, Manifest};
-use super::name::{Kind, Link, Name};
-use super::segment::Position;
-use crate::place::Place;
+use super::manifest::{ManifestEntry, Manifest};
+use super::name::{ArchiveFileKind, RunLink, ArchiveFileName};
+use super::segment::ArchivePosition;
+use crate::place::StoragePath;
 
 /// A backup or a segment, as a listing shows it.
-pub(super) struct File {
-    pub name: Name,
-    pub path: Place,
+pub(super) struct ArchiveFile {
+    pub name: ArchiveFileName,
+    pub path: StoragePath,
     pub bytes: u64,
 }
 
 /// A file of a timeline. Its versions above `to` belong to another timeline.
 #[derive(Clone)]
-pub(super) struct Piece {
-    pub file: Arc<File>,
+pub(super) struct TimelineFile {
+    pub file: Arc<ArchiveFile>,
     pub to: u64,
 }
 
-impl Piece {
+impl TimelineFile {
     pub(super) fn is_backup(&self) -> bool {
-        self.file.name.kind == Kind::Backup
+        self.file.name.kind == ArchiveFileKind::Backup
     }
 }
 
@@ -42,29 +42,29 @@ pub(crate) struct Succession {
 pub struct Timeline {
     /// `CLUSTER-ID`, and the run if the database has several timelines.
     pub name: String,
-    pub(super) directory: Place,
+    pub(super) directory: StoragePath,
     /// How the run began that has replaced this timeline.
-    pub(super) replaced_by: Option<Link>,
+    pub(super) replaced_by: Option<RunLink>,
     /// Ordered by their first version, and the longest first.
-    pub(super) pieces: Vec<Piece>,
+    pub(super) pieces: Vec<TimelineFile>,
     /// Its runs, the newest first.
     pub(super) runs: Vec<u64>,
     /// How its oldest run began.
-    pub(super) link: Link,
+    pub(super) link: RunLink,
     /// The segment that was written last.
-    pub(super) tip: Option<Arc<File>>,
+    pub(super) tip: Option<Arc<ArchiveFile>>,
     /// True when its database has several histories, of which none has replaced the others.
     pub(super) is_forked: bool,
     /// The end of `tip`, and the manifest of its cluster. Only a survey of the destination reads
     /// them.
-    pub(super) end: Option<Position>,
+    pub(super) end: Option<ArchivePosition>,
     pub(super) manifest: Option<Arc<Manifest>>,
     /// After a fork of the cluster: its first version that not all copies have.
     pub(super) disputed_from: Option<u64>,
     /// If its cluster was recovered: the index after the last log entry that the recovery has kept.
     pub(super) recovered_until: Option<u64>,
     /// If its cluster has come from a recovery: the start of its first segment.
-    pub(super) begin: Option<Position>,
+    pub(super) begin: Option<ArchivePosition>,
     /// Set if its cluster has a successor, which was restored to replace it.
     pub(super) succession: Option<Arc<Succession>>,
     /// In a survey of one name: other clusters that had such a database, but no timeline here.
@@ -95,7 +95,7 @@ impl Timeline {
         self.is_forked && self.replaced_by.is_none()
     }
 
-    pub(crate) fn known(&self) -> Option<&Known> {
+    pub(crate) fn known(&self) -> Option<&ManifestEntry> {
         self.manifest.as_ref()?.database(self.id())
     }
 
@@ -110,20 +110,20 @@ impl Timeline {
     }
 
     /// Returns the file of its last backup.
-    pub fn last_backup(&self) -> Option<&Place> {
+    pub fn last_backup(&self) -> Option<&StoragePath> {
         self.backups().next_back().map(|it| &it.file.path)
     }
 
     /// Returns the destination that has its archive.
-    pub fn destination(&self) -> Option<Place> {
+    pub fn destination(&self) -> Option<StoragePath> {
         self.directory.parent()?.parent()
     }
 
-    pub(super) fn backups(&self) -> impl DoubleEndedIterator<Item = &Piece> {
+    pub(super) fn backups(&self) -> impl DoubleEndedIterator<Item = &TimelineFile> {
         self.pieces.iter().filter(|it| it.is_backup())
     }
 
-    pub(super) fn segments(&self) -> impl Iterator<Item = &Piece> {
+    pub(super) fn segments(&self) -> impl Iterator<Item = &TimelineFile> {
         self.pieces.iter().filter(|it| !it.is_backup())
     }
 
@@ -156,11 +156,11 @@ impl Timeline {
 
     /// True when the database was dropped or replaced.
     pub fn is_dropped(&self) -> bool {
-        self.tip.as_ref().is_some_and(|it| it.name.kind == Kind::Last)
+        self.tip.as_ref().is_some_and(|it| it.name.kind == ArchiveFileKind::Last)
     }
 
     /// Returns the segments that lead from version `from` towards `to`, and how far they get.
-    pub(super) fn chain(&self, from: u64, to: u64) -> (Vec<&Piece>, u64) {
+    pub(super) fn chain(&self, from: u64, to: u64) -> (Vec<&TimelineFile>, u64) {
         let mut chain = Vec::new();
         let mut reached = from;
         // A merged segment stands before those that it replaces, so they are passed over.

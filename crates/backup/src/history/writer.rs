@@ -8,12 +8,12 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, try_join_all};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::directory::Directory;
-use super::name::{Kind, Link, Name, RANDOM_BITS, began_ms};
-use super::segment::{Batch, put_record};
-use crate::encryption::{self, Pieces, Recipients};
+use super::directory::ArchiveListing;
+use super::name::{ArchiveFileKind, RunLink, ArchiveFileName, RANDOM_BITS, began_ms};
+use super::segment::{CommitBatch, put_record};
+use crate::encryption::{self, ByteStream, Recipients};
 use crate::format::{Header, compress};
-use crate::place::Place;
+use crate::place::StoragePath;
 use crate::threads::blocking;
 
 /// This many segments become one, and this many of those become one again.
@@ -27,19 +27,19 @@ const ALL_KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// What one leader writes to one archive without a break. The name of each file has its run.
 #[derive(Clone)]
-pub struct Run {
-    pub directory: Place,
+pub struct ArchiveRun {
+    pub directory: StoragePath,
     /// The time at which the run began, and then random bits.
     pub id: u64,
-    pub(super) link: Link,
+    pub(super) link: RunLink,
 }
 
-impl Run {
+impl ArchiveRun {
     /// Begins a run in a directory. Its id is above all that `listed` has, even with a wrong clock.
-    pub fn begin(listed: &Directory, link: Link, now_ms: u64, random: u64) -> Run {
+    pub fn begin(listed: &ArchiveListing, link: RunLink, now_ms: u64, random: u64) -> ArchiveRun {
         let began = now_ms.max(began_ms(listed.last_run()) + 1);
         let id = (began << RANDOM_BITS) | (random >> (64 - RANDOM_BITS));
-        Run { directory: listed.path.clone(), id, link }
+        ArchiveRun { directory: listed.path.clone(), id, link }
     }
 
     /// Adds a backup of the version that was the newest at `time_ms`. Returns the file's name.
@@ -47,10 +47,10 @@ impl Run {
         &'a self,
         header: &'a Header,
         time_ms: u64,
-        pages: Pieces<'a>,
+        pages: ByteStream<'a>,
         to: &'a Recipients,
     ) -> BoxFuture<'a, Result<String>> {
-        let name = Name {
+        let name = ArchiveFileName {
             run: self.id,
             link: self.link,
             from: header.version,
@@ -58,7 +58,7 @@ impl Run {
             earliest_ms: time_ms,
             latest_ms: time_ms,
             database: header.database.clone(),
-            kind: Kind::Backup,
+            kind: ArchiveFileKind::Backup,
             is_encrypted: !to.is_empty(),
         };
         let file = name.to_string();
@@ -71,30 +71,30 @@ impl Run {
 }
 
 /// A segment that is written, and stays in memory because it may still be merged.
-struct Kept {
+struct RecentSegment {
     file: String,
     /// Name of the file before it.
     previous: String,
-    batch: Batch,
+    batch: CommitBatch,
     /// Number of merges that it has been through.
     level: u32,
 }
 
 /// Adds the segments of one run. The head of each segment names the file before it.
-pub struct Writer {
-    run: Run,
+pub struct SegmentWriter {
+    run: ArchiveRun,
     database: String,
     /// Name of the last file.
     previous: String,
     /// The newest segments, the oldest first. No other segment stands between them or after them.
-    kept: Vec<Kept>,
+    kept: Vec<RecentSegment>,
     kept_bytes_max: usize,
 }
 
-impl Writer {
+impl SegmentWriter {
     /// `previous` is the name of the file that the first segment follows.
-    pub fn new(run: Run, database: String, previous: String) -> Writer {
-        Writer { run, database, previous, kept: Vec::new(), kept_bytes_max: KEPT_BYTES_MAX }
+    pub fn new(run: ArchiveRun, database: String, previous: String) -> SegmentWriter {
+        SegmentWriter { run, database, previous, kept: Vec::new(), kept_bytes_max: KEPT_BYTES_MAX }
     }
 
     /// Returns the database's name, as the next file will have it.
@@ -128,13 +128,13 @@ impl Writer {
     }
 
     /// Adds a segment. One without commits says that the database had none in its time.
-    pub fn append<'a>(&'a mut self, batch: Batch, to: &'a Recipients) -> BoxFuture<'a, Result<()>> {
+    pub fn append<'a>(&'a mut self, batch: CommitBatch, to: &'a Recipients) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let frames = one_frame(&batch);
-            let file = self.write(Kind::Segment, &self.previous, &batch, frames, to).await?;
+            let file = self.write(ArchiveFileKind::Segment, &self.previous, &batch, frames, to).await?;
 
             let previous = std::mem::replace(&mut self.previous, file.clone());
-            self.kept.push(Kept { file, previous, batch, level: 0 });
+            self.kept.push(RecentSegment { file, previous, batch, level: 0 });
             Ok(())
         })
     }
@@ -142,17 +142,17 @@ impl Writer {
     /// Adds the segment that ends with the drop or the replacement of the database.
     pub fn append_last<'a>(
         &'a self,
-        batch: &'a Batch,
+        batch: &'a CommitBatch,
         to: &'a Recipients,
     ) -> BoxFuture<'a, Result<String>> {
-        Box::pin(self.write(Kind::Last, &self.previous, batch, one_frame(batch), to))
+        Box::pin(self.write(ArchiveFileKind::Last, &self.previous, batch, one_frame(batch), to))
     }
 
     /// Adds a segment with the one large delta that `batch` ends with, which has `count` parts.
     pub fn append_parts<'a>(
         &'a mut self,
-        batch: &'a Batch,
-        (count, parts): (usize, Pieces<'a>),
+        batch: &'a CommitBatch,
+        (count, parts): (usize, ByteStream<'a>),
         to: &'a Recipients,
     ) -> BoxFuture<'a, Result<()>> {
         // Each part is one record in a frame of its own.
@@ -165,7 +165,7 @@ impl Writer {
         });
 
         Box::pin(async move {
-            let file = self.write(Kind::Segment, &self.previous, batch, frames.boxed(), to).await?;
+            let file = self.write(ArchiveFileKind::Segment, &self.previous, batch, frames.boxed(), to).await?;
             self.previous = file;
             // This delta is not in memory, so a merge across it would leave it out.
             self.kept.clear();
@@ -204,35 +204,35 @@ impl Writer {
     }
 
     /// Replaces the last segments by one. Returns `None` if one head has no room for them.
-    async fn replace_by_one(&mut self, inputs: &[Kept], to: &Recipients) -> Result<Option<Kept>> {
+    async fn replace_by_one(&mut self, inputs: &[RecentSegment], to: &Recipients) -> Result<Option<RecentSegment>> {
         let Some(first) = inputs.first() else { return Ok(None) };
-        let batches: Vec<&Batch> = inputs.iter().map(|input| &input.batch).collect();
-        let Some(batch) = Batch::join(&batches) else { return Ok(None) };
+        let batches: Vec<&CommitBatch> = inputs.iter().map(|input| &input.batch).collect();
+        let Some(batch) = CommitBatch::join(&batches) else { return Ok(None) };
 
         // The new file is read back before an old one goes, so each commit is always in some file.
         let frames = one_frame(&batch);
-        let file = self.write(Kind::Segment, &first.previous, &batch, frames, to).await?;
+        let file = self.write(ArchiveFileKind::Segment, &first.previous, &batch, frames, to).await?;
         self.previous.clone_from(&file);
 
         // If the new file has the name of an input, removing that input would lose all of them.
         let replaced = inputs.iter().filter(|input| input.file != file);
-        let replaced: Vec<Place> =
+        let replaced: Vec<StoragePath> =
             replaced.map(|input| self.run.directory.join(&input.file)).collect();
-        try_join_all(replaced.iter().map(Place::remove).collect::<Vec<_>>()).await?;
+        try_join_all(replaced.iter().map(StoragePath::remove).collect::<Vec<_>>()).await?;
 
-        Ok(Some(Kept { file, previous: first.previous.clone(), batch, level: first.level + 1 }))
+        Ok(Some(RecentSegment { file, previous: first.previous.clone(), batch, level: first.level + 1 }))
     }
 
     /// Writes a segment that follows the file `previous`, and reads it back. Returns its name.
     async fn write(
         &self,
-        kind: Kind,
+        kind: ArchiveFileKind,
         previous: &str,
-        batch: &Batch,
-        frames: Pieces<'_>,
+        batch: &CommitBatch,
+        frames: ByteStream<'_>,
         to: &Recipients,
     ) -> Result<String> {
-        let name = Name {
+        let name = ArchiveFileName {
             run: self.run.id,
             link: self.run.link,
             from: batch.begin.version,
@@ -253,7 +253,7 @@ impl Writer {
 }
 
 /// Returns the records of a batch as one plain frame. A batch without records has no frame.
-fn one_frame(batch: &Batch) -> Pieces<'static> {
+fn one_frame(batch: &CommitBatch) -> ByteStream<'static> {
     if batch.records.is_empty() {
         return stream::empty().boxed();
     }

@@ -16,17 +16,17 @@ use hyper::Method;
 use serde::Deserialize as _;
 use serde_json::{Map, Value as Json, json};
 
-use crate::output::table::{Mode, Output};
+use crate::output::table::{OutputMode, Output};
 use quire_base::{DatabaseName, Permission};
 use quire_client::Value;
 use quire_config::duration::in_words;
 
 use crate::api::Api;
-use crate::api::answers::{Access, AccessChange, KeptChanges, Token, User, Users};
+use crate::api::answers::{AccessMode, AccessChange, ChangeLimits, TokenInfo, UserInfo, Users};
 use crate::args::parse_timeout;
 use crate::credentials::read_password;
 use crate::data::database::ClusterArgs;
-use crate::data::sets::{SelectorArg, Which};
+use crate::data::sets::{SelectorArg, Selector};
 use crate::data::settings;
 use crate::process::{note, say};
 pub use saved::CheckAccounts;
@@ -75,7 +75,7 @@ pub enum UserCommand {
         tokens: bool,
         /// Output format
         #[arg(long, value_enum, default_value_t)]
-        mode: Mode,
+        mode: OutputMode,
     },
     /// Remove a user with its tokens; its open transactions are rolled back
     Remove {
@@ -134,8 +134,8 @@ pub enum ChangesCommand {
     /// Record the changed rows of a database, for GET /db/NAME/changes
     On {
         /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
+        #[arg(value_parser = Selector::parse)]
+        database: Selector,
         /// Time for which changes are kept [default: as before, or 24h]
         #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
         keep: Option<Duration>,
@@ -187,7 +187,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
         }
         UserCommand::Export { file } => saved::export(api, file).await?,
         UserCommand::Import { file, no_schedules, keep_tokens } => {
-            let options = saved::Wish { with_schedules: !no_schedules, keeps_tokens: *keep_tokens };
+            let options = saved::UserImportOptions { with_schedules: !no_schedules, keeps_tokens: *keep_tokens };
             saved::import(api, file, options, check).await?
         }
     }
@@ -216,20 +216,20 @@ fn warn(answer: &Json) {
     }
 }
 
-fn list(listed: &Users, mode: Mode) -> Result<()> {
-    if listed.access == Access::Open {
+fn list(listed: &Users, mode: OutputMode) -> Result<()> {
+    if listed.access == AccessMode::Open {
         eprintln!("access control is off, so every client is an admin: see `quire access on`");
     }
     let rows: Vec<_> = listed.users.iter().map(|user| user_row(user, mode)).collect();
     Output::stdout(mode).table(&["user", "roles", "password", "tokens"], &rows)
 }
 
-fn list_tokens(listed: &Users, mode: Mode) -> Result<()> {
+fn list_tokens(listed: &Users, mode: OutputMode) -> Result<()> {
     let text = |text: Option<String>| text.map_or(Value::Null, Value::from);
     let mut rows = Vec::new();
     for user in &listed.users {
         for token in &user.tokens {
-            let Token { id, database, role, .. } = token;
+            let TokenInfo { id, database, role, .. } = token;
             let limits = [database.clone(), role.clone(), expiry_of(token)].map(text);
             let [database, role, expires] = limits;
             rows.push([id.as_str().into(), user.name.as_str().into(), database, role, expires]);
@@ -238,7 +238,7 @@ fn list_tokens(listed: &Users, mode: Mode) -> Result<()> {
     Output::stdout(mode).table(&["token", "user", "database", "role", "expires"], &rows)
 }
 
-fn user_row(user: &User, mode: Mode) -> [Value; 4] {
+fn user_row(user: &UserInfo, mode: OutputMode) -> [Value; 4] {
     // A table for people has no room for the tokens of all tenants.
     const SHOWN_MAX: usize = 5;
     let roles: Vec<_> = user.roles.iter().map(|(on, role)| format!("{on}={role}")).collect();
@@ -251,7 +251,7 @@ fn user_row(user: &User, mode: Mode) -> [Value; 4] {
 }
 
 /// Returns the id of a token, followed by its limits.
-fn describe_token(token: &Token) -> String {
+fn describe_token(token: &TokenInfo) -> String {
     let mut parts = vec![token.id.clone()];
     parts.extend(token.database.clone());
     parts.extend(token.role.clone());
@@ -259,7 +259,7 @@ fn describe_token(token: &Token) -> String {
     parts.join(" ")
 }
 
-fn expiry_of(token: &Token) -> Option<String> {
+fn expiry_of(token: &TokenInfo) -> Option<String> {
     let end = UNIX_EPOCH + Duration::from_secs(u64::try_from(token.expires?).ok()?);
     Some(humantime::format_rfc3339_seconds(end).to_string())
 }
@@ -297,9 +297,9 @@ pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
             (database, Method::DELETE, Json::Null, "not recorded")
         }
     };
-    let is_one = matches!(database, Which::One(_));
+    let is_one = matches!(database, Selector::One(_));
     let (database, answer) = settings::change(api, database, (method, "changes"), body).await?;
-    let kept = KeptChanges::deserialize(answer)?;
+    let kept = ChangeLimits::deserialize(answer)?;
     say(format_args!("{database}: changes are {said}"));
     if let Some((seconds, bytes)) = kept.keep_seconds.zip(kept.keep_bytes).filter(|_| is_one) {
         let time = humantime::format_duration(Duration::from_secs(seconds));

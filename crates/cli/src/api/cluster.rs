@@ -12,22 +12,22 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use quire_client::wire::CLUSTER_HEADER;
-use quire_client::{ClusterId, Verdict, Vote};
+use quire_client::{ClusterId, VoteVerdict, Vote};
 
-use super::{Outgoing, PROBE_OF_MEMBER, anonymous, transmit};
+use super::{ApiRequest, PROBE_OF_MEMBER, anonymous, transmit};
 use crate::ask::ANSWER_MAX;
 
 /// The last choice and its addresses, so that a command with many requests votes only once.
-static LAST: Mutex<Option<(Vec<String>, Choice)>> = Mutex::new(None);
+static LAST: Mutex<Option<(Vec<String>, ClusterChoice)>> = Mutex::new(None);
 
 #[derive(Clone, Default)]
-pub(super) struct Choice {
+pub(super) struct ClusterChoice {
     cluster: Option<ClusterId>,
     votes: Vec<(String, ClusterId)>,
 }
 
-impl Choice {
-    pub(super) fn name_in(&self, request: &mut Outgoing) {
+impl ClusterChoice {
+    pub(super) fn add_header_to(&self, request: &mut ApiRequest) {
         if let Some(Ok(name)) = self.cluster.map(|id| format!("{id:016x}").try_into()) {
             request.headers_mut().insert(CLUSTER_HEADER, name);
         }
@@ -44,10 +44,10 @@ pub(super) fn parse(header: &HeaderValue) -> Option<ClusterId> {
 }
 
 /// Fails if the addresses disagree, and no cluster has the most of them.
-pub(super) async fn choose(addresses: &[String], deadline: Instant) -> Result<Choice> {
+pub(super) async fn choose(addresses: &[String], deadline: Instant) -> Result<ClusterChoice> {
     let voters: BTreeSet<&String> = addresses.iter().collect();
     if voters.len() < 2 {
-        return Ok(Choice::default());
+        return Ok(ClusterChoice::default());
     }
     if let Some((given, choice)) = &*LAST.lock()
         && given == addresses
@@ -62,13 +62,13 @@ pub(super) async fn choose(addresses: &[String], deadline: Instant) -> Result<Ch
         (address.clone(), transmit(address, probe, deadline).await.ok())
     };
     let mut answers: FuturesUnordered<_> = voters.into_iter().map(ask).collect();
-    let mut choice = Choice::default();
+    let mut choice = ClusterChoice::default();
     choice.cluster = loop {
         let until = match vote.verdict() {
-            Verdict::Tied(why) => bail!("{why}"),
-            Verdict::Chosen(cluster) => break cluster,
-            Verdict::Open(_) if Instant::now() >= deadline => break None,
-            Verdict::Open(until) => until.unwrap_or(deadline),
+            VoteVerdict::Tied(why) => bail!("{why}"),
+            VoteVerdict::Chosen(cluster) => break cluster,
+            VoteVerdict::Open(_) if Instant::now() >= deadline => break None,
+            VoteVerdict::Open(until) => until.unwrap_or(deadline),
         };
         let Ok(Some((address, answer))) = timeout_at(until, answers.next()).await else { continue };
         if answer.is_some() {

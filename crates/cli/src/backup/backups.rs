@@ -9,15 +9,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
 
-use crate::output::table::{Mode, Output};
+use crate::output::table::{OutputMode, Output};
 use quire_backup::retention::NOT_REMOVED;
-use quire_backup::{BackupReader, Place, encryption, listing};
+use quire_backup::{BackupReader, StoragePath, encryption, listing};
 use quire_client::{Schedule, ScheduleStatus, Value};
 
 use crate::args::parse_timeout;
 use crate::backup::keys::{self, IdentityArgs};
 use crate::data::database::{ClusterArgs, explain};
-use crate::piped::Spool;
+use crate::piped::PipeSpool;
 use crate::process::{CommandError, note, say, unless_interrupted};
 use make::describe;
 
@@ -33,7 +33,7 @@ pub struct BackupArgs {
     #[command(subcommand)]
     command: Option<BackupCommand>,
     #[command(flatten)]
-    which: Selection,
+    which: BackupSelection,
     /// Copy from this member instead of the leader
     #[arg(long, value_name = "ADDRESS")]
     at: Option<String>,
@@ -63,7 +63,7 @@ enum BackupCommand {
         clusters: bool,
         /// Output format
         #[arg(long, value_enum, default_value_t)]
-        mode: Mode,
+        mode: OutputMode,
     },
     /// Read a backup and check it; needs no cluster
     Verify {
@@ -95,7 +95,7 @@ enum ScheduleCommand {
     /// Add a schedule, or change one; the first backup is made at once
     Add {
         #[command(flatten)]
-        which: Selection,
+        which: BackupSelection,
         /// Time between two backups, such as 1h
         #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
         every: Duration,
@@ -107,15 +107,15 @@ enum ScheduleCommand {
     List {
         /// Output format
         #[arg(long, value_enum, default_value_t)]
-        mode: Mode,
+        mode: OutputMode,
     },
     /// Remove a schedule; its backups stay
-    Remove(Selection),
+    Remove(BackupSelection),
 }
 
 // clap cannot leave out the first of two arguments if options may stand between them.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Selection {
+pub(crate) struct BackupSelection {
     /// Every database, instead of a name
     #[arg(long)]
     all: bool,
@@ -130,7 +130,7 @@ pub(super) fn names_file(destination: &str) -> bool {
     destination.strip_suffix(encryption::SUFFIX).unwrap_or(destination).ends_with(".zst")
 }
 
-impl Selection {
+impl BackupSelection {
     /// Returns the one database that is named, and the destination if that is named too.
     pub(super) fn one(&self) -> Option<(&str, Option<&str>)> {
         let name = self.database.as_deref().filter(|_| !self.all && !self.is_set())?;
@@ -183,8 +183,8 @@ pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
 }
 
 async fn verify(file: &str, identity: &IdentityArgs) -> Result<()> {
-    let spool = Spool::of_input(file).await?;
-    let destination = Place::parse(spool.as_ref().map_or(file, |spool| &spool.path)).await?;
+    let spool = PipeSpool::of_input(file).await?;
+    let destination = StoragePath::parse(spool.as_ref().map_or(file, |spool| &spool.path)).await?;
     let reader = BackupReader::open(&destination, &identity.read()?).await?;
     let header = reader.header().clone();
     say(format_args!("{file}: ok, {}", describe(&header, reader.verify().await?)));
@@ -195,8 +195,8 @@ fn time(at: SystemTime) -> Value {
     humantime::format_rfc3339_seconds(at).to_string().into()
 }
 
-async fn list(archive: &str, with_clusters: bool, mode: Mode) -> Result<()> {
-    let archive = Place::parse(archive).await?;
+async fn list(archive: &str, with_clusters: bool, mode: OutputMode) -> Result<()> {
+    let archive = StoragePath::parse(archive).await?;
     let mut rows = Vec::new();
     let mut unread = None;
     for name in listing::databases(&archive).await? {
@@ -209,7 +209,7 @@ async fn list(archive: &str, with_clusters: bool, mode: Mode) -> Result<()> {
             rows.extend(listing::backups(&archive, &name).await?.into_iter().map(row));
             continue;
         }
-        for listing::Found { backup, header } in listing::survey(&archive, &name).await? {
+        for listing::ListedBackup { backup, header } in listing::survey(&archive, &name).await? {
             let cluster = header.as_ref().map_or(Value::Null, |it| it.cluster_or_unnamed().into());
             rows.push([row(backup), vec![cluster]].concat());
             unread = unread.or(header.err());

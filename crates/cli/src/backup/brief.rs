@@ -14,14 +14,14 @@ pub(super) fn lists_each(databases: usize, is_verbose: bool) -> bool {
 }
 
 /// Lines by topic, in the order in which the topics came up.
-pub(super) struct Brief<T> {
+pub(super) struct TopicSummary<T> {
     is_verbose: bool,
     topics: Vec<(T, Vec<String>)>,
 }
 
-impl<T: PartialEq> Brief<T> {
-    pub(super) fn new(is_verbose: bool) -> Brief<T> {
-        Brief { is_verbose, topics: Vec::new() }
+impl<T: PartialEq> TopicSummary<T> {
+    pub(super) fn new(is_verbose: bool) -> TopicSummary<T> {
+        TopicSummary { is_verbose, topics: Vec::new() }
     }
 
     pub(super) fn add(&mut self, topic: T, line: String) {

@@ -21,13 +21,13 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use clap::Subcommand;
 
-use crate::output::table::Mode;
+use crate::output::table::OutputMode;
 use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
 use crate::backup::keys::IdentityArgs;
 use crate::backup::statuses;
-use crate::data::sets::Which;
+use crate::data::sets::Selector;
 use crate::process::unless_interrupted;
 pub use listing::HistoryArgs;
 pub(crate) use listing::history;
@@ -80,7 +80,7 @@ pub enum ArchiveCommand {
     Status {
         /// Output format
         #[arg(long, value_enum, default_value_t)]
-        mode: Mode,
+        mode: OutputMode,
         /// Also exit with 1 if an archive has a gap, or is more than 10 s behind
         #[arg(long)]
         strict: bool,
@@ -115,21 +115,21 @@ fn name_or_destination(text: &str) -> Result<String> {
 }
 
 fn name_or_set(text: &str) -> Result<String> {
-    Which::parse(text).map(|_| text.to_owned())
+    Selector::parse(text).map(|_| text.to_owned())
 }
 
 pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     match command {
         ArchiveCommand::On { database: first, destination, except, keep, every, yes, .. } => {
             let (which, destination) = match destination {
-                Some(destination) => (Which::parse(first)?, destination),
-                None => (Which::Set(DatabaseSet::all()), first),
+                Some(destination) => (Selector::parse(first)?, destination),
+                None => (Selector::Set(DatabaseSet::all()), first),
             };
-            let wish = switch::Wish { except, destination, keep: *keep, every: *every };
+            let wish = switch::ArchiveFlags { except, destination, keep: *keep, every: *every };
             switch::turn_on(api, &which, wish, *yes).await
         }
         ArchiveCommand::Off { database, .. } => {
-            switch::turn_off(api, &Which::parse(database.as_deref().unwrap_or("*"))?).await
+            switch::turn_off(api, &Selector::parse(database.as_deref().unwrap_or("*"))?).await
         }
         ArchiveCommand::Renew { database } => switch::renew(api, database).await,
         ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,

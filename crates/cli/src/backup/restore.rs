@@ -33,14 +33,14 @@ use quire_backup::encryption::Identities;
 use quire_base::{DatabaseName, DatabaseSet};
 use quire_client::side_files::check_none_beside;
 
-use super::backups::Selection;
+use super::backups::BackupSelection;
 use crate::backup::history::past::PastArgs;
 use crate::data::database::ClusterArgs;
 use crate::events::erasures::RepeatArgs;
-use crate::piped::Spool;
+use crate::piped::PipeSpool;
 use crate::process::{CommandError, remember_interruption, unless_interrupted};
-use running::Running;
-use source::Source;
+use running::TargetCluster;
+use source::RestoreSource;
 
 #[derive(Clone, Debug, Args)]
 #[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <DESTINATION>\n       \
@@ -104,11 +104,11 @@ pub struct RestoreArgs {
     #[arg(long, short)]
     verbose: bool,
     #[command(flatten)]
-    which: Selection,
+    which: BackupSelection,
 }
 
 /// The databases that a command names.
-enum Extent {
+enum RestoreExtent {
     One(DatabaseName),
     /// Without the users and settings.
     Set(DatabaseSet),
@@ -116,15 +116,15 @@ enum Extent {
 }
 
 /// A command whose words fit together.
-struct Request<'a> {
+struct RestoreRequest<'a> {
     args: &'a RestoreArgs,
-    extent: Extent,
+    extent: RestoreExtent,
     /// Only the archive of one database can be found without it.
     destination: Option<&'a str>,
 }
 
-impl<'a> Request<'a> {
-    fn of(args: &'a RestoreArgs) -> Result<Request<'a>, CommandError> {
+impl<'a> RestoreRequest<'a> {
+    fn of(args: &'a RestoreArgs) -> Result<RestoreRequest<'a>, CommandError> {
         let usage = |why: &str| Err(CommandError::Usage(why.to_owned()));
         if let Some((name, destination)) = args.which.one() {
             if args.only_missing {
@@ -137,7 +137,7 @@ impl<'a> Request<'a> {
                 args.which.split()?;
             }
             let name = DatabaseName::new(name).map_err(anyhow::Error::from)?;
-            return Ok(Request { args, extent: Extent::One(name), destination });
+            return Ok(RestoreRequest { args, extent: RestoreExtent::One(name), destination });
         }
 
         if !args.which.is_set() {
@@ -148,7 +148,7 @@ impl<'a> Request<'a> {
                      repeat` after the restore",
                 );
             }
-            return Ok(Request { args, extent: Extent::All, destination: Some(destination) });
+            return Ok(RestoreRequest { args, extent: RestoreExtent::All, destination: Some(destination) });
         }
 
         if args.into.is_some() || args.file.is_some() || args.repeat.erasures.is_some() {
@@ -161,25 +161,25 @@ impl<'a> Request<'a> {
         };
         match DatabaseSet::parse(text) {
             Ok(set) => {
-                let extent = Extent::Set(set.unwrap_or_else(DatabaseSet::all));
-                Ok(Request { args, extent, destination: Some(destination) })
+                let extent = RestoreExtent::Set(set.unwrap_or_else(DatabaseSet::all));
+                Ok(RestoreRequest { args, extent, destination: Some(destination) })
             }
             Err(error) => usage(&error.to_string()),
         }
     }
 
     fn is_one(&self) -> bool {
-        matches!(self.extent, Extent::One(_))
+        matches!(self.extent, RestoreExtent::One(_))
     }
 
     fn is_all(&self) -> bool {
-        matches!(self.extent, Extent::All)
+        matches!(self.extent, RestoreExtent::All)
     }
 
     fn set(&self) -> Option<&DatabaseSet> {
         match &self.extent {
-            Extent::Set(set) => Some(set),
-            Extent::One(_) | Extent::All => None,
+            RestoreExtent::Set(set) => Some(set),
+            RestoreExtent::One(_) | RestoreExtent::All => None,
         }
     }
 
@@ -190,9 +190,9 @@ impl<'a> Request<'a> {
 
     fn covers(&self, name: &str) -> bool {
         match &self.extent {
-            Extent::One(one) => one.as_str() == name,
-            Extent::Set(set) => set.contains(name),
-            Extent::All => DatabaseName::is_valid(name),
+            RestoreExtent::One(one) => one.as_str() == name,
+            RestoreExtent::Set(set) => set.contains(name),
+            RestoreExtent::All => DatabaseName::is_valid(name),
         }
     }
 
@@ -203,23 +203,23 @@ impl<'a> Request<'a> {
 }
 
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
-    let request = Request::of(args)?;
+    let request = RestoreRequest::of(args)?;
     remember_interruption()?;
     Ok(restore(request).await?)
 }
 
-async fn restore(request: Request<'_>) -> Result<()> {
+async fn restore(request: RestoreRequest<'_>) -> Result<()> {
     let args = request.args;
     let keys = args.past.identity.read()?;
     unless_interrupted(check_target(args)).await?;
 
     let spool = match request.destination.filter(|_| request.is_one() && args.past.as_of.is_none())
     {
-        Some(destination) => unless_interrupted(Spool::of_input(destination)).await?,
+        Some(destination) => unless_interrupted(PipeSpool::of_input(destination)).await?,
         None => None,
     };
     let destination = spool.as_ref().map(|spool| spool.path.as_str()).or(request.destination);
-    let request = Request { args, extent: request.extent, destination };
+    let request = RestoreRequest { args, extent: request.extent, destination };
 
     let (source, running) = unless_interrupted(survey(&request, &keys)).await?;
     let plan = plan::make(&request, &source, running.as_ref());
@@ -240,7 +240,7 @@ async fn check_target(args: &RestoreArgs) -> Result<()> {
 }
 
 /// A restore into a file has no running cluster.
-async fn survey(request: &Request<'_>, keys: &Identities) -> Result<(Source, Option<Running>)> {
+async fn survey(request: &RestoreRequest<'_>, keys: &Identities) -> Result<(RestoreSource, Option<TargetCluster>)> {
     let mut source = latest::survey(request, keys).await?;
     if request.args.file.is_some() {
         return Ok((source, None));
@@ -248,6 +248,6 @@ async fn survey(request: &Request<'_>, keys: &Identities) -> Result<(Source, Opt
     if source.settings.is_none() && source.keys.is_empty() {
         source.keys = source::last_keys(&source.saved, keys).await;
     }
-    let running = Running::read(request, &source).await?;
+    let running = TargetCluster::read(request, &source).await?;
     Ok((source, Some(running)))
 }

@@ -10,11 +10,11 @@ pub(super) const AT_ONCE: usize = 32;
 /// A database counts as one more for each this many bytes of its files.
 const SHARE_BYTES: u64 = 512 << 10;
 
-pub(super) struct Room(Semaphore);
+pub(super) struct ReadBudget(Semaphore);
 
-impl Room {
-    pub(super) fn new() -> Room {
-        Room(Semaphore::new(AT_ONCE))
+impl ReadBudget {
+    pub(super) fn new() -> ReadBudget {
+        ReadBudget(Semaphore::new(AT_ONCE))
     }
 
     /// Callers get their room in the order in which they have asked.

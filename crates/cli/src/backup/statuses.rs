@@ -6,9 +6,9 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use tokio::time::Instant;
 
-use crate::api::answers::{ArchiveRule, ArchiveStatus, Archives};
-use crate::output::table::{Mode, Output};
-use quire_backup::bucket::Requests;
+use crate::api::answers::{ArchiveRule, ArchiveStatus, ArchiveList};
+use crate::output::table::{OutputMode, Output};
+use quire_backup::bucket::RequestCounts;
 use quire_backup::history::show_time;
 use quire_base::DatabaseSet;
 use quire_client::Value;
@@ -23,9 +23,9 @@ pub(crate) const SYSTEM: &str = "_quire";
 /// Warnings that `quire archive status` prints. Its table has all archives.
 const WARNINGS_MAX: usize = 10;
 
-impl Archives {
+impl ArchiveList {
     /// With `only`, it may lack the archives of other databases, but has those of [`SYSTEM`].
-    pub(crate) async fn get(api: &Api, only: Option<&str>) -> Result<Archives> {
+    pub(crate) async fn get(api: &Api, only: Option<&str>) -> Result<ArchiveList> {
         let filter = only.map(|name| format!("?database={name}")).unwrap_or_default();
         api.get_as(&format!("/archives{filter}")).await
     }
@@ -69,7 +69,7 @@ impl ArchiveStatus {
         let gap = |ms: &u64| {
             format!("the archive of {} has a gap before {}", self.database, show_time(*ms))
         };
-        self.concern.clone().or_else(|| self.gaps.last().map(gap))
+        self.alarm.clone().or_else(|| self.gaps.last().map(gap))
     }
 }
 
@@ -87,8 +87,8 @@ pub(crate) fn show_keep(seconds: u64) -> String {
 }
 
 /// Fails if an archive fails, and with `is_strict` also if one has a warning, or none is on.
-pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
-    let mut listed = Archives::get(api, None).await?;
+pub(crate) async fn show(api: &Api, mode: OutputMode, is_strict: bool) -> Result<()> {
+    let mut listed = ArchiveList::get(api, None).await?;
     listed.archives.sort_by(|a, b| a.database.cmp(&b.database));
     let row = |it: &ArchiveStatus| -> [Value; 7] {
         let lag =
@@ -150,7 +150,7 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
 }
 
 /// Names the archives with another interval than their rule has, or than the default.
-fn print_own_intervals(listed: &Archives) {
+fn print_own_intervals(listed: &ArchiveList) {
     let mut names_by_seconds: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     for status in listed.archives.iter().filter(|it| !it.is_dropped && it.database != SYSTEM) {
         let of_rule = listed.rule_for_name(&status.database).map_or(1, |it| it.every_seconds);
@@ -165,10 +165,10 @@ fn print_own_intervals(listed: &Archives) {
 
 /// A leader that has counted for less than a day gives an estimate. Its first minutes would make
 /// that far too high, because it then lists and checks each archive.
-fn describe_requests(requests: &Requests) -> String {
+fn describe_requests(requests: &RequestCounts) -> String {
     const DAY_SECONDS: u64 = 86_400;
     const START_SECONDS: u64 = 600;
-    let Requests { seconds, writes, listings, reads, removals } = *requests;
+    let RequestCounts { seconds, writes, listings, reads, removals } = *requests;
     if seconds < START_SECONDS {
         return format!(
             "{writes} writes, {listings} listings, {reads} reads and {removals} removals so far. \
@@ -195,7 +195,7 @@ pub(crate) async fn wait_for_new_keys(api: &Api) {
     let deadline = Instant::now() + api.timeout;
     let advice = "`quire archive verify --all --identity KEY` shows what a key can restore";
     loop {
-        let listed = match Archives::get(api, None).await {
+        let listed = match ArchiveList::get(api, None).await {
             Ok(listed) => listed,
             Err(error) => {
                 return note(format_args!("warning: cannot see the archives ({error}): {advice}"));
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn a_day_is_estimated_only_after_the_start() {
         let after = |seconds| {
-            describe_requests(&Requests { seconds, writes: 10, listings: 2, reads: 1, removals: 0 })
+            describe_requests(&RequestCounts { seconds, writes: 10, listings: 2, reads: 1, removals: 0 })
         };
         assert!(after(15).starts_with("10 writes, 2 listings, 1 reads and 0 removals so far"));
         assert!(after(3600).starts_with("a day has 240 writes, 48 listings, 24 reads and 0 rem"));

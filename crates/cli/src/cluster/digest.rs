@@ -22,7 +22,7 @@ use quire_client::{Client, Digest, NodeInfo, Options};
 use crate::api::Api;
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask::locate;
-use crate::data::sets::Which;
+use crate::data::sets::Selector;
 use crate::data::settings;
 use crate::process::{say, say_json};
 
@@ -96,7 +96,7 @@ async fn compare_set(
     members: &[(u64, String)],
     leader: u64,
     set: DatabaseSet,
-) -> Comparison {
+) -> DigestVerdict {
     let compare_one = async |name: &str| {
         let (answers, verdict) = compare(args, name, client, members, leader).await?;
         if args.json {
@@ -105,7 +105,7 @@ async fn compare_set(
         verdict.map_err(anyhow::Error::msg)
     };
     let api = Api { addresses: args.server.addresses(), timeout: args.timeout };
-    let compared = settings::for_each(&api, &Which::Set(set), compare_one, |_, ()| ()).await;
+    let compared = settings::for_each(&api, &Selector::Set(set), compare_one, |_, ()| ()).await;
     let databases = compared.map_err(|error| format!("{error:#}"))?;
     if !args.json {
         say(format_args!("{databases}: equal on {} of the members", members.len()));
@@ -187,7 +187,7 @@ fn table(answers: &[MemberDigest]) -> String {
 }
 
 /// An error says why the contents differ, or could not be compared.
-type Comparison = Result<(), String>;
+type DigestVerdict = Result<(), String>;
 
 async fn compare(
     args: &DigestArgs,
@@ -195,7 +195,7 @@ async fn compare(
     client: &Client,
     members: &[(u64, String)],
     leader: u64,
-) -> Result<(Vec<MemberDigest>, Comparison)> {
+) -> Result<(Vec<MemberDigest>, DigestVerdict)> {
     let mut deadline = Instant::now() + args.timeout;
 
     // Polls until every member has reached the leader's version. Even with --deep, these requests
@@ -210,7 +210,7 @@ async fn compare(
         answers = ask(client, members, leader, database, false).await?;
     }
 
-    let mut history = History::default();
+    let mut history = DigestHistory::default();
     if args.deep {
         // With --deep each member reads all its pages and reports damage, which works at any
         // version. These answers are slow, so under writes their versions rarely match. In that
@@ -245,7 +245,7 @@ async fn compare(
 }
 
 /// Names a member that is ahead of a leader which is still at version `target`.
-fn ahead(answers: &[MemberDigest], target: u64) -> Option<Comparison> {
+fn ahead(answers: &[MemberDigest], target: u64) -> Option<DigestVerdict> {
     answers.iter().find(|answer| answer.leads && answer.digest.version == target)?;
     let ahead = answers.iter().find(|answer| answer.digest.version > target)?;
     Some(Err(format!(
@@ -256,7 +256,7 @@ fn ahead(answers: &[MemberDigest], target: u64) -> Option<Comparison> {
     )))
 }
 
-fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> Comparison {
+fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> DigestVerdict {
     let late: Vec<String> = answers
         .iter()
         .filter(|answer| answer.digest.version < target)
@@ -287,13 +287,13 @@ async fn ask(
 /// All answers so far. Under writes two members rarely have the same version at the same moment,
 /// so a new answer is also compared with the earlier answers.
 #[derive(Default)]
-struct History(Vec<MemberDigest>);
+struct DigestHistory(Vec<MemberDigest>);
 
-impl History {
+impl DigestHistory {
     /// Adds one answer of each member. Returns `Err` if a copy is damaged, or if two copies differ
     /// at the same version. Returns `Ok` if each member has matched the leader at some version.
     /// Returns `None` if more answers are needed.
-    fn judge(&mut self, answers: &[MemberDigest]) -> Option<Comparison> {
+    fn judge(&mut self, answers: &[MemberDigest]) -> Option<DigestVerdict> {
         if let Some(damaged) = answers.iter().find(|answer| answer.damaged()) {
             return Some(Err(format!("{} is damaged", damaged.name())));
         }
@@ -326,7 +326,7 @@ impl History {
 
 #[cfg(test)]
 mod tests {
-    use super::{Digest, History, MemberDigest, behind};
+    use super::{Digest, DigestHistory, MemberDigest, behind};
 
     fn answer(id: u64, version: u64, digest: u64) -> MemberDigest {
         MemberDigest {
@@ -340,13 +340,13 @@ mod tests {
     #[test]
     fn equal_at_one_version() {
         let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 7)];
-        assert_eq!(History::default().judge(&answers), Some(Ok(())));
-        assert_eq!(History::default().judge(&answers[..1]), Some(Ok(())));
+        assert_eq!(DigestHistory::default().judge(&answers), Some(Ok(())));
+        assert_eq!(DigestHistory::default().judge(&answers[..1]), Some(Ok(())));
     }
 
     #[test]
     fn compared_over_several_rounds() {
-        let mut history = History::default();
+        let mut history = DigestHistory::default();
         assert_eq!(history.judge(&[answer(1, 5, 7), answer(2, 6, 8)]), None);
         assert_eq!(history.judge(&[answer(1, 6, 8), answer(2, 9, 9)]), Some(Ok(())));
     }
@@ -355,7 +355,7 @@ mod tests {
     fn disagreement_and_damage() {
         let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 8)];
         assert_eq!(
-            History::default().judge(&answers),
+            DigestHistory::default().judge(&answers),
             Some(Err(
                 "member 1 (127.0.0.1:1) and member 3 (127.0.0.1:3) disagree at version 5".into()
             ))
@@ -363,7 +363,7 @@ mod tests {
         let mut damaged = answer(2, 5, 7);
         damaged.digest.state = 1;
         assert_eq!(
-            History::default().judge(&[answer(1, 5, 7), damaged]),
+            DigestHistory::default().judge(&[answer(1, 5, 7), damaged]),
             Some(Err("member 2 (127.0.0.1:2) is damaged".into()))
         );
     }

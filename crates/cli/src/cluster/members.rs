@@ -23,7 +23,7 @@ use quire_client::wire::response::UNKNOWN;
 use quire_client::{Client, DriverError, NodeInfo, Options, Role};
 
 use crate::api::Api;
-use crate::api::answers::{ClearedLoss, ClusterState, ConfirmedCopy, Identity, Invitation};
+use crate::api::answers::{ClearedLoss, ClusterState, ConfirmedCopy, ClusterIdentity, Invitation};
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask::{self, ANSWER_MAX, learn_name};
 use crate::credentials::THIS_NODE;
@@ -261,7 +261,7 @@ async fn show_name(asked: &RequestArgs, name: Option<&str>) -> Result<()> {
 
     // `--json` prints the node's whole answer.
     let answer = api.get(PATH).await?;
-    let Identity { cluster, name, .. } = Identity::deserialize(&answer)?;
+    let ClusterIdentity { cluster, name, .. } = ClusterIdentity::deserialize(&answer)?;
     asked.show(&[answer], |_| match name {
         Some(name) => format!("{name} (cluster {cluster})"),
         None => format!("the cluster {cluster} has no name"),

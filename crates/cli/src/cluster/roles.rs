@@ -42,7 +42,7 @@ pub(super) fn why_not_lasting(cluster: &ClusterState, assigned: Role) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::answers::{Member, RoleTargets};
+    use crate::api::answers::{MemberSummary, RoleTargets};
 
     /// Returns the warning for members like "VVS-", with the default settings.
     fn warning(roles: &str, assigned: Role, automatic: bool) -> Option<String> {
@@ -51,7 +51,7 @@ mod tests {
             'S' => Role::Standby,
             _ => Role::Spare,
         };
-        let member = |letter| Member { role: role(letter).to_string(), ..Member::default() };
+        let member = |letter| MemberSummary { role: role(letter).to_string(), ..MemberSummary::default() };
         let cluster = ClusterState {
             members: roles.chars().map(member).collect(),
             roles: RoleTargets { automatic, voters: 3, standbys: 3 },

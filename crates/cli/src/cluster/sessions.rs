@@ -55,29 +55,29 @@ pub enum SessionsCommand {
         #[command(flatten)]
         server: ServerArgs,
         /// Name of the session in the list, such as 3.17
-        session: Name,
+        session: SessionName,
     },
 }
 
 /// Name of a session: the member's id, and the session's number there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Name {
+pub(crate) struct SessionName {
     member: u64,
     number: u64,
 }
 
-impl FromStr for Name {
+impl FromStr for SessionName {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Name, String> {
+    fn from_str(text: &str) -> Result<SessionName, String> {
         let parts = text.split_once('.').and_then(|(member, number)| {
-            Some(Name { member: member.parse().ok()?, number: number.parse().ok()? })
+            Some(SessionName { member: member.parse().ok()?, number: number.parse().ok()? })
         });
         parts.ok_or_else(|| "use the name that `quire sessions` lists, such as 3.17".to_owned())
     }
 }
 
-impl std::fmt::Display for Name {
+impl std::fmt::Display for SessionName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}.{}", self.member, self.number)
     }
@@ -168,7 +168,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
     Ok(())
 }
 
-async fn end(server: &ServerArgs, session: Name) -> Result<()> {
+async fn end(server: &ServerArgs, session: SessionName) -> Result<()> {
     let (client, members) = members(server).await?;
     let member = members.iter().find(|member| member.id == session.member);
     let member = member.ok_or_else(|| anyhow!("there is no member {}", session.member))?;
@@ -214,7 +214,7 @@ impl SessionLine {
     fn new(member: u64, reply: &SessionInfo) -> SessionLine {
         let time = |time: u64| Some(time).filter(|time| *time != NEVER_MS);
         SessionLine {
-            session: Name { member, number: reply.id }.to_string(),
+            session: SessionName { member, number: reply.id }.to_string(),
             from: reply.from.to_string(),
             is_member: reply.flags & SESSION_MEMBER != 0,
             database: reply.database.to_string(),
@@ -289,12 +289,12 @@ fn table(lines: &[SessionLine]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Name, STATEMENT_CHARS_MAX, period, shorten};
+    use super::{SessionName, STATEMENT_CHARS_MAX, period, shorten};
 
     #[test]
     fn names_and_periods() {
-        assert_eq!("3.17".parse(), Ok(Name { member: 3, number: 17 }));
-        assert!("17".parse::<Name>().is_err() && "a.b".parse::<Name>().is_err());
+        assert_eq!("3.17".parse(), Ok(SessionName { member: 3, number: 17 }));
+        assert!("17".parse::<SessionName>().is_err() && "a.b".parse::<SessionName>().is_err());
         let (fits, long) = ("é".repeat(STATEMENT_CHARS_MAX), "é".repeat(STATEMENT_CHARS_MAX + 1));
         assert_eq!([shorten(&fits), shorten(&long)], [fits.clone(), format!("{fits} ..")]);
         let said = [0, 1234, 59_999, 150_000, 8_000_000].map(period);

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, ColumnConstraint, Table, Width};
 
-use crate::api::answers::{Statements, Totals};
+use crate::api::answers::{StatementList, StatementTotals};
 use crate::data::database::ClusterArgs;
 use crate::output::escape::one_line;
 use crate::output::table::with_header;
@@ -42,7 +42,7 @@ pub(crate) async fn run(args: &StatementsArgs) -> Result<()> {
         return Ok(());
     }
 
-    let Statements { statements, .. } = api.get_as(&path).await?;
+    let StatementList { statements, .. } = api.get_as(&path).await?;
     let (shown, others) = statements.split_at(args.limit.min(statements.len()));
     if args.json {
         say_json(shown)?;
@@ -57,7 +57,7 @@ pub(crate) async fn run(args: &StatementsArgs) -> Result<()> {
     Ok(())
 }
 
-fn table(statements: &[Totals]) -> Table {
+fn table(statements: &[StatementTotals]) -> Table {
     let mut table = with_header([
         "statement",
         "calls",

@@ -17,13 +17,13 @@ use futures::future::join_all;
 use hyper::Method;
 use rustix::termios::{self, LocalModes, OptionalActions, Termios};
 
-use crate::output::table::{Mode, Output};
+use crate::output::table::{OutputMode, Output};
 use quire_client::{Client, Options, Value};
 use quire_events::db::Cluster;
 use quire_events::projections::admin;
 
 use crate::api::Api;
-use crate::api::answers::{ClusterState, Databases, Member, SlowStatement, SlowStatements};
+use crate::api::answers::{ClusterState, DatabaseNames, MemberSummary, SlowStatement, SlowStatements};
 use crate::args::{ServerArgs, parse_timeout};
 use crate::process::{next_interruption, say};
 
@@ -54,7 +54,7 @@ pub struct TopArgs {
 }
 
 /// What one member has said.
-struct Sample {
+struct MemberSample {
     at: Instant,
     /// The address at which the member has answered.
     address: String,
@@ -130,7 +130,7 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
             tokio::join!(sample_all(&client, &members), projections(&api, &client));
 
         let mut picture = Vec::new();
-        let mut output = Output::new(&mut picture, Mode::Table);
+        let mut output = Output::new(&mut picture, OutputMode::Table);
         output.width = width();
         draw_members(&mut output, &members, &before, &now)?;
         draw_replays(&mut output, &before, &now)?;
@@ -163,12 +163,12 @@ fn width() -> Option<u16> {
 }
 
 /// Returns the sample of the leader, or else of the member with the highest term.
-fn newest(samples: &BTreeMap<u64, Sample>) -> Option<&Sample> {
+fn newest(samples: &BTreeMap<u64, MemberSample>) -> Option<&MemberSample> {
     samples.values().max_by_key(|sample| (sample.cluster.term, sample.cluster.is_from_leader()))
 }
 
-async fn sample_all(client: &Client, members: &[Member]) -> BTreeMap<u64, Sample> {
-    let sample = async |member: &Member| {
+async fn sample_all(client: &Client, members: &[MemberSummary]) -> BTreeMap<u64, MemberSample> {
+    let sample = async |member: &MemberSummary| {
         let address = crate::ask::locate(client, member.id, &member.address).await.ok()?;
         let api = Api { addresses: vec![address.clone()], timeout: ANSWER_MAX };
         let metrics = api.send(Method::GET, "/metrics", String::new());
@@ -179,7 +179,7 @@ async fn sample_all(client: &Client, members: &[Member]) -> BTreeMap<u64, Sample
         };
         let metrics = String::from_utf8_lossy(&metrics.ok()?).lines().filter_map(sample).collect();
         // Only an admin sees the slow statements.
-        let sample = Sample {
+        let sample = MemberSample {
             at: Instant::now(),
             address,
             cluster: cluster.ok()?,
@@ -191,7 +191,7 @@ async fn sample_all(client: &Client, members: &[Member]) -> BTreeMap<u64, Sample
     join_all(members.iter().map(sample)).await.into_iter().flatten().collect()
 }
 
-impl Sample {
+impl MemberSample {
     /// Adds the series of a metric that have `label`.
     fn sum(&self, name: &str, label: &str) -> f64 {
         let is_wanted =
@@ -199,17 +199,17 @@ impl Sample {
         self.metrics.iter().filter(|(series, _)| is_wanted(series)).map(|(_, value)| value).sum()
     }
 
-    fn grown(&self, before: Option<&Sample>, name: &str, label: &str) -> f64 {
+    fn grown(&self, before: Option<&MemberSample>, name: &str, label: &str) -> f64 {
         before.map_or(0.0, |it| (self.sum(name, label) - it.sum(name, label)).max(0.0))
     }
 
-    fn rate(&self, before: Option<&Sample>, name: &str, label: &str) -> f64 {
+    fn rate(&self, before: Option<&MemberSample>, name: &str, label: &str) -> f64 {
         let seconds = before.map_or(1.0, |before| (self.at - before.at).as_secs_f64());
         self.grown(before, name, label) / seconds
     }
 
     /// Returns the cells from "reads/s" to "memory".
-    fn figures(&self, before: Option<&Sample>) -> [String; 6] {
+    fn figures(&self, before: Option<&MemberSample>) -> [String; 6] {
         let grown = |name, label| self.grown(before, name, label);
         let rate = |kind| {
             format!("{:.0}", self.rate(before, "quire_statement_duration_seconds_count", kind))
@@ -229,9 +229,9 @@ impl Sample {
 
 fn draw_members(
     output: &mut Output<'_>,
-    members: &[Member],
-    before: &BTreeMap<u64, Sample>,
-    now: &BTreeMap<u64, Sample>,
+    members: &[MemberSummary],
+    before: &BTreeMap<u64, MemberSample>,
+    now: &BTreeMap<u64, MemberSample>,
 ) -> Result<()> {
     let unknown = ClusterState::default();
     let seen = newest(now).map_or(&unknown, |sample| &sample.cluster);
@@ -240,7 +240,7 @@ fn draw_members(
         None => "there is no leader".to_owned(),
     })?;
 
-    let row = |member: &Member| -> Vec<Value> {
+    let row = |member: &MemberSummary| -> Vec<Value> {
         let id = member.id;
         let role = if seen.leader == Some(id) { "leader" } else { member.role.as_str() };
         let lag = seen.members.iter().find(|it| it.id == id).and_then(|it| it.lag_entries);
@@ -274,8 +274,8 @@ fn draw_members(
 /// Adds a line if transactions were replayed or refused.
 fn draw_replays(
     output: &mut Output<'_>,
-    before: &BTreeMap<u64, Sample>,
-    now: &BTreeMap<u64, Sample>,
+    before: &BTreeMap<u64, MemberSample>,
+    now: &BTreeMap<u64, MemberSample>,
 ) -> Result<()> {
     let rate = |name| now.iter().map(|(id, sample)| sample.rate(before.get(id), name, "")).sum();
     match [rate("quire_replays_total"), rate("quire_conflicts_total")] {
@@ -290,7 +290,7 @@ fn pick<T: Clone>(row: &[T], columns: &[usize]) -> Vec<T> {
     columns.iter().filter_map(|at| row.get(*at).cloned()).collect()
 }
 
-fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, Sample>) -> Result<()> {
+fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, MemberSample>) -> Result<()> {
     let mut all: Vec<_> = now.values().flat_map(|sample| &sample.slow.statements).collect();
     all.sort_by_key(|slow| std::cmp::Reverse(slow.at));
 
@@ -312,7 +312,7 @@ fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, Sample>) -> Result<()>
 
 /// Returns the projections that lag most. A database without projections answers with an error.
 async fn projections(api: &Api, client: &Client) -> Vec<[Value; 4]> {
-    let listed = tokio::time::timeout(ANSWER_MAX, api.get_as::<Databases>("/db")).await;
+    let listed = tokio::time::timeout(ANSWER_MAX, api.get_as::<DatabaseNames>("/db")).await;
     let listed = listed.ok().and_then(Result::ok).unwrap_or_default();
     let of = async |name: &str| {
         let all = admin::list(&Cluster::new(client.database(name))).await.unwrap_or_default();
@@ -332,11 +332,11 @@ mod tests {
     use super::*;
 
     fn picture(width: Option<u16>) -> String {
-        let member = |id| Member {
+        let member = |id| MemberSummary {
             id,
             address: "192.168.100.101:9001".to_owned(),
             role: "voter".to_owned(),
-            ..Member::default()
+            ..MemberSummary::default()
         };
         let long = "a very long text ".repeat(9);
         let slow = SlowStatement {
@@ -345,7 +345,7 @@ mod tests {
             seconds: 0.0,
             statement: long.clone(),
         };
-        let sample = Sample {
+        let sample = MemberSample {
             at: Instant::now(),
             address: String::new(),
             cluster: ClusterState {
@@ -359,7 +359,7 @@ mod tests {
         };
         let now = BTreeMap::from([(1, sample)]);
         let mut picture = Vec::new();
-        let mut output = Output::new(&mut picture, Mode::Table);
+        let mut output = Output::new(&mut picture, OutputMode::Table);
         output.width = width;
         draw_members(&mut output, &[member(1), member(2)], &BTreeMap::new(), &now).unwrap();
         draw_slow(&mut output, &now).unwrap();
@@ -385,10 +385,10 @@ mod tests {
             let at = start + Duration::from_secs(seconds);
             let cluster = ClusterState::default();
             let slow = SlowStatements::default();
-            BTreeMap::from([(1, Sample { at, address: String::new(), cluster, metrics, slow })])
+            BTreeMap::from([(1, MemberSample { at, address: String::new(), cluster, metrics, slow })])
         };
         let mut picture = Vec::new();
-        let mut output = Output::new(&mut picture, Mode::Table);
+        let mut output = Output::new(&mut picture, OutputMode::Table);
         draw_replays(&mut output, &sample(0, 5.0, 1.0), &sample(2, 5.0, 1.0)).unwrap();
         draw_replays(&mut output, &sample(0, 5.0, 1.0), &sample(2, 205.0, 7.0)).unwrap();
         drop(output);

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::database::{explain, granted_on, look_up_users};
 use super::sets::{SetRoles, digest_if_exists};
 use crate::api::Api;
-use crate::api::answers::Imported;
+use crate::api::answers::ImportSummary;
 use crate::output::table::Output;
 use crate::process::{note, unless_interrupted};
 use quire_base::DatabaseName;
@@ -37,7 +37,7 @@ pub(super) async fn run(
     let api = Api { addresses, timeout: COPY_MAX + PAGE_MAX * u32::try_from(pages)? };
     let path = format!("/db/{from}/copy");
     let copy = async { Ok(api.call_as(Method::POST, &path, json!({ "to": to })).await) };
-    let Imported { bytes, version, .. } = match unless_interrupted(copy).await {
+    let ImportSummary { bytes, version, .. } = match unless_interrupted(copy).await {
         Ok(answer) => answer?,
         Err(signal) => bail!("{signal}, but the cluster may go on to make {to}"),
     };
@@ -46,7 +46,7 @@ pub(super) async fn run(
     // The copy is made, so a closed output is no failure.
     let _ = output.line(&format!("{to}: copied version {version} of {from}, {}", ByteSize(bytes)));
     let users = look_up_users(client).await;
-    SetRoles::of(&users).note_gains(&[to], None);
+    SetRoles::of(&users).print_gains(&[to], None);
     let granted = granted_on(&users, to);
     if !granted.is_empty() {
         note(format_args!(

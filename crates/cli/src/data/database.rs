@@ -9,15 +9,15 @@ use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
 use serde::de::DeserializeOwned;
 
-use crate::output::table::{Mode, Output};
+use crate::output::table::{OutputMode, Output};
 use quire_base::{DatabaseSet, InvalidDatabaseSet};
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Schedule, ScheduleStatus, Value};
 
-use super::sets::{self, SetRoles, Which};
+use super::sets::{self, SetRoles, Selector};
 use super::{copy, settings};
 use crate::api::Api;
-use crate::api::answers::{Archives, Listed, Users};
+use crate::api::answers::{ArchiveList, ListedDatabase, Users};
 use crate::args::{ServerArgs, parse_wait};
 use crate::backup::statuses::show_keep;
 use crate::process::note;
@@ -63,7 +63,7 @@ pub struct ListingArgs<C: Subcommand> {
     pub(crate) cluster: ClusterArgs,
     /// Output format of the list
     #[arg(long, global = true, value_enum, default_value_t)]
-    pub(crate) mode: Mode,
+    pub(crate) mode: OutputMode,
     #[command(subcommand)]
     pub(crate) command: C,
 }
@@ -84,8 +84,8 @@ pub enum DatabaseCommand {
     /// Show which databases have concurrent transactions, changes, lease reads and replicas
     Settings {
         /// Name of a database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse, default_value = "*")]
-        database: Which,
+        #[arg(value_parser = Selector::parse, default_value = "*")]
+        database: Selector,
     },
     /// Copy a database as it is now; the copy gets none of its roles or tokens
     Copy {
@@ -152,7 +152,7 @@ pub async fn execute(
     // The change is made, so a closed output is no failure.
     let _ = output.line(&said);
     if let DatabaseCommand::Rename { name, to } = command {
-        SetRoles::of(&look_up_users(client).await).note_gains(&[to], Some(name));
+        SetRoles::of(&look_up_users(client).await).print_gains(&[to], Some(name));
         notes.extend(archive_after_rename(client, to).await);
     }
     if let DatabaseCommand::Drop { name } = command {
@@ -175,7 +175,7 @@ pub(super) async fn warn_of_failing_archive(client: &Client, name: &str) {
     }
 }
 
-async fn archives_of(client: &Client, name: &str) -> Option<Archives> {
+async fn archives_of(client: &Client, name: &str) -> Option<ArchiveList> {
     look_up(client, None, &format!("/archives?database={name}")).await.ok()
 }
 
@@ -197,7 +197,7 @@ async fn archive_after_rename(client: &Client, name: &str) -> Option<String> {
 
 /// Lists the archives under a name. The archive of a database that was just dropped needs a moment
 /// to end. Until then it cannot be told from that of the present database, so this waits.
-async fn settled_archives(client: &Client, name: &str) -> Option<Archives> {
+async fn settled_archives(client: &Client, name: &str) -> Option<ArchiveList> {
     let deadline = tokio::time::Instant::now() + LOOK_UP_MAX;
     loop {
         let archives = archives_of(client, name).await?;
@@ -285,14 +285,14 @@ async fn list(client: &Client, set: &DatabaseSet, output: &mut Output<'_>) -> Re
         Err(_) => list_one_by_one(client, set).await?,
     };
 
-    let row = |Listed { name, version, pages, .. }| {
+    let row = |ListedDatabase { name, version, pages, .. }| {
         [name.into(), Value::Integer(version.cast_signed()), Value::Integer(pages.cast_signed())]
     };
     let rows: Vec<[Value; 3]> = listed.into_iter().map(row).collect();
     output.table(&["database", "version", "pages"], &rows)
 }
 
-pub(crate) async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Result<Vec<Listed>> {
+pub(crate) async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Result<Vec<ListedDatabase>> {
     let mut names = client.databases().await?;
     names.retain(|name| set.contains(name));
     names.sort();
@@ -300,12 +300,12 @@ pub(crate) async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Resul
     for name in names {
         // The database may have been dropped since the first request.
         let Some(digest) = sets::digest_if_exists(client, &name).await? else { continue };
-        listed.push(Listed {
+        listed.push(ListedDatabase {
             name,
             id: digest.database,
             version: digest.version,
             pages: digest.pages,
-            ..Listed::default()
+            ..ListedDatabase::default()
         });
     }
     Ok(listed)

@@ -15,7 +15,7 @@ use quire_disk::directory_of;
 
 use crate::args::ServerArgs;
 use crate::ask;
-use crate::piped::{self, Spool};
+use crate::piped::{self, PipeSpool};
 use crate::process::{CommandError, say, unless_interrupted};
 
 #[derive(Clone, Debug, Args)]
@@ -34,7 +34,7 @@ pub struct DumpArgs {
 pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
     if args.file == Path::new(piped::NAME) {
         // The node ends a copy that is not read, and the reader of a pipe may be slow.
-        let spool = Spool::for_output()?;
+        let spool = PipeSpool::for_output()?;
         let mut dump = begin(args).await?;
         let copy = async {
             write(&mut dump, Path::new(&spool.path)).await?;

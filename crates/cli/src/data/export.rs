@@ -15,10 +15,10 @@ use quire_base::sql::{self, lexer::quoted};
 use quire_client::{RowStream, Session, params};
 use quire_disk::directory_of;
 
-use super::import::table::Table;
-use super::sql_dump::{self, Selection};
+use super::import::table::ClusterTable;
+use super::sql_dump::{self, DumpSelection};
 use crate::data::files::column::Column;
-use crate::data::files::input::Format;
+use crate::data::files::input::FileFormat;
 use crate::data::files::{csv, json};
 
 #[derive(Clone, Debug, Args)]
@@ -33,7 +33,7 @@ pub struct ExportArgs {
     query: Option<String>,
     /// Format [default: by the name of the file, else sql for a database and csv for rows]
     #[arg(long)]
-    format: Option<Format>,
+    format: Option<FileFormat>,
     /// CSV: put no ' before a text that a spreadsheet would take for a formula; read such a file
     /// with `quire import --exact`
     #[arg(long)]
@@ -49,7 +49,7 @@ pub struct ExportArgs {
 
 pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
     let file = args.file.as_deref().filter(|file| *file != "-");
-    let format = match (args.format.or(file.and_then(Format::of_name)), file) {
+    let format = match (args.format.or(file.and_then(FileFormat::of_name)), file) {
         (Some(format), _) => format,
         (None, Some(file)) => {
             bail!(
@@ -57,8 +57,8 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
                 file.display()
             )
         }
-        (None, None) if args.table.is_none() && args.query.is_none() => Format::Sql,
-        (None, None) => Format::Csv,
+        (None, None) if args.table.is_none() && args.query.is_none() => FileFormat::Sql,
+        (None, None) => FileFormat::Csv,
     };
     let client = args.cluster.client_no_create()?;
     let session = &mut client.database(&args.database).session();
@@ -78,7 +78,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
 
 async fn to_file(
     args: &ExportArgs,
-    format: Format,
+    format: FileFormat,
     session: &mut Session,
     path: &Path,
 ) -> Result<()> {
@@ -115,26 +115,26 @@ async fn to_file(
 
 async fn write(
     args: &ExportArgs,
-    format: Format,
+    format: FileFormat,
     session: &mut Session,
     out: &mut dyn Write,
 ) -> Result<()> {
     let mut out = BufWriter::with_capacity(64 << 10, out);
     let mut table = None;
     if let Some(name) = &args.table {
-        let found = table.insert(Table::look_up(session, name).await?);
+        let found = table.insert(ClusterTable::look_up(session, name).await?);
         ensure!(!found.columns.is_empty(), "{} has no table {name}", args.database);
     }
 
     let query = match (format, &table, &args.query) {
-        (Format::Sql, _, None) => {
-            let exactly = |it: &Table| it.name.chars().flat_map(|c| ['\\', c]).collect();
+        (FileFormat::Sql, _, None) => {
+            let exactly = |it: &ClusterTable| it.name.chars().flat_map(|c| ['\\', c]).collect();
             let selection =
-                Selection { patterns: table.iter().map(exactly).collect(), ..Selection::default() };
+                DumpSelection { patterns: table.iter().map(exactly).collect(), ..DumpSelection::default() };
             sql_dump::write(session, &selection, &mut out).await?;
             return Ok(out.flush()?);
         }
-        (Format::Sql, ..) => bail!("--query needs a format for rows, such as csv or jsonl"),
+        (FileFormat::Sql, ..) => bail!("--query needs a format for rows, such as csv or jsonl"),
         (_, None, None) => bail!("CSV and JSON hold one table: use --table or --query"),
         (_, None, Some(query)) => {
             let reads = sql::pieces(query).map(|piece| sql::is_read_only(piece.text));
@@ -166,7 +166,7 @@ async fn write(
     if format.is_json() {
         write_json(&mut rows, &columns, format, &mut out).await?;
     } else {
-        let separator = if format == Format::Tsv { b'\t' } else { b',' };
+        let separator = if format == FileFormat::Tsv { b'\t' } else { b',' };
         write_csv(&mut rows, csv::Writer::new(&columns, separator, args.exact), &mut out).await?;
     }
     Ok(out.flush()?)
@@ -175,11 +175,11 @@ async fn write(
 async fn write_json(
     rows: &mut RowStream<'_>,
     columns: &[Column],
-    format: Format,
+    format: FileFormat,
     out: &mut impl Write,
 ) -> Result<()> {
     let writer = json::Writer::new(columns);
-    let is_array = format == Format::Json;
+    let is_array = format == FileFormat::Json;
     let mut text = String::new();
     let mut before_object = "[\n";
     while let Some(batch) = rows.next_batch().await? {

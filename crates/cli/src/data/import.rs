@@ -44,11 +44,11 @@ use crate::events::erasures::RepeatArgs;
 use crate::process::{plural, say};
 use quire_base::{DatabaseName, sql};
 
-use crate::data::files::input::Format;
+use crate::data::files::input::FileFormat;
 use crate::data::files::plan::Options;
-use load::Load;
-use report::RunArgs;
-use table::Table;
+use load::TableLoad;
+use report::LoadArgs;
+use table::ClusterTable;
 
 #[derive(Clone, Debug, Args)]
 pub struct ImportArgs {
@@ -60,7 +60,7 @@ pub struct ImportArgs {
     table: Option<String>,
     /// Format of a text file [default: detected]
     #[arg(long)]
-    format: Option<Format>,
+    format: Option<FileFormat>,
     /// Replace the database if it exists; all its present tables are lost
     #[arg(long)]
     replace: bool,
@@ -68,7 +68,7 @@ pub struct ImportArgs {
     #[arg(long)]
     no_check: bool,
     #[command(flatten)]
-    run: RunArgs,
+    run: LoadArgs,
     #[command(flatten)]
     repeat: RepeatArgs,
     /// Name of the database
@@ -91,8 +91,8 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
     let client = args.cluster.client_no_create()?;
     let database = args.database.as_str();
     let mut session = client.database(database).session();
-    let (table, is_missing) = match Table::look_up(&mut session, name).await {
-        Err(error) if is_missing_database(&error) => (Table::missing(name), true),
+    let (table, is_missing) = match ClusterTable::look_up(&mut session, name).await {
+        Err(error) if is_missing_database(&error) => (ClusterTable::missing(name), true),
         found => (found?, false),
     };
     ensure!(
@@ -108,7 +108,7 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
     let options = (args.options.clone(), args.run);
     let present = (!is_missing).then_some(&mut session);
     let out = &mut crate::output::escape::stdout();
-    let load = Load::check(present, file, table, options, out).await?;
+    let load = TableLoad::check(present, file, table, options, out).await?;
     if args.run.dry_run {
         let rows =
             if is_missing { load.rehearsed_rows() } else { load.insert(&mut session).await? };

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use crate::output::table::with_header;
 use quire_base::{DatabaseName, DatabaseSet};
-use quire_schema::migrate::{self, Action, Entry, Folder, Migration, Number, Selection, Step};
+use quire_schema::migrate::{self, StepAction, FileStatus, Folder, Migration, FileNumber, FolderOptions, MigrationStep};
 use quire_schema::{Database, Local, Replicated};
 
 use super::database::ClusterArgs;
@@ -25,7 +25,7 @@ const STATUS: &str = "status";
 const REPAIR: &str = "repair";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+enum MigrateMode {
     Apply,
     Status,
     Repair,
@@ -33,8 +33,8 @@ enum Mode {
 
 /// The words of the command line.
 #[derive(Clone, Copy)]
-pub(crate) struct Target<'a> {
-    mode: Mode,
+pub(crate) struct MigrateTarget<'a> {
+    mode: MigrateMode,
     name: &'a str,
     dir: &'a str,
 }
@@ -89,7 +89,7 @@ pub struct MigrateArgs {
 }
 
 fn parse_baseline(text: &str) -> Result<String, &'static str> {
-    Number::of(text).map(|_| text.to_owned()).ok_or("write the number of a file")
+    FileNumber::of(text).map(|_| text.to_owned()).ok_or("write the number of a file")
 }
 
 fn parse_placeholder(text: &str) -> Result<(String, String), &'static str> {
@@ -99,39 +99,39 @@ fn parse_placeholder(text: &str) -> Result<(String, String), &'static str> {
 
 impl MigrateArgs {
     /// Returns the database and the folder, wherever `status` or `repair` stands.
-    pub(crate) fn target(&self) -> Result<Target<'_>, CommandError> {
+    pub(crate) fn target(&self) -> Result<MigrateTarget<'_>, CommandError> {
         let usage = |text: &str| Err(CommandError::Usage(text.to_owned()));
         let (mode, name, dir) = match (&*self.database, &*self.dir, self.third.as_deref()) {
-            (name, dir, None) => (Mode::Apply, name, dir),
+            (name, dir, None) => (MigrateMode::Apply, name, dir),
             (STATUS, name, Some(dir)) | (name, dir, Some(STATUS)) | (name, STATUS, Some(dir)) => {
-                (Mode::Status, name, dir)
+                (MigrateMode::Status, name, dir)
             }
             (REPAIR, name, Some(dir)) | (name, dir, Some(REPAIR)) | (name, REPAIR, Some(dir)) => {
-                (Mode::Repair, name, dir)
+                (MigrateMode::Repair, name, dir)
             }
             _ => return usage("write: quire migrate [status|repair] DATABASE DIR"),
         };
         match mode {
-            Mode::Status if self.dry_run => usage("status changes nothing: leave out --dry-run"),
-            Mode::Repair if self.allow_newer => usage("--allow-newer is not for repair"),
-            Mode::Repair if self.json => usage("--json is only for status"),
-            _ => Ok(Target { mode, name, dir }),
+            MigrateMode::Status if self.dry_run => usage("status changes nothing: leave out --dry-run"),
+            MigrateMode::Repair if self.allow_newer => usage("--allow-newer is not for repair"),
+            MigrateMode::Repair if self.json => usage("--json is only for status"),
+            _ => Ok(MigrateTarget { mode, name, dir }),
         }
     }
 }
 
 pub(crate) async fn run(
     args: &MigrateArgs,
-    target: Target<'_>,
+    target: MigrateTarget<'_>,
     functions: Functions,
 ) -> Result<()> {
-    let Target { mode, name, dir } = target;
+    let MigrateTarget { mode, name, dir } = target;
     let set = DatabaseSet::parse(name)?;
     if set.is_none() {
         DatabaseName::new(name)?;
     }
 
-    let selection = Selection {
+    let selection = FolderOptions {
         skip: args.skip.clone(),
         is_recursive: args.recursive,
         is_numeric: args.numeric_order,
@@ -148,7 +148,7 @@ pub(crate) async fn run(
         has_foreign_keys: !args.no_foreign_keys,
         // Nobody reads a warning among those of a thousand tenants.
         needs_history: set.is_some(),
-        is_repair: mode == Mode::Repair,
+        is_repair: mode == MigrateMode::Repair,
         is_dry: args.dry_run,
         timeout: args.cluster.timeout,
     };
@@ -159,7 +159,7 @@ pub(crate) async fn run(
         return Ok(());
     };
     warn_of_folder(folder);
-    if mode == Mode::Status {
+    if mode == MigrateMode::Status {
         set::status(args, &set, folder).await
     } else {
         set::run(args, &set, &migration).await
@@ -168,21 +168,21 @@ pub(crate) async fn run(
 
 async fn run_on_one(
     args: &MigrateArgs,
-    Target { mode, name, .. }: Target<'_>,
+    MigrateTarget { mode, name, .. }: MigrateTarget<'_>,
     migration: &Migration<'_>,
     functions: Functions,
 ) -> Result<()> {
     let folder = migration.folder;
     let client = args.cluster.client()?;
     let exists = sets::exists(&client, name).await?;
-    if mode == Mode::Status {
+    if mode == MigrateMode::Status {
         let status = migrate::status(folder, exists.then(|| client.database(name))).await?;
         print_status(&status.entries, args.json)?;
         warn(status.warning.as_slice());
         status.check(folder)?;
     } else {
         ensure!(exists || name != STATUS, "write: quire migrate status DATABASE DIR");
-        ensure!(exists || mode != Mode::Repair, "the database {name} does not exist");
+        ensure!(exists || mode != MigrateMode::Repair, "the database {name} does not exist");
         let database: Box<dyn Database> = if args.dry_run && !exists {
             Box::new(Local::in_memory_with(functions)?)
         } else {
@@ -215,7 +215,7 @@ async fn run_on_one(
             (false, false) => format!("{name}: created, up to date"),
         });
     }
-    if !exists && (args.dry_run || mode == Mode::Status) {
+    if !exists && (args.dry_run || mode == MigrateMode::Status) {
         eprintln!("the database {name} does not exist yet");
     }
     Ok(())
@@ -245,26 +245,26 @@ fn warn(warnings: &[String]) {
     }
 }
 
-fn describe_step(step: &Step, is_dry: bool) -> String {
+fn describe_step(step: &MigrationStep, is_dry: bool) -> String {
     let would = if is_dry { "would be " } else { "" };
     let done = match step.action {
-        Action::Ran => "applied",
-        Action::RanUpSection => "applied, without its down section",
-        Action::RanNothing => "applied, but it has no statement",
-        Action::Recorded => "recorded, not run",
-        Action::Repaired => "accepted as edited, not run",
+        StepAction::Ran => "applied",
+        StepAction::RanUpSection => "applied, without its down section",
+        StepAction::RanNothing => "applied, but it has no statement",
+        StepAction::Recorded => "recorded, not run",
+        StepAction::Repaired => "accepted as edited, not run",
     };
     format!("{}: {would}{done}", step.file.escape_debug())
 }
 
-fn print_status(entries: &[Entry], json: bool) -> Result<()> {
+fn print_status(entries: &[FileStatus], json: bool) -> Result<()> {
     if json {
         return say_json(entries.iter().map(
             |it| json!({"file": it.file, "state": it.state.name(), "applied_at": it.applied_at}),
         ));
     }
     let mut table = with_header(["file", "state", "time"]);
-    for Entry { file, state, applied_at } in entries {
+    for FileStatus { file, state, applied_at } in entries {
         let file = file.escape_debug().to_string();
         table.add_row([&file, state.name(), applied_at.as_deref().unwrap_or_default()]);
     }

@@ -13,20 +13,20 @@ use quire_events::db::{self, Cluster, Database, PoolOptions};
 
 use crate::scratch;
 
-pub(crate) struct Readable {
+pub(crate) struct ReadHandle {
     pub db: Arc<dyn Database>,
     /// True for the database of a schema gate, whether that is open or not.
     pub has_gate: bool,
     _copy: Option<TempDir>,
 }
 
-impl Readable {
+impl ReadHandle {
     /// `limit` is the time limit of each query, if it differs from that of `client`.
     pub(crate) async fn open(
         client: &Client,
         name: &str,
         limit: Option<Duration>,
-    ) -> Result<Readable> {
+    ) -> Result<ReadHandle> {
         let is_own = |gate: &SchemaStatus| gate.database.as_str() == Some(name);
         let gate = client.schema().await.ok().filter(is_own);
         let has_gate = gate.is_some();
@@ -35,7 +35,7 @@ impl Readable {
             if let Some(limit) = limit {
                 database = database.timeout(limit);
             }
-            return Ok(Readable { db: Arc::new(Cluster::new(database)), has_gate, _copy: None });
+            return Ok(ReadHandle { db: Arc::new(Cluster::new(database)), has_gate, _copy: None });
         }
 
         let directory = scratch::new_directory()?;
@@ -47,6 +47,6 @@ impl Readable {
         }
         drop(file);
         let db = db::sqlite(path, PoolOptions::default());
-        Ok(Readable { db, has_gate, _copy: Some(directory) })
+        Ok(ReadHandle { db, has_gate, _copy: Some(directory) })
     }
 }

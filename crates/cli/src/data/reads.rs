@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::sets::SelectorArg;
 use super::settings;
 use crate::api::Api;
-use crate::api::answers::DefaultLevel;
+use crate::api::answers::DefaultReadLevel;
 use crate::process::{note, say};
 use quire_base::ReadLevel;
 
@@ -39,7 +39,7 @@ pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
         }
         ReadsCommand::Show(SelectorArg { database }) => {
             let read = async |name: &str| api.get_as(&format!("/db/{name}/lease-reads")).await;
-            settings::for_each(api, database, read, |name, DefaultLevel { level }| {
+            settings::for_each(api, database, read, |name, DefaultReadLevel { level }| {
                 tell(name, &level)
             })
             .await?;

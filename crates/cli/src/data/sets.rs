@@ -10,7 +10,7 @@ use futures::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::api::Api;
-use crate::api::answers::{DatabasePage, Listed, Users};
+use crate::api::answers::{DatabasePage, ListedDatabase, Users};
 use crate::process::{note, plural};
 use quire_base::{DatabaseName, DatabaseSet, Permission, limits};
 use quire_client::wire::code;
@@ -24,16 +24,16 @@ const NAMED_MAX: usize = 10;
 
 /// The databases that a command names. `--all` is the set of all databases.
 #[derive(Clone, Debug)]
-pub enum Which {
+pub enum Selector {
     One(DatabaseName),
     Set(DatabaseSet),
 }
 
-impl Which {
-    pub(crate) fn parse(text: &str) -> Result<Which> {
+impl Selector {
+    pub(crate) fn parse(text: &str) -> Result<Selector> {
         Ok(match DatabaseSet::parse(text)? {
-            Some(set) => Which::Set(set),
-            None => Which::One(DatabaseName::new(text)?),
+            Some(set) => Selector::Set(set),
+            None => Selector::One(DatabaseName::new(text)?),
         })
     }
 }
@@ -41,12 +41,12 @@ impl Which {
 #[derive(Clone, Debug, clap::Args)]
 pub struct SelectorArg {
     /// Name of the database, or a set such as 't_*'
-    #[arg(value_parser = Which::parse)]
-    pub(crate) database: Which,
+    #[arg(value_parser = Selector::parse)]
+    pub(crate) database: Selector,
 }
 
 /// Returns the databases of `set` that the caller may read, in the order of their names.
-pub(crate) async fn list(api: &Api, set: &DatabaseSet) -> Result<Vec<Listed>> {
+pub(crate) async fn list(api: &Api, set: &DatabaseSet) -> Result<Vec<ListedDatabase>> {
     let first = format!("/db?prefix={}&limit={}", set.prefix(), limits::DATABASES_LISTED_MAX);
     let mut path = first.clone();
     let mut all = Vec::new();
@@ -81,15 +81,15 @@ pub(super) async fn digest_if_exists(
 }
 
 /// Runs one command's work on the tenants of a set, and remembers those that have failed.
-pub(crate) struct Round<'a> {
+pub(crate) struct TenantRun<'a> {
     /// Tells a failed tenant from a cluster that is down. `None` if the work needs no leader.
     api: Option<&'a Api>,
     failed: Vec<String>,
 }
 
-impl<'a> Round<'a> {
-    pub(crate) fn new(api: Option<&'a Api>) -> Round<'a> {
-        Round { api, failed: Vec::new() }
+impl<'a> TenantRun<'a> {
+    pub(crate) fn new(api: Option<&'a Api>) -> TenantRun<'a> {
+        TenantRun { api, failed: Vec::new() }
     }
 
     /// Runs `work` for each of `names`, several at a time, and passes each result to `report`. A
@@ -187,13 +187,13 @@ impl SetRoles {
     }
 
     /// Names the users who get a role on `names`. `former` is the name before a renaming.
-    pub(crate) fn note_gains(&self, names: &[&str], former: Option<&str>) {
+    pub(crate) fn print_gains(&self, names: &[&str], former: Option<&str>) {
         for gain in self.gains(names, former) {
             note(format_args!("note: {gain}"));
         }
     }
 
-    /// Returns the sentences of [`SetRoles::note_gains`].
+    /// Returns the sentences of [`SetRoles::print_gains`].
     pub(crate) fn gains(&self, names: &[&str], former: Option<&str>) -> Vec<String> {
         let mut gains = Vec::new();
         let mut users: BTreeMap<&DatabaseSet, Vec<String>> = BTreeMap::new();

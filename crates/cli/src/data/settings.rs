@@ -5,17 +5,17 @@ use anyhow::Result;
 use hyper::Method;
 use serde_json::Value as Json;
 
-use super::sets::{self, Round, Which};
+use super::sets::{self, TenantRun, Selector};
 use crate::api::Api;
-use crate::api::answers::Settings;
+use crate::api::answers::SettingsInfo;
 use crate::output::table::Output;
 use quire_client::Value;
 
 /// Each is also the command that changes it.
 const NAMES: [&str; 4] = ["concurrent", "changes", "reads", "replicas"];
 
-impl Settings {
-    pub(crate) async fn read(api: &Api, database: &str) -> Result<Settings> {
+impl SettingsInfo {
+    pub(crate) async fn read(api: &Api, database: &str) -> Result<SettingsInfo> {
         api.get_as(&format!("/db/{database}/settings")).await
     }
 
@@ -26,20 +26,20 @@ impl Settings {
     }
 
     /// Names each setting that differs from `before`, with its value before and now.
-    pub(crate) fn changes_since(&self, before: &Settings) -> Vec<(&'static str, String, String)> {
+    pub(crate) fn changes_since(&self, before: &SettingsInfo) -> Vec<(&'static str, String, String)> {
         let values = before.values().into_iter().zip(self.values());
         let changed = NAMES.into_iter().zip(values).filter(|(_, (old, new))| old != new);
         changed.map(|(name, (old, new))| (name, old.to_owned(), new.to_owned())).collect()
     }
 }
 
-pub(super) async fn show(api: &Api, which: &Which, output: &mut Output<'_>) -> Result<()> {
+pub(super) async fn show(api: &Api, selector: &Selector, output: &mut Output<'_>) -> Result<()> {
     let mut rows = Vec::new();
-    let add_row = |name: &str, settings: Settings| {
+    let add_row = |name: &str, settings: SettingsInfo| {
         let [concurrent, changes, reads, replicas] = settings.values();
         rows.push([name, concurrent, changes, reads, replicas].map(Value::from));
     };
-    let read = for_each(api, which, async |name| Settings::read(api, name).await, add_row).await;
+    let read = for_each(api, selector, async |name| SettingsInfo::read(api, name).await, add_row).await;
 
     if !rows.is_empty() {
         let [concurrent, changes, reads, replicas] = NAMES;
@@ -52,7 +52,7 @@ pub(super) async fn show(api: &Api, which: &Which, output: &mut Output<'_>) -> R
 /// [`for_each`], and the last answer.
 pub(crate) async fn change(
     api: &Api,
-    which: &Which,
+    selector: &Selector,
     (method, route): (Method, &str),
     body: Json,
 ) -> Result<(String, Json)> {
@@ -60,7 +60,7 @@ pub(crate) async fn change(
         api.call(method.clone(), &format!("/db/{name}/{route}"), body.clone()).await
     };
     let mut last = Json::Null;
-    let databases = for_each(api, which, send, |_, answer| last = answer).await?;
+    let databases = for_each(api, selector, send, |_, answer| last = answer).await?;
     Ok((databases, last))
 }
 
@@ -68,16 +68,16 @@ pub(crate) async fn change(
 /// `shop` or `t_* (3 databases now)`.
 pub(crate) async fn for_each<T>(
     api: &Api,
-    which: &Which,
+    selector: &Selector,
     work: impl AsyncFn(&str) -> Result<T>,
     mut report: impl FnMut(&str, T),
 ) -> Result<String> {
-    let set = match which {
-        Which::One(name) => {
+    let set = match selector {
+        Selector::One(name) => {
             report(name.as_str(), work(name.as_str()).await?);
             return Ok(name.to_string());
         }
-        Which::Set(set) => set,
+        Selector::Set(set) => set,
     };
     let tenants = sets::list(api, set).await?;
     let names: Vec<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
@@ -85,7 +85,7 @@ pub(crate) async fn for_each<T>(
         return Err(sets::no_match(set));
     }
 
-    let mut round = Round::new(Some(api));
+    let mut round = TenantRun::new(Some(api));
     round.run(&names, work, report).await?;
     round.finish(&format!("{set}: the other databases are done"))?;
     Ok(format!("{set} ({} now)", sets::count(names.len())))

@@ -22,7 +22,7 @@ const COLUMNS_MAX: usize = 2000;
 const FAILED: &str = "ERROR: this dump is incomplete;";
 
 #[derive(Default)]
-pub(crate) struct Selection {
+pub(crate) struct DumpSelection {
     /// Patterns of LIKE, with `\` as the escape. A table brings its indexes and triggers along.
     /// An empty list selects everything.
     pub patterns: Vec<String>,
@@ -38,7 +38,7 @@ pub(crate) struct Selection {
 
 /// Row of `sqlite_schema`.
 #[derive(serde::Deserialize)]
-struct Object {
+struct DumpObject {
     id: i64,
     kind: String,
     name: String,
@@ -46,7 +46,7 @@ struct Object {
     sql: String,
 }
 
-impl Object {
+impl DumpObject {
     fn is_internal(&self) -> bool {
         sql::is_reserved(&self.owner) || self.owner.starts_with("sqlite_")
     }
@@ -80,11 +80,11 @@ const HIDDEN_ROWID: &str = "SELECT 1
 /// Writes the dump. Reads in the session's transaction if one is open. The caller flushes `out`.
 pub(crate) async fn write(
     session: &mut Session,
-    selection: &Selection,
+    selection: &DumpSelection,
     out: &mut dyn Write,
 ) -> Result<()> {
     let was_open = session.in_transaction();
-    let written = Dump { session, selection, out }.database().await;
+    let written = DumpWriter { session, selection, out }.database().await;
     if written.is_err() {
         let _ = writeln!(out, "{FAILED}");
     }
@@ -94,19 +94,19 @@ pub(crate) async fn write(
     written
 }
 
-struct Dump<'a> {
+struct DumpWriter<'a> {
     session: &'a mut Session,
-    selection: &'a Selection,
+    selection: &'a DumpSelection,
     out: &'a mut dyn Write,
 }
 
-impl Dump<'_> {
+impl DumpWriter<'_> {
     async fn database(&mut self) -> Result<()> {
         if !self.session.in_transaction() {
             self.session.execute("BEGIN", ()).await?;
         }
         let all = self.session.query_as(OBJECTS, ()).await;
-        let all: Vec<Object> = all.context("cannot read the schema")?;
+        let all: Vec<DumpObject> = all.context("cannot read the schema")?;
         let (tables, others): (Vec<_>, Vec<_>) =
             self.select(&all).await?.into_iter().partition(|object| object.kind == "table");
         self.define("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;")?;
@@ -138,7 +138,7 @@ impl Dump<'_> {
         self.define("COMMIT;")
     }
 
-    async fn select<'a>(&mut self, all: &'a [Object]) -> Result<Vec<&'a Object>> {
+    async fn select<'a>(&mut self, all: &'a [DumpObject]) -> Result<Vec<&'a DumpObject>> {
         let own = all.iter().filter(|object| !object.is_internal());
         let mut selected = BTreeSet::new();
         for pattern in &self.selection.patterns {
@@ -169,7 +169,7 @@ impl Dump<'_> {
         Ok(())
     }
 
-    async fn table(&mut self, table: &Object) -> Result<()> {
+    async fn table(&mut self, table: &DumpObject) -> Result<()> {
         if table.is_virtual() {
             let [name, sql] =
                 [&table.name, &table.sql].map(|it| literal::text(it.as_bytes(), true));
@@ -220,7 +220,7 @@ impl Dump<'_> {
 
     /// Replaces the rows about `tables` in one of SQLite's tables. Its column `key` has their
     /// names.
-    async fn system_rows(&mut self, system: &str, key: &str, tables: &[&Object]) -> Result<()> {
+    async fn system_rows(&mut self, system: &str, key: &str, tables: &[&DumpObject]) -> Result<()> {
         if tables.is_empty() {
             return Ok(());
         }

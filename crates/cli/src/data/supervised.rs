@@ -8,7 +8,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 use crate::api::Api;
-use crate::api::answers::Supervision;
+use crate::api::answers::SupervisionInfo;
 use crate::output::escape::one_line;
 use crate::process::say;
 use quire_base::DatabaseName;
@@ -72,8 +72,8 @@ fn route(database: &DatabaseName) -> String {
 }
 
 /// Returns the state after the handover.
-async fn hand_over(api: &Api, database: &DatabaseName, to: Option<&str>) -> Result<Supervision> {
-    let before: Supervision = api.get_as(&route(database)).await?;
+async fn hand_over(api: &Api, database: &DatabaseName, to: Option<&str>) -> Result<SupervisionInfo> {
+    let before: SupervisionInfo = api.get_as(&route(database)).await?;
     if to.is_some() && before.primary.as_deref() == to {
         return Ok(before);
     }
@@ -81,7 +81,7 @@ async fn hand_over(api: &Api, database: &DatabaseName, to: Option<&str>) -> Resu
 
     let deadline = Instant::now() + api.timeout;
     loop {
-        let now: Supervision = api.get_as(&route(database)).await?;
+        let now: SupervisionInfo = api.get_as(&route(database)).await?;
         if let Some(primary) = now.primary.as_deref().filter(|_| now.since_ms != before.since_ms) {
             ensure!(to.is_none_or(|to| to == primary), "{primary} has taken {database} instead");
             return Ok(now);
@@ -91,7 +91,7 @@ async fn hand_over(api: &Api, database: &DatabaseName, to: Option<&str>) -> Resu
     }
 }
 
-fn show(database: &DatabaseName, state: &Supervision) {
+fn show(database: &DatabaseName, state: &SupervisionInfo) {
     let tell = |line: String| say(one_line(&line));
     match (&state.primary, state.since_ms) {
         _ if !state.is_on => return tell(format!("{database}: not supervised")),

@@ -9,12 +9,12 @@ use quire_client::{Client, DriverError, ImportTarget};
 
 use super::database::{explain, warn_of_failing_archive};
 use crate::events::restored;
-use crate::process::{Interrupted, note, progress_bar, unless_interrupted};
+use crate::process::{InterruptedError, note, progress_bar, unless_interrupted};
 
 /// The error of a step that has had no effect.
 #[derive(Debug, thiserror::Error)]
 #[error("{0:#}{UNCHANGED}")]
-pub(crate) struct Unchanged(pub anyhow::Error);
+pub(crate) struct UnchangedError(pub anyhow::Error);
 
 /// The error of an upload that may have had its effect.
 #[derive(Debug, thiserror::Error)]
@@ -27,22 +27,22 @@ pub(crate) struct UnknownOutcome {
 
 /// Returns the cause of `error`, without the words that nothing was changed.
 pub(crate) fn cause_of(error: &anyhow::Error) -> &anyhow::Error {
-    error.downcast_ref().map_or(error, |Unchanged(cause)| cause)
+    error.downcast_ref().map_or(error, |UnchangedError(cause)| cause)
 }
 
 /// True if a signal has ended the step that has failed with `error`.
 pub(crate) fn is_interruption(error: &anyhow::Error) -> bool {
     let unknown = error.downcast_ref().map(|it: &UnknownOutcome| &it.cause);
-    unknown.unwrap_or(cause_of(error)).is::<Interrupted>()
+    unknown.unwrap_or(cause_of(error)).is::<InterruptedError>()
 }
 
 /// How the pages of a restore differ from those of an import.
-pub struct Restored<'a> {
+pub struct RestoreUpload<'a> {
     /// The leader checks this digest, and only warns if the database fails its other checks.
     pub digest: u128,
     /// Suffix of the database's name in the requests. It tells the leader what the database
     /// continues.
-    pub mark: &'a str,
+    pub name_suffix: &'a str,
     /// False if the caller shows the progress.
     pub shows_progress: bool,
 }
@@ -51,7 +51,7 @@ pub struct Restored<'a> {
 pub async fn upload(
     client: &Client,
     mut target: ImportTarget,
-    restored: Option<Restored<'_>>,
+    restored: Option<RestoreUpload<'_>>,
     mut next: impl AsyncFnMut() -> Result<Option<Bytes>>,
 ) -> Result<u64> {
     let name = target.name.to_string();
@@ -60,7 +60,7 @@ pub async fn upload(
     let digest = restored.as_ref().map(|it| it.digest);
     let shows_progress = restored.as_ref().is_none_or(|it| it.shows_progress);
     if let Some(restored) = restored {
-        target.name = format!("{name}{}", restored.mark).into();
+        target.name = format!("{name}{}", restored.name_suffix).into();
     }
 
     let mut import =
@@ -90,7 +90,7 @@ pub async fn upload(
                 warn_of_failing_archive(client, &name).await;
             }
             if replaces || digest.is_some() {
-                restored::note_positions(client, &name).await;
+                restored::print_positions(client, &name).await;
             }
             return Ok(bytes);
         }
@@ -105,7 +105,7 @@ pub async fn upload(
     if is_finishing && !is_refused {
         return Err(UnknownOutcome { name, cause: error, advice: String::new() }.into());
     }
-    Err(Unchanged(error).into())
+    Err(UnchangedError(error).into())
 }
 
 /// End of the error of an upload that had no effect.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
-use crate::output::table::{Mode, Output};
+use crate::output::table::{OutputMode, Output};
 use quire_client::Value;
 use quire_events::db::Database;
 use quire_events::http::lags;
@@ -13,7 +13,7 @@ use quire_events::http::lags;
 pub(super) async fn all_checkpoints(
     db: Arc<dyn Database>,
     prefix: &str,
-) -> Result<Vec<lags::Listed>> {
+) -> Result<Vec<lags::CheckpointLag>> {
     let mut all = Vec::new();
     let mut next = Some(lags::Cursor::after(prefix));
     while let Some(from) = next {
@@ -29,7 +29,7 @@ pub(super) async fn all_checkpoints(
     Ok(all)
 }
 
-pub(super) async fn list(db: Arc<dyn Database>, mode: Mode) -> Result<()> {
+pub(super) async fn list(db: Arc<dyn Database>, mode: OutputMode) -> Result<()> {
     let mut rows: Vec<Vec<Value>> = Vec::new();
     for checkpoint in all_checkpoints(db, "").await? {
         let status: &str = checkpoint.status.into();

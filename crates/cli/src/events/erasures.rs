@@ -25,12 +25,12 @@ use quire_events::erasure;
 
 use crate::access::users::AdminArgs;
 use crate::data::database::{ClusterArgs, explain};
-use crate::data::readable::Readable;
+use crate::data::readable::ReadHandle;
 use crate::data::upload::UnknownOutcome;
 use crate::process::{note, plural, say, shell_word, unless_interrupted};
 use known::KnownSubjects;
 use lists::{lines, read_file, write_file};
-pub(crate) use sources::{Found, Sources};
+pub(crate) use sources::{LocatedState, ErasureSources};
 
 /// Time limit for a read that only decides about a warning.
 const PROBE_MAX: Duration = Duration::from_secs(10);
@@ -87,7 +87,7 @@ pub(crate) async fn run(args: &AdminArgs<ErasuresCommand>) -> Result<()> {
 }
 
 /// The erasures that the new content of a database must get.
-pub struct Erasures {
+pub struct PendingErasures {
     client: Client,
     name: String,
     args: RepeatArgs,
@@ -99,13 +99,13 @@ pub struct Erasures {
     has_key_table: bool,
     /// True if the new content has got `subjects` before its upload.
     is_repeated: bool,
-    replaced: Replaced,
+    replaced: ReplacedDatabase,
     /// True if no later erasure can be missing from `subjects`.
     is_complete: bool,
 }
 
 /// What is known of the database that the upload replaces.
-enum Replaced {
+enum ReplacedDatabase {
     Unasked,
     /// It is missing, damaged or not readable by this user. Has the reason.
     Lost(String),
@@ -119,20 +119,20 @@ enum Replaced {
 /// The context of an error that has left a database without its erasures.
 #[derive(Debug, thiserror::Error)]
 #[error("erased keys may work again in {name}, so {advice}")]
-pub(crate) struct Unrepeated {
+pub(crate) struct UnrepeatedErasures {
     name: String,
     advice: String,
 }
 
-impl Erasures {
+impl PendingErasures {
     /// Begins with the operator's list. With `replaces`, the present database is asked too.
     pub fn new(
         cluster: &ClusterArgs,
         name: &str,
         args: &RepeatArgs,
         replaces: bool,
-    ) -> Result<Erasures> {
-        Ok(Erasures {
+    ) -> Result<PendingErasures> {
+        Ok(PendingErasures {
             client: cluster.client_no_create()?,
             name: name.to_owned(),
             args: args.clone(),
@@ -141,7 +141,7 @@ impl Erasures {
             file: None,
             has_key_table: false,
             is_repeated: false,
-            replaced: Replaced::Unasked,
+            replaced: ReplacedDatabase::Unasked,
             // The operator's list stands in for that of a lost database.
             is_complete: args.erasures.is_some(),
         })
@@ -152,8 +152,8 @@ impl Erasures {
     pub(crate) async fn follow(
         &mut self,
         pages: Option<&[u8]>,
-        sources: &Sources<'_>,
-        found: &Found,
+        sources: &ErasureSources<'_>,
+        found: &LocatedState,
     ) -> Result<()> {
         if let Some(pages) = pages {
             self.has_key_table = self.has_key_table || shows_key_table(pages);
@@ -172,22 +172,22 @@ impl Erasures {
         &mut self,
         file: &Connection,
         has_keys: Option<bool>,
-        sources: &Sources<'_>,
+        sources: &ErasureSources<'_>,
     ) -> Result<()> {
         self.has_key_table = has_keys.is_some();
         self.read_replaced().await?;
         let is_continued = |known: &KnownSubjects| known.has_all_of(file).unwrap_or(false);
         if has_keys != Some(true)
-            || matches!(&self.replaced, Replaced::Read { known, .. } if is_continued(known))
+            || matches!(&self.replaced, ReplacedDatabase::Read { known, .. } if is_continued(known))
         {
             self.is_complete = true;
         } else {
-            let found = Found { state: SavedState::of_file(&self.name), place: None };
+            let found = LocatedState { state: SavedState::of_file(&self.name), destination: None };
             let had_list = self.is_complete;
             self.read_sources(sources, &found).await?;
             // Only the name ties the file to those sources. If the replaced database was read, it
             // lacked some subjects of the file, so only the operator's list makes this complete.
-            self.is_complete &= had_list || !matches!(self.replaced, Replaced::Read { .. });
+            self.is_complete &= had_list || !matches!(self.replaced, ReplacedDatabase::Read { .. });
         }
         self.save()
     }
@@ -202,12 +202,12 @@ impl Erasures {
         let id = match self.client.digest(name, false).await {
             Ok(digest) => Some(digest.database),
             Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => {
-                self.replaced = Replaced::Lost("it was missing".into());
+                self.replaced = ReplacedDatabase::Lost("it was missing".into());
                 return Ok(());
             }
             // The upload is refused too, and gets a better message.
             Err(DriverError::Sqlite { code: code::AUTH, message }) => {
-                self.replaced = Replaced::Lost(message);
+                self.replaced = ReplacedDatabase::Lost(message);
                 return Ok(());
             }
             Err(DriverError::Sqlite { .. }) => None,
@@ -215,24 +215,24 @@ impl Erasures {
         };
 
         let read = async {
-            let Readable { db, has_gate, .. } = &Readable::open(&self.client, name, None).await?;
+            let ReadHandle { db, has_gate, .. } = &ReadHandle::open(&self.client, name, None).await?;
             erasure::read_all(&**db, &mut self.subjects).await?;
             let known = KnownSubjects::read(&**db).await?;
-            anyhow::Ok(Replaced::Read { id, known, has_gate: *has_gate })
+            anyhow::Ok(ReplacedDatabase::Read { id, known, has_gate: *has_gate })
         };
         self.replaced = match read.await {
             Ok(read) => read,
-            Err(error) if is_damage(&error.to_string()) => Replaced::Lost(error.to_string()),
+            Err(error) if is_damage(&error.to_string()) => ReplacedDatabase::Lost(error.to_string()),
             Err(error) => return Err(unreadable(name, &error)),
         };
         Ok(())
     }
 
-    async fn read_sources(&mut self, sources: &Sources<'_>, found: &Found) -> Result<()> {
+    async fn read_sources(&mut self, sources: &ErasureSources<'_>, found: &LocatedState) -> Result<()> {
         if self.args.no_erasures {
             return Ok(());
         }
-        let replaced = if let Replaced::Read { id, .. } = self.replaced { id } else { None };
+        let replaced = if let ReplacedDatabase::Read { id, .. } = self.replaced { id } else { None };
         match sources.read(found, replaced, &mut self.subjects).await {
             Ok(is_complete) => self.is_complete |= is_complete,
             Err(_) if self.args.erasures.is_some() => {}
@@ -258,7 +258,7 @@ impl Erasures {
 
     /// True if a schema gate may keep the erasures out after the upload.
     pub(crate) fn may_meet_gate(&self) -> bool {
-        let has_gate = matches!(self.replaced, Replaced::Read { has_gate: true, .. });
+        let has_gate = matches!(self.replaced, ReplacedDatabase::Read { has_gate: true, .. });
         has_gate && self.has_key_table && !self.subjects.is_empty()
     }
 
@@ -286,13 +286,13 @@ impl Erasures {
     }
 
     /// For an import: returns the cause of the warning that [`Self::repeat`] would print.
-    pub fn doubt(&self) -> Option<String> {
+    pub fn warning_cause(&self) -> Option<String> {
         let name = &self.name;
         match &self.replaced {
             _ if !self.has_key_table && self.file.is_some() => {
                 Some(format!("{name} has erasures, but the file has no table ev_key"))
             }
-            Replaced::Lost(why) if !self.is_complete => Some(format!(
+            ReplacedDatabase::Lost(why) if !self.is_complete => Some(format!(
                 "the erasures of the earlier {name} are unknown, because {why}: --erasures takes a \
                  saved list"
             )),
@@ -323,24 +323,24 @@ impl Erasures {
             Ok(false) => note(format_args!(
                 "warning: {name} has no table ev_key now: if its keys come back, {advice}"
             )),
-            Err(error) => return Err(error.context(Unrepeated { name: name.clone(), advice })),
+            Err(error) => return Err(error.context(UnrepeatedErasures { name: name.clone(), advice })),
         }
         Ok(())
     }
 
     async fn warn_of_unknown_erasures(&self) {
         let name = &self.name;
-        let open = || Readable::open(&self.client, name, Some(PROBE_MAX));
+        let open = || ReadHandle::open(&self.client, name, Some(PROBE_MAX));
         let why = match &self.replaced {
-            Replaced::Unasked => return,
-            Replaced::Lost(why) => {
+            ReplacedDatabase::Unasked => return,
+            ReplacedDatabase::Lost(why) => {
                 let has_keys = async { Ok(erasure::has_keys(&*open().await?.db).await?) };
                 if !unless_interrupted(has_keys).await.unwrap_or(true) {
                     return;
                 }
                 format!("the erasures of the earlier {name} are unknown ({why})")
             }
-            Replaced::Read { known, .. } => {
+            ReplacedDatabase::Read { known, .. } => {
                 let others = async { known.count_others(&*open().await?.db).await };
                 match unless_interrupted(others).await {
                     Ok(0) => return,

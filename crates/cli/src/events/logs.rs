@@ -16,7 +16,7 @@ use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
 use crate::output::escape::one_line;
-use crate::output::table::{Mode, Output};
+use crate::output::table::{OutputMode, Output};
 use quire_client::{Options, Value};
 use quire_events::db::{Cluster, Database, Fate, WriteId};
 use quire_events::feed::{self, Feed as _, Kind, Position, SqlFeed};
@@ -26,7 +26,7 @@ use quire_events::{http, schema};
 
 use super::checkpoints;
 use crate::access::users::AdminArgs;
-use crate::api::{Api, Refused};
+use crate::api::{Api, RefusedRequest};
 use crate::process::{CommandError, note, say};
 
 /// Limit of standard input. UTF-16 takes up to twice the bytes of the payload.
@@ -44,7 +44,7 @@ pub enum EventsCommand {
     /// Print events, one line of JSON for each
     Read {
         #[command(flatten)]
-        selection: Selection,
+        selection: EventSelection,
         /// Print at most this many events [default: all]
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
@@ -56,7 +56,7 @@ pub enum EventsCommand {
         before: Option<Position>,
     },
     /// Print events like read, and then each new event
-    Follow(Selection),
+    Follow(EventSelection),
     /// List the checkpoints of consumers, and how many events each is behind
     Checkpoints(ListArgs),
     /// Remove a log with all its events; its readers then get an error
@@ -74,7 +74,7 @@ pub struct ListArgs {
     database: String,
     /// Output format of the list
     #[arg(long, value_enum, default_value_t)]
-    mode: Mode,
+    mode: OutputMode,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -104,7 +104,7 @@ pub struct AppendArgs {
 }
 
 #[derive(Clone, Debug, Args)]
-pub struct Selection {
+pub struct EventSelection {
     /// Name of the database
     database: String,
     /// Name of the log
@@ -114,7 +114,7 @@ pub struct Selection {
     kind: Kind,
     /// Begin after this position, or `now`
     #[arg(long, value_name = "POSITION", default_value = "0", value_parser = parse_start)]
-    after: Start,
+    after: ReadStart,
     /// Only events with one of these types; may be repeated
     #[arg(long = "type", value_name = "TYPE")]
     types: Vec<String>,
@@ -127,13 +127,13 @@ pub struct Selection {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Start {
+enum ReadStart {
     Now,
     After(Position),
 }
 
-fn parse_start(text: &str) -> Result<Start, Error> {
-    if text == "now" { Ok(Start::Now) } else { text.parse().map(Start::After) }
+fn parse_start(text: &str) -> Result<ReadStart, Error> {
+    if text == "now" { Ok(ReadStart::Now) } else { text.parse().map(ReadStart::After) }
 }
 
 fn parse_source(text: &str) -> Result<(String, String), &'static str> {
@@ -174,7 +174,7 @@ pub(crate) async fn run(args: &AdminArgs<EventsCommand>) -> Result<(), CommandEr
     Ok(done?)
 }
 
-async fn list(db: &dyn Database, mode: Mode) -> Result<()> {
+async fn list(db: &dyn Database, mode: OutputMode) -> Result<()> {
     let mut rows: Vec<Vec<Value>> = Vec::new();
     for log in feed::list(db).await? {
         rows.push(vec![log.kind.to_string().into(), log.name.into(), log.head.into()]);
@@ -239,15 +239,15 @@ async fn append(db: Arc<dyn Database>, log: &str, body: &[u8]) -> Result<()> {
     Ok(())
 }
 
-impl Selection {
+impl EventSelection {
     async fn open(&self, db: Arc<dyn Database>) -> Result<(SqlFeed, Position, Vec<Filter>)> {
         let feed = match SqlFeed::open(db, self.kind, &self.log).await {
             Err(Error::Gone(_)) => bail!("there is no log {}: see `quire events list`", self.log),
             opened => opened?,
         };
         let after = match self.after {
-            Start::Now => feed.head().await?,
-            Start::After(position) => position,
+            ReadStart::Now => feed.head().await?,
+            ReadStart::After(position) => position,
         };
         let (types, tags, source) = (self.types.clone(), self.tag.clone(), self.source.clone());
         Ok((feed, after, vec![Filter { types, tags, source }]))
@@ -260,7 +260,7 @@ impl Selection {
         }
         let path = http::log_path(&self.database, &self.log);
         let answer = api.get(&format!("{path}?kind={}&after={after}&limit=1", self.kind)).await;
-        let is_lost = |refused: &Refused| refused.status == StatusCode::GONE;
+        let is_lost = |refused: &RefusedRequest| refused.status == StatusCode::GONE;
         match answer {
             Err(why) if why.downcast_ref().is_some_and(is_lost) => anyhow!("{why} (with --after)"),
             _ => anyhow!("{error} Choose where to continue with --after"),
@@ -272,7 +272,7 @@ impl Selection {
 async fn read(
     db: Arc<dyn Database>,
     api: &Api,
-    selection: &Selection,
+    selection: &EventSelection,
     mut left: usize,
 ) -> Result<()> {
     let (feed, mut after, any_of) = selection.open(db).await?;
@@ -293,7 +293,7 @@ async fn read(
 
 async fn read_backward(
     db: Arc<dyn Database>,
-    selection: &Selection,
+    selection: &EventSelection,
     mut before: Option<Position>,
     mut left: usize,
 ) -> Result<()> {
@@ -309,7 +309,7 @@ async fn read_backward(
     Ok(())
 }
 
-async fn follow(db: Arc<dyn Database>, api: &Api, selection: &Selection) -> Result<()> {
+async fn follow(db: Arc<dyn Database>, api: &Api, selection: &EventSelection) -> Result<()> {
     let (feed, after, any_of) = selection.open(db).await?;
     let mut events = feed::follow(feed, after, any_of);
     let mut closed = std::pin::pin!(output_closed());

@@ -11,10 +11,10 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::output::table::{Mode, Output};
+use crate::output::table::{OutputMode, Output};
 use quire_client::Value;
 use quire_events::db::{Cluster, Database};
-use quire_events::http::lags::Listed;
+use quire_events::http::lags::CheckpointLag;
 use quire_events::poison::{Poison, State};
 use quire_events::projections::Error;
 use quire_events::projections::admin::{self, Generation, Passed, Status};
@@ -35,13 +35,13 @@ pub struct ProjectionsArgs {
     cluster: ClusterArgs,
     /// Output format of the tables
     #[arg(long, global = true, value_enum, default_value_t)]
-    mode: Mode,
+    mode: OutputMode,
     #[command(subcommand)]
     command: ProjectionsCommand,
 }
 
 #[derive(Clone, Debug, Args)]
-struct Target {
+struct ProjectionArg {
     /// Name of the database
     database: String,
     /// Name of the projection or the consumer; LOG/ID for a reactor of a conductor
@@ -56,11 +56,11 @@ enum ProjectionsCommand {
         database: String,
     },
     /// Show one projection, the errors of its failed aggregates, and its poison events
-    Status(Target),
+    Status(ProjectionArg),
     /// Let failed aggregates continue at the event that has failed, or retry one poison event
     Retry {
         #[command(flatten)]
-        target: Target,
+        target: ProjectionArg,
         /// Id of one aggregate [default: all]
         aggregate: Option<String>,
         /// Number of a stopped or parked event
@@ -70,7 +70,7 @@ enum ProjectionsCommand {
     /// Give up a poison event; rebuilds leave it out too
     Skip {
         #[command(flatten)]
-        target: Target,
+        target: ProjectionArg,
         /// Number of the event
         #[arg(long, value_name = "N")]
         event: u64,
@@ -79,13 +79,13 @@ enum ProjectionsCommand {
         why: String,
     },
     /// Do without the events that another build has passed, instead of rebuilding
-    Accept(Target),
+    Accept(ProjectionArg),
     /// Empty a projection now; readers see partial results until it has caught up
-    Reset(Target),
+    Reset(ProjectionArg),
     /// Build a projection again while the old copy stays in use, and then swap them
     Rebuild {
         #[command(flatten)]
-        target: Target,
+        target: ProjectionArg,
         /// Return at once, and do not wait for the swap
         #[arg(long)]
         detach: bool,
@@ -117,7 +117,7 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
             }
             Ok(())
         }
-        ProjectionsCommand::Status(Target { database, name }) => {
+        ProjectionsCommand::Status(ProjectionArg { database, name }) => {
             let db = Arc::new(open(database));
             let status = admin::status(&*db, name).await?;
             list(&mut output, &[status], &all_checkpoints(db.clone(), CONSUMER).await?)?;
@@ -130,7 +130,7 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
             }
             warn_of_passed(&*db, database, name).await
         }
-        ProjectionsCommand::Accept(Target { database, name }) => {
+        ProjectionsCommand::Accept(ProjectionArg { database, name }) => {
             let accepted = admin::accept_passed(&open(database), name).await?;
             let count: u64 = accepted.iter().map(|it| it.events + it.doubtful).sum();
             say(format_args!("{name}: {} no longer reported", plural(count, "event")));
@@ -141,12 +141,12 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
             say(format_args!("{}: event {event} will be tried again", target.name));
             Ok(())
         }
-        ProjectionsCommand::Skip { target: Target { database, name }, event, why } => {
+        ProjectionsCommand::Skip { target: ProjectionArg { database, name }, event, why } => {
             admin::skip(&open(database), name, *event, why).await?;
             say(format_args!("{name}: event {event} is skipped"));
             Ok(())
         }
-        ProjectionsCommand::Retry { target: Target { database, name }, aggregate, event: None } => {
+        ProjectionsCommand::Retry { target: ProjectionArg { database, name }, aggregate, event: None } => {
             let count = admin::retry(&open(database), name, aggregate.as_deref()).await?;
             if let (0, Some(aggregate)) = (count, aggregate) {
                 bail!("{aggregate} has not failed in {name}: see `quire projections status`");
@@ -154,14 +154,14 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
             say(format_args!("{name}: {} cleared", plural(count, "failure")));
             Ok(())
         }
-        ProjectionsCommand::Reset(Target { database, name }) => {
+        ProjectionsCommand::Reset(ProjectionArg { database, name }) => {
             let generation = admin::reset(&open(database), name).await?;
             say(format_args!(
                 "{name}: generation {generation} is in use, and empty until a projector fills it"
             ));
             Ok(())
         }
-        ProjectionsCommand::Rebuild { target: Target { database, name }, detach } => {
+        ProjectionsCommand::Rebuild { target: ProjectionArg { database, name }, detach } => {
             let db = open(database);
             let generation = admin::rebuild(&db, name).await?;
             if !detach {
@@ -174,7 +174,7 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
     }
 }
 
-fn list(output: &mut Output<'_>, all: &[Status], checkpoints: &[Listed]) -> Result<()> {
+fn list(output: &mut Output<'_>, all: &[Status], checkpoints: &[CheckpointLag]) -> Result<()> {
     let mut rows = Vec::new();
     for Status { name, stream, aggregate_type, head, active, building } in all {
         let as_consumer = format!("{CONSUMER}{name}");

@@ -7,7 +7,7 @@ use crate::data::database::look_up;
 use crate::process::note;
 
 /// Prints a note for each log. The restore is done, so a leader that cannot tell is no failure.
-pub(crate) async fn note_positions(client: &Client, database: &str) {
+pub(crate) async fn print_positions(client: &Client, database: &str) {
     let answer = look_up(client, None, &format!("/db/{database}/restored-logs")).await;
     let listed: RestoredLogs = answer.unwrap_or_default();
     for RestoredLog { kind, name, restored_head, resume_after } in listed.logs {

@@ -52,14 +52,14 @@ pub fn stdout() -> Box<dyn Write> {
 
 /// A terminal gets escapes, and a program gets the exact bytes.
 pub fn protect(out: Box<dyn Write>, is_terminal: bool) -> Box<dyn Write> {
-    if is_terminal { Box::new(Escaped(out)) } else { out }
+    if is_terminal { Box::new(EscapingWriter(out)) } else { out }
 }
 
 /// Writer that escapes like [`one_line`], but keeps line ends and tabs. Each write must consist of
 /// whole characters.
-pub struct Escaped<W>(pub W);
+pub struct EscapingWriter<W>(pub W);
 
-impl<W: Write> Write for Escaped<W> {
+impl<W: Write> Write for EscapingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let shown = escape(&String::from_utf8_lossy(bytes).replace("\r\n", "\n"), &['\n', '\t']);
         self.0.write_all(shown.as_bytes()).map(|()| bytes.len())
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn a_terminal_gets_only_line_ends_and_tabs() {
-        let mut out = Escaped(Vec::new());
+        let mut out = EscapingWriter(Vec::new());
         write!(out, "é\t\x1b[2J\u{9b}\u{202e}\ra\r\nb\n").unwrap();
         assert_eq!(out.0, "é\t\\u001b[2J\\u009b\\u202e\\ra\nb\n".as_bytes());
     }

@@ -33,7 +33,7 @@ pub use cell::make_unique;
 use cell::table_cell;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Mode {
+pub enum OutputMode {
     /// A table for people.
     #[default]
     Table,
@@ -63,10 +63,10 @@ pub enum Mode {
     Html,
 }
 
-impl Mode {
+impl OutputMode {
     /// True for the tables that are drawn for a person, and not for a program.
     pub(crate) fn is_for_people(self) -> bool {
-        matches!(self, Mode::Table | Mode::Column | Mode::Box)
+        matches!(self, OutputMode::Table | OutputMode::Column | OutputMode::Box)
     }
 }
 
@@ -78,7 +78,7 @@ pub(crate) const TABLE_BYTES_MAX: usize = 16 << 20;
 
 /// The user's choices. With `None`, the mode decides.
 #[derive(Default)]
-pub struct Style {
+pub struct OutputStyle {
     pub headers: Option<bool>,
     pub separator: Option<String>,
     pub row_end: Option<String>,
@@ -108,8 +108,8 @@ pub(crate) fn needs_guard(text: &[u8]) -> bool {
 
 pub struct Output<'w> {
     out: Box<dyn Write + 'w>,
-    pub mode: Mode,
-    pub style: Style,
+    pub mode: OutputMode,
+    pub style: OutputStyle,
     /// Columns of the terminal, if tables must fit into it. Long cells are then wrapped.
     pub width: Option<u16>,
 }
@@ -130,12 +130,12 @@ pub struct ResultWriter<'a, 'w> {
 
 impl<'w> Output<'w> {
     /// Creates an output to `out`, which should be buffered.
-    pub fn new(out: impl Write + 'w, mode: Mode) -> Output<'w> {
-        Output { out: Box::new(out), mode, style: Style::default(), width: None }
+    pub fn new(out: impl Write + 'w, mode: OutputMode) -> Output<'w> {
+        Output { out: Box::new(out), mode, style: OutputStyle::default(), width: None }
     }
 
     /// Creates an output to standard output, which may be a terminal.
-    pub fn stdout(mode: Mode) -> Output<'w> {
+    pub fn stdout(mode: OutputMode) -> Output<'w> {
         Output::new(escape::stdout(), mode)
     }
 
@@ -143,16 +143,16 @@ impl<'w> Output<'w> {
         let (mut columns, mut target) = (columns.to_vec(), String::new());
         let mut labels = Vec::new();
         match self.mode {
-            Mode::Json | Mode::Jsonl => {
+            OutputMode::Json | OutputMode::Jsonl => {
                 make_unique(&mut columns);
                 labels.extend(columns.iter().map(|name| cell::json_key(name)));
             }
-            Mode::Line => {
+            OutputMode::Line => {
                 let width = columns.iter().map(|name| name.chars().count()).fold(5, usize::max);
                 let indent = |name: &str| " ".repeat(width - name.chars().count());
                 labels.extend(columns.iter().map(|name| format!("{}{name} = ", indent(name))));
             }
-            Mode::Insert => {
+            OutputMode::Insert => {
                 target = literal::name(self.style.table.as_deref().unwrap_or("table"));
                 if self.has_header() {
                     let names: Vec<String> = columns.iter().map(|it| literal::name(it)).collect();
@@ -194,7 +194,7 @@ impl<'w> Output<'w> {
 
     /// Returns the separator of columns, if the user has chosen one.
     pub fn separator(&self) -> Option<&str> {
-        self.style.separator.as_deref().or((self.mode == Mode::Tabs).then_some("\t"))
+        self.style.separator.as_deref().or((self.mode == OutputMode::Tabs).then_some("\t"))
     }
 
     pub fn writer(&mut self) -> &mut dyn Write {
@@ -207,12 +207,12 @@ impl<'w> Output<'w> {
     }
 
     fn has_header(&self) -> bool {
-        let usual = matches!(self.mode, Mode::Table | Mode::Csv | Mode::Column | Mode::Box);
-        self.mode == Mode::Markdown || self.style.headers.unwrap_or(usual)
+        let usual = matches!(self.mode, OutputMode::Table | OutputMode::Csv | OutputMode::Column | OutputMode::Box);
+        self.mode == OutputMode::Markdown || self.style.headers.unwrap_or(usual)
     }
 
     fn null(&self) -> &str {
-        self.style.null.as_deref().unwrap_or(if self.mode == Mode::Table { "NULL" } else { "" })
+        self.style.null.as_deref().unwrap_or(if self.mode == OutputMode::Table { "NULL" } else { "" })
     }
 
     /// Returns a value as the modes for people show it.
@@ -222,16 +222,16 @@ impl<'w> Output<'w> {
             value => table_cell(value),
         };
         match self.mode {
-            Mode::Markdown => cell::markdown(shown),
-            Mode::Html => cell::html(shown),
+            OutputMode::Markdown => cell::markdown(shown),
+            OutputMode::Html => cell::html(shown),
             _ => shown,
         }
     }
 
     fn put_separated(&self, text: &mut Vec<u8>, row: &[Value]) {
-        let separator = self.separator().unwrap_or(if self.mode == Mode::List { "|" } else { "," });
+        let separator = self.separator().unwrap_or(if self.mode == OutputMode::List { "|" } else { "," });
         let put_field = |text: &mut Vec<u8>, value: &Value| match self.mode {
-            Mode::Csv => cell::put_csv(text, value, separator, self.null()),
+            OutputMode::Csv => cell::put_csv(text, value, separator, self.null()),
             _ => cell::put_plain(text, value, self.null()),
         };
         for (at, value) in row.iter().enumerate() {
@@ -239,7 +239,7 @@ impl<'w> Output<'w> {
                 put(text, [separator]);
             }
             match value {
-                _ if self.mode == Mode::Quote => put(text, [&literal::value(value, true)]),
+                _ if self.mode == OutputMode::Quote => put(text, [&literal::value(value, true)]),
                 Value::Text(formula) | Value::Iso8601(formula)
                     if self.style.guards_formulas && needs_guard(formula.as_bytes()) =>
                 {
@@ -248,7 +248,7 @@ impl<'w> Output<'w> {
                 _ => put_field(text, value),
             }
         }
-        let usual_end = if self.mode == Mode::Csv { "\r\n" } else { "\n" };
+        let usual_end = if self.mode == OutputMode::Csv { "\r\n" } else { "\n" };
         put(text, [self.style.row_end.as_deref().unwrap_or(usual_end)]);
     }
 
@@ -274,24 +274,24 @@ impl ResultWriter<'_, '_> {
         let ResultWriter { output, labels, text, .. } = self;
         text.clear();
         match output.mode {
-            Mode::Table | Mode::Column | Mode::Box | Mode::Markdown => return self.hold(row),
-            Mode::Csv | Mode::List | Mode::Tabs | Mode::Quote => output.put_separated(text, row),
-            Mode::Jsonl => {
+            OutputMode::Table | OutputMode::Column | OutputMode::Box | OutputMode::Markdown => return self.hold(row),
+            OutputMode::Csv | OutputMode::List | OutputMode::Tabs | OutputMode::Quote => output.put_separated(text, row),
+            OutputMode::Jsonl => {
                 cell::put_json_object(text, labels, row)?;
                 put(text, ["\n"]);
             }
-            Mode::Json => {
+            OutputMode::Json => {
                 put(text, [if is_first { "[" } else { ",\n" }]);
                 cell::put_json_object(text, labels, row)?;
             }
-            Mode::Line => {
+            OutputMode::Line => {
                 put(text, [if is_first { "" } else { "\n" }]);
                 for (label, value) in labels.iter().zip(row) {
                     put(text, [label, &output.cell(value), "\n"]);
                 }
             }
-            Mode::Insert => put(text, [&literal::insert(&self.target, row, false)]),
-            Mode::Html => output.put_html(text, "TD", row),
+            OutputMode::Insert => put(text, [&literal::insert(&self.target, row, false)]),
+            OutputMode::Html => output.put_html(text, "TD", row),
         }
         output.out.write_all(text)
     }
@@ -300,9 +300,9 @@ impl ResultWriter<'_, '_> {
         match self.output.mode {
             _ if self.columns.is_empty() => Ok(()),
             _ if !self.pending.is_empty() => self.draw(),
-            Mode::Table if !self.has_rows && self.output.has_header() => self.draw(),
-            Mode::Csv if !self.has_rows => self.write_header(),
-            Mode::Json if self.has_rows => self.output.line("]"),
+            OutputMode::Table if !self.has_rows && self.output.has_header() => self.draw(),
+            OutputMode::Csv if !self.has_rows => self.write_header(),
+            OutputMode::Json if self.has_rows => self.output.line("]"),
             _ => Ok(()),
         }
     }
@@ -316,10 +316,10 @@ impl ResultWriter<'_, '_> {
         let mut text = Vec::new();
         match self.output.mode {
             _ if !self.output.has_header() => {}
-            Mode::Csv | Mode::List | Mode::Tabs | Mode::Quote => {
+            OutputMode::Csv | OutputMode::List | OutputMode::Tabs | OutputMode::Quote => {
                 self.output.put_separated(&mut text, &names)
             }
-            Mode::Html => self.output.put_html(&mut text, "TH", &names),
+            OutputMode::Html => self.output.put_html(&mut text, "TH", &names),
             _ => {}
         }
         self.output.out.write_all(&text)
@@ -342,9 +342,9 @@ impl ResultWriter<'_, '_> {
         self.pending_bytes = 0;
         let out = &mut self.output.out;
         match self.output.mode {
-            Mode::Column => grid::COLUMN.draw(out, &names, has_header, &rows),
-            Mode::Box => grid::BOX.draw(out, &names, has_header, &rows),
-            Mode::Markdown => grid::MARKDOWN.draw(out, &names, has_header, &rows),
+            OutputMode::Column => grid::COLUMN.draw(out, &names, has_header, &rows),
+            OutputMode::Box => grid::BOX.draw(out, &names, has_header, &rows),
+            OutputMode::Markdown => grid::MARKDOWN.draw(out, &names, has_header, &rows),
             _ if let Some(width) = self.output.width => {
                 let mut table = if has_header { with_header(names) } else { without_header() };
                 table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
@@ -379,7 +379,7 @@ fn without_header() -> Table {
 mod tests {
     use super::*;
 
-    fn show(mode: Mode, columns: &[&str], rows: &[Vec<Value>]) -> String {
+    fn show(mode: OutputMode, columns: &[&str], rows: &[Vec<Value>]) -> String {
         let mut out = Vec::new();
         let mut output = Output::new(&mut out, mode);
         let columns: Vec<String> = columns.iter().map(|&name| name.to_owned()).collect();
@@ -401,16 +401,16 @@ mod tests {
     #[test]
     fn csv_is_rfc_4180() {
         assert_eq!(
-            show(Mode::Csv, &["n", "a,b", ""], &values()),
+            show(OutputMode::Csv, &["n", "a,b", ""], &values()),
             "n,\"a,b\",\"\"\r\n-1,\"a \"\"b\"\", c\n\",\r\n2.0,\"\",00ff\r\n1,2024-01-01,5\r\n"
         );
-        assert_eq!(show(Mode::Csv, &["n"], &[]), "n\r\n");
-        assert_eq!(show(Mode::Csv, &[], &[]), "");
+        assert_eq!(show(OutputMode::Csv, &["n"], &[]), "n\r\n");
+        assert_eq!(show(OutputMode::Csv, &[], &[]), "");
     }
 
     #[test]
     fn jsonl_is_one_object_per_line() {
-        let shown = show(Mode::Jsonl, &["n", "n", "x"], &values());
+        let shown = show(OutputMode::Jsonl, &["n", "n", "x"], &values());
         assert_eq!(
             shown.lines().collect::<Vec<_>>(),
             [
@@ -422,18 +422,18 @@ mod tests {
         for line in shown.lines() {
             serde_json::from_str::<serde_json::Value>(line).unwrap();
         }
-        let infinity = show(Mode::Jsonl, &["n"], &[vec![Value::Float(f64::INFINITY)]]);
+        let infinity = show(OutputMode::Jsonl, &["n"], &[vec![Value::Float(f64::INFINITY)]]);
         assert_eq!(infinity, "{\"n\":9.0e999}\n");
         let row = vec![Value::Integer(1), Value::Integer(2), Value::Integer(3)];
-        let shown = show(Mode::Jsonl, &["n", "n", "n_2"], &[row]);
+        let shown = show(OutputMode::Jsonl, &["n", "n", "n_2"], &[row]);
         assert_eq!(shown, "{\"n\":1,\"n_3\":2,\"n_2\":3}\n");
-        assert_eq!(show(Mode::Jsonl, &["n"], &[]), "");
+        assert_eq!(show(OutputMode::Jsonl, &["n"], &[]), "");
     }
 
     #[test]
     fn a_table_shows_null_and_escapes_what_steers_terminals() {
         let rows = vec![vec![Value::Null, Value::Text("\x1b[2Jä".into())]];
-        let shown = show(Mode::Table, &["a", "b"], &rows);
+        let shown = show(OutputMode::Table, &["a", "b"], &rows);
         assert_eq!(
             shown,
             "┌──────┬────────────┐\n\
@@ -442,8 +442,8 @@ mod tests {
              │ NULL ┆ \\u{1b}[2Jä │\n\
              └──────┴────────────┘\n"
         );
-        assert_eq!(show(Mode::Table, &["a"], &[]).lines().count(), 4);
-        assert_eq!(show(Mode::Table, &[], &[]), "");
+        assert_eq!(show(OutputMode::Table, &["a"], &[]).lines().count(), 4);
+        assert_eq!(show(OutputMode::Table, &[], &[]), "");
     }
 
     #[test]
@@ -453,7 +453,7 @@ mod tests {
         for (count, headers) in [(0, true), (1, true), (9, true), (1, false), (9, false)] {
             let [piped, wide] = [None, Some(1000)].map(|width| {
                 let mut out = Vec::new();
-                let mut output = Output::new(&mut out, Mode::Table);
+                let mut output = Output::new(&mut out, OutputMode::Table);
                 output.width = width;
                 output.style.headers = Some(headers);
                 output.table(&["a long name\n", "", "n"], &rows[..count]).unwrap();
@@ -475,13 +475,13 @@ mod tests {
         };
         assert_eq!(csv_field(&latin), b"\"\"\"\xE4\"");
         assert_eq!(csv_field(&Value::Blob(Vec::new().into())), b"\"\"");
-        assert_eq!(show(Mode::Jsonl, &["x"], &[vec![latin]]), "{\"x\":{\"base64\":\"IuQ=\"}}\n");
+        assert_eq!(show(OutputMode::Jsonl, &["x"], &[vec![latin]]), "{\"x\":{\"base64\":\"IuQ=\"}}\n");
     }
 
     #[test]
     fn a_long_result_is_several_tables() {
         let rows: Vec<Vec<Value>> = (0..25_000).map(|n| vec![Value::Integer(n)]).collect();
-        let shown = show(Mode::Table, &["n"], &rows);
+        let shown = show(OutputMode::Table, &["n"], &rows);
         assert_eq!(shown.matches('┌').count(), 3);
         assert_eq!(shown.lines().count(), 25_000 + 3 * 4);
     }

@@ -110,14 +110,14 @@ impl LocalCluster {
         for node in nodes {
             let log = node.open_log()?;
             copiers.spawn(copy_warnings(node.id, node.log_path(), ended.clone()));
-            keepers.spawn(keep(program.clone(), node, log, stop.clone()));
+            keepers.spawn(keep_running(program.clone(), node, log, stop.clone()));
         }
         Ok(LocalCluster { size, stop, ended, keepers, copiers })
     }
 
     /// Waits until so many nodes cannot be restarted that no majority is left. Returns the error of
     /// the node that failed last. The errors of the nodes that failed earlier are only printed.
-    pub async fn broken(&mut self) -> anyhow::Error {
+    pub async fn wait_until_broken(&mut self) -> anyhow::Error {
         loop {
             match self.keepers.join_next().await {
                 Some(Ok(Err(error))) if self.keepers.len() > self.size / 2 => {
@@ -218,7 +218,7 @@ impl NodePlan {
 
 /// Starts one node, and restarts it whenever it ends, until `stop` is cancelled. Returns an error
 /// if the node cannot be started, or if it exits with code 2 [`REFUSALS_MAX`] times in a row.
-async fn keep(program: PathBuf, node: NodePlan, log: File, stop: CancellationToken) -> Result<()> {
+async fn keep_running(program: PathBuf, node: NodePlan, log: File, stop: CancellationToken) -> Result<()> {
     let mut pause = RESTART_PAUSE_MIN;
     let mut refusals = 0;
     loop {
@@ -346,7 +346,7 @@ mod tests {
     use super::{is_warning, plan};
 
     #[test]
-    fn nodes_have_their_places() {
+    fn each_node_has_its_id_and_directory() {
         let addresses: Vec<String> = (1..=3).map(|n| format!("127.0.0.1:{n}")).collect();
         let nodes = plan(Path::new("d"), &addresses, &[]);
         assert_eq!(nodes.len(), 3);

@@ -10,17 +10,17 @@ use tokio::signal::unix::{Signal, SignalKind};
 use crate::process::CommandError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
+pub enum StopRequest {
     Signal(&'static str),
     /// The parent process ended or closed the pipe. Its other nodes are stopping as well.
     ParentEnded,
 }
 
-impl std::fmt::Display for Why {
+impl std::fmt::Display for StopRequest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Why::Signal(name) => name,
-            Why::ParentEnded => "the parent process ended",
+            StopRequest::Signal(name) => name,
+            StopRequest::ParentEnded => "the parent process ended",
         })
     }
 }
@@ -46,13 +46,13 @@ impl StopSignals {
             None
         };
         Ok(StopSignals {
-            terminate: on(SignalKind::terminate())?,
-            interrupt: on(SignalKind::interrupt())?,
+            terminate: listen_for(SignalKind::terminate())?,
+            interrupt: listen_for(SignalKind::interrupt())?,
             parent,
         })
     }
 
-    pub async fn requested(&mut self) -> Why {
+    pub async fn requested(&mut self) -> StopRequest {
         let parent = async {
             match &mut self.parent {
                 Some(pipe) => end_of(pipe).await,
@@ -60,9 +60,9 @@ impl StopSignals {
             }
         };
         tokio::select! {
-            _ = self.terminate.recv() => Why::Signal("SIGTERM"),
-            _ = self.interrupt.recv() => Why::Signal("SIGINT"),
-            () = parent => Why::ParentEnded,
+            _ = self.terminate.recv() => StopRequest::Signal("SIGTERM"),
+            _ = self.interrupt.recv() => StopRequest::Signal("SIGINT"),
+            () = parent => StopRequest::ParentEnded,
         }
     }
 
@@ -74,7 +74,7 @@ impl StopSignals {
     }
 }
 
-pub fn on(kind: SignalKind) -> Result<Signal, CommandError> {
+pub fn listen_for(kind: SignalKind) -> Result<Signal, CommandError> {
     crate::signals::listen(kind)
         .map_err(|error| CommandError::from(anyhow!("cannot wait for signals: {error}")))
 }

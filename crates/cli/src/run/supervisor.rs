@@ -11,7 +11,7 @@ use crate::process::{CommandError, block_on_detached, note};
 use quire_base::DatabaseName;
 use quire_client::Options;
 use quire_client::wire::supervisor::DATABASES_MAX;
-use quire_supervisor::{REQUEST_TIMEOUT, Settings, Signals, Stopped};
+use quire_supervisor::{REQUEST_TIMEOUT, RunSettings, SignalForwarder, ProgramStopped};
 
 /// `EX_TEMPFAIL` of `sysexits.h`: the service manager should start the command again.
 const EXIT_STOPPED: u8 = 75;
@@ -59,7 +59,7 @@ pub(crate) fn run(args: RunArgs) -> Result<ExitCode, CommandError> {
 
     let say = |line: &str| note(format_args!("quire: {line}"));
     let supervise = async {
-        let signals = Signals::new(crate::signals::listen)?;
+        let signals = SignalForwarder::new(crate::signals::listen)?;
         if let Some(file) = join {
             return quire_supervisor::join(&file, &command, signals, say).await;
         }
@@ -68,12 +68,12 @@ pub(crate) fn run(args: RunArgs) -> Result<ExitCode, CommandError> {
         let client =
             server.client(Options { call_timeout, connections_max, ..Options::default() })?;
         let host = || rustix::system::uname().nodename().to_string_lossy().into_owned();
-        let settings = Settings { machine: machine.unwrap_or_else(host), files, before, command };
+        let settings = RunSettings { machine: machine.unwrap_or_else(host), files, before, command };
         quire_supervisor::run(client, settings, signals, say).await
     };
     match block_on_detached(supervise)? {
         Ok(code) => Ok(code.into()),
-        Err(error) if error.is::<Stopped>() => {
+        Err(error) if error.is::<ProgramStopped>() => {
             say(&format!("stopped: {error:#}"));
             Ok(EXIT_STOPPED.into())
         }

@@ -55,7 +55,7 @@ pub struct UpArgs {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Mark {
+struct UpLayout {
     format: u32,
     nodes: u16,
     port: u16,
@@ -63,16 +63,16 @@ struct Mark {
 
 pub fn run(args: &UpArgs, log: &LogArgs) -> Result<(), CommandError> {
     local::check_settings(&args.set, log)?;
-    let before = look(&args.dir)?;
-    let mark = decide(args, before.as_ref().map(|(mark, _)| *mark))?;
-    if let Some((mark, _lock)) = &before {
-        wait_for_orphans(&args.dir, *mark);
+    let before = read_layout(&args.dir)?;
+    let layout = decide(args, before.as_ref().map(|(layout, _)| *layout))?;
+    if let Some((layout, _lock)) = &before {
+        wait_for_orphans(&args.dir, *layout);
     }
-    ports::check(mark.port, mark.nodes)?;
-    let _lock = prepare(args, mark, before.map(|(_, lock)| lock))?;
+    ports::check(layout.port, layout.nodes)?;
+    let _lock = prepare(args, layout, before.map(|(_, lock)| lock))?;
 
     let addresses: Vec<String> =
-        (0..mark.nodes).map(|n| format!("{}:{}", ports::HOST, mark.port + n)).collect();
+        (0..layout.nodes).map(|n| format!("{}:{}", ports::HOST, layout.port + n)).collect();
     let flags = log.serve_flags(&args.set);
     block_on_detached(run_cluster(&args.dir, &addresses, &flags))?
 }
@@ -115,9 +115,9 @@ async fn watch(cluster: &mut LocalCluster, addresses: &[String]) -> anyhow::Erro
             say(format_args!("leader  {} (node {})", leader.address, leader.id));
             say(how_to_connect(addresses));
         }
-        error = cluster.broken() => return error,
+        error = cluster.wait_until_broken() => return error,
     }
-    cluster.broken().await
+    cluster.wait_until_broken().await
 }
 
 fn how_to_connect(addresses: &[String]) -> String {
@@ -142,7 +142,7 @@ fn program() -> String {
 }
 
 /// Reads and locks `up.toml`. Returns `None` if the directory is empty or missing.
-fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
+fn read_layout(dir: &Path) -> Result<Option<(UpLayout, File)>, CommandError> {
     let name = dir.display();
     let path = dir.join(LAYOUT_FILE);
     let unusable = |error: std::io::Error| {
@@ -183,9 +183,9 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
              {FORMAT}): use that version, or another --dir"
         )));
     }
-    let mark: Mark = toml::from_str(&text).map_err(damaged)?;
+    let layout: UpLayout = toml::from_str(&text).map_err(damaged)?;
     let lock = lock(&path, dir)?;
-    Ok(Some((mark, lock)))
+    Ok(Some((layout, lock)))
 }
 
 fn is_empty(dir: &Path) -> std::io::Result<bool> {
@@ -211,49 +211,49 @@ fn lock(path: &Path, dir: &Path) -> Result<File, CommandError> {
 }
 
 /// Takes the number of nodes and the first port from the arguments, the directory or the defaults.
-fn decide(args: &UpArgs, before: Option<Mark>) -> Result<Mark, CommandError> {
+fn decide(args: &UpArgs, before: Option<UpLayout>) -> Result<UpLayout, CommandError> {
     let dir = args.dir.display();
     let kept = before.filter(|_| !args.fresh);
-    let mark = Mark {
+    let layout = UpLayout {
         format: FORMAT,
-        nodes: args.nodes.or(kept.map(|mark| mark.nodes)).unwrap_or(NODES_DEFAULT),
-        port: args.port.or(kept.map(|mark| mark.port)).unwrap_or(PORT_DEFAULT),
+        nodes: args.nodes.or(kept.map(|layout| layout.nodes)).unwrap_or(NODES_DEFAULT),
+        port: args.port.or(kept.map(|layout| layout.port)).unwrap_or(PORT_DEFAULT),
     };
-    let Some(kept) = kept else { return Ok(mark) };
-    if mark.nodes != kept.nodes {
+    let Some(kept) = kept else { return Ok(layout) };
+    if layout.nodes != kept.nodes {
         return Err(CommandError::Usage(format!(
             "{dir} holds a cluster of {} nodes, not {}: use --nodes {}, another --dir, or --fresh \
              to remove it and start an empty cluster",
-            kept.nodes, mark.nodes, kept.nodes
+            kept.nodes, layout.nodes, kept.nodes
         )));
     }
-    if mark.port != kept.port {
+    if layout.port != kept.port {
         return Err(CommandError::Usage(format!(
             "the nodes of {dir} have their addresses from port {} upward: use --port {}, another \
              --dir, or --fresh to remove it and start an empty cluster",
             kept.port, kept.port
         )));
     }
-    Ok(mark)
+    Ok(layout)
 }
 
 /// Waits until the nodes of an earlier `quire up` have stopped. If that command was killed, its
 /// nodes stop by themselves, but they may still hold their ports for a while.
-fn wait_for_orphans(dir: &Path, mark: Mark) {
+fn wait_for_orphans(dir: &Path, layout: UpLayout) {
     let deadline = Instant::now() + ORPHANS_MAX;
     let alive = |id: u16| {
         let path = dir.join(id.to_string()).join("node.pid");
         let pid = std::fs::read_to_string(path).ok().and_then(|text| text.trim().parse().ok());
         pid.and_then(Pid::from_raw).is_some_and(|pid| test_kill_process(pid).is_ok())
-            && ports::check(mark.port + (id - 1), 1).is_err()
+            && ports::check(layout.port + (id - 1), 1).is_err()
     };
-    while (1..=mark.nodes).any(alive) && Instant::now() < deadline {
+    while (1..=layout.nodes).any(alive) && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(50));
     }
 }
 
 /// Prepares the directory. Removes the old content for `--fresh`, and creates a missing directory.
-fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File, CommandError> {
+fn prepare(args: &UpArgs, layout: UpLayout, lock_before: Option<File>) -> Result<File, CommandError> {
     if let Some(lock) = lock_before {
         if !args.fresh {
             return Ok(lock);
@@ -272,7 +272,7 @@ fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File,
     let path = args.dir.join(LAYOUT_FILE);
     let at = || format!("cannot write {}", path.display());
     create_private_dir(&args.dir).with_context(at)?;
-    let text = toml::to_string(&mark).with_context(at)?;
+    let text = toml::to_string(&layout).with_context(at)?;
     let new = args.dir.join("up.toml.new");
     std::fs::write(&new, format!("# What this directory holds; written by `quire up`.\n{text}"))
         .and_then(|()| std::fs::rename(&new, &path))
@@ -293,7 +293,7 @@ mod tests {
     use std::path::Path;
 
     use super::{
-        CommandError, FORMAT, LAYOUT_FILE, Mark, UpArgs, decide, how_to_connect, look, prepare,
+        CommandError, FORMAT, LAYOUT_FILE, UpLayout, UpArgs, decide, how_to_connect, read_layout, prepare,
     };
 
     fn args(dir: &Path) -> UpArgs {
@@ -308,11 +308,11 @@ mod tests {
     }
 
     /// Runs the part of `up` that concerns the directory.
-    fn up(args: &UpArgs) -> Result<Mark, CommandError> {
-        let before = look(&args.dir)?;
-        let mark = decide(args, before.as_ref().map(|(mark, _)| *mark))?;
-        prepare(args, mark, before.map(|(_, lock)| lock))?;
-        Ok(mark)
+    fn up(args: &UpArgs) -> Result<UpLayout, CommandError> {
+        let before = read_layout(&args.dir)?;
+        let layout = decide(args, before.as_ref().map(|(layout, _)| *layout))?;
+        prepare(args, layout, before.map(|(_, lock)| lock))?;
+        Ok(layout)
     }
 
     #[test]
@@ -320,8 +320,8 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path().join("d");
         let first = UpArgs { nodes: Some(5), port: Some(7000), ..args(&dir) };
-        assert_eq!(up(&first).unwrap(), Mark { format: FORMAT, nodes: 5, port: 7000 });
-        assert_eq!(up(&args(&dir)).unwrap(), Mark { format: FORMAT, nodes: 5, port: 7000 });
+        assert_eq!(up(&first).unwrap(), UpLayout { format: FORMAT, nodes: 5, port: 7000 });
+        assert_eq!(up(&args(&dir)).unwrap(), UpLayout { format: FORMAT, nodes: 5, port: 7000 });
         let d = dir.display();
         assert_eq!(
             usage(up(&UpArgs { nodes: Some(3), ..args(&dir) })),
@@ -369,9 +369,9 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path().join("d");
         up(&args(&dir)).unwrap();
-        let held = look(&dir).unwrap();
+        let held = read_layout(&dir).unwrap();
         assert_eq!(
-            usage(look(&dir)),
+            usage(read_layout(&dir)),
             format!(
                 "another `quire up` runs in {}: stop it, or choose another directory with --dir",
                 dir.display()
@@ -380,7 +380,7 @@ mod tests {
         drop(held);
         std::fs::write(dir.join(LAYOUT_FILE), "format = 2\nnodes = 3\nshards = 4\n").unwrap();
         assert_eq!(
-            usage(look(&dir)),
+            usage(read_layout(&dir)),
             format!(
                 "{} was written by a newer version of quire (format 2, this one knows 1): use \
                  that version, or another --dir",

@@ -7,7 +7,7 @@ use anyhow::Result;
 
 use crate::args::{ServerArgs, parse_wait};
 use crate::backup::history::past::PastArgs;
-use crate::output::table::Mode;
+use crate::output::table::OutputMode;
 use quire_client::{Client, Options, ReadLevel, Session};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -17,7 +17,7 @@ pub struct SqlArgs {
 
     /// Output format
     #[arg(long, value_enum, default_value_t)]
-    pub mode: Mode,
+    pub mode: OutputMode,
 
     /// In the modes csv, tabs and list, put ' before a text that a spreadsheet would run
     #[arg(long)]

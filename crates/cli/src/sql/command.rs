@@ -80,15 +80,15 @@ fn full_name(typed: &str) -> Result<&'static str> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Command {
+pub struct DotCommand {
     /// The full name, with its dot.
     pub name: &'static str,
     pub arguments: Vec<String>,
 }
 
-impl Command {
+impl DotCommand {
     /// Splits a line into words. Quotes keep a word with blanks together.
-    pub fn parse(line: &str) -> Result<Command> {
+    pub fn parse(line: &str) -> Result<DotCommand> {
         let (typed, mut rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
         let name = full_name(typed.trim_end_matches(';'))?;
         // In free text, a backslash begins an escape, and `;` and `--` are ordinary characters.
@@ -111,7 +111,7 @@ impl Command {
                 word => arguments.push(word.to_owned()),
             }
         }
-        Ok(Command { name, arguments })
+        Ok(DotCommand { name, arguments })
     }
 
     /// Returns the only argument. A comment may follow it.

@@ -8,15 +8,15 @@ use clap::Parser;
 
 use quire_client::Session;
 
-use crate::data::files::input::Format;
+use crate::data::files::input::FileFormat;
 use crate::data::files::plan::{Options, parse_separator};
-use crate::data::import::load::Load;
-use crate::data::import::report::RunArgs;
-use crate::data::import::table::Table;
+use crate::data::import::load::TableLoad;
+use crate::data::import::report::LoadArgs;
+use crate::data::import::table::ClusterTable;
 
 #[derive(Parser)]
 #[command(no_binary_name = true, disable_help_flag = true, args_override_self = true)]
-struct Line {
+struct DotImportArgs {
     #[arg(long)]
     csv: bool,
     #[arg(short)]
@@ -32,7 +32,7 @@ struct Line {
     #[arg(long, value_parser = ["csv"])]
     format: Option<String>,
     #[command(flatten)]
-    run: RunArgs,
+    run: LoadArgs,
     #[command(flatten)]
     options: Options,
 }
@@ -49,8 +49,8 @@ pub(super) async fn import(
 ) -> Result<()> {
     // sqlite3 also takes its options with one dash.
     let dash = |word: &str| if ["-csv", "-skip", "-schema"].contains(&word) { "-" } else { "" };
-    let line = Line::try_parse_from(arguments.iter().map(|word| [dash(word), word].concat()));
-    let Line { csv, schema, empty_as_null, file, table, format, run, mut options, .. } = line
+    let line = DotImportArgs::try_parse_from(arguments.iter().map(|word| [dash(word), word].concat()));
+    let DotImportArgs { csv, schema, empty_as_null, file, table, format, run, mut options, .. } = line
         .map_err(|error| {
             let message = error.to_string();
             let first = message.lines().next().unwrap_or_default();
@@ -64,10 +64,10 @@ pub(super) async fn import(
     options.keeps_text =
         !empty_as_null && !options.escapes && !options.null.contains(&String::new());
     let table = schema.map(|schema| schema + ".").unwrap_or_default() + &table;
-    let table = Table::look_up(session, &table).await?;
-    let format = (csv || format.is_some()).then_some(Format::Csv);
+    let table = ClusterTable::look_up(session, &table).await?;
+    let format = (csv || format.is_some()).then_some(FileFormat::Csv);
     let load =
-        Load::check(Some(&mut *session), (&file, format), table, (options, run), out).await?;
+        TableLoad::check(Some(&mut *session), (&file, format), table, (options, run), out).await?;
 
     let rows = load.insert(session).await?;
     if run.dry_run {

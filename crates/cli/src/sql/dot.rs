@@ -5,16 +5,16 @@ use clap::ValueEnum as _;
 
 use crate::data::database::{self, DatabaseCommand};
 use crate::output::literal;
-use crate::output::table::Mode;
+use crate::output::table::OutputMode;
 use quire_client::Value;
 
-use super::command::{self, Command, options, switch};
+use super::command::{self, DotCommand, options, switch};
 use super::csv;
 use super::parameters::Parameters;
 use super::redirect::Redirect;
 use super::runner::{Shell, create_if_missing};
 use super::script::Script;
-use crate::data::sql_dump::{self, Selection};
+use crate::data::sql_dump::{self, DumpSelection};
 
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') \
     AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND name NOT LIKE '\\_quire\\_%' ESCAPE '\\' \
@@ -29,7 +29,7 @@ const INDEXES: &str = "SELECT name FROM sqlite_schema WHERE type = 'index' \
 
 impl Shell {
     /// Runs a command other than `.read` and `.quit`. `rest` is the script after the command.
-    pub(super) async fn dot(&mut self, command: &Command, rest: &Script<'_>) -> Result<()> {
+    pub(super) async fn dot(&mut self, command: &DotCommand, rest: &Script<'_>) -> Result<()> {
         let arguments: Vec<&str> = command.arguments.iter().map(String::as_str).collect();
         let (first, style) = (arguments.first().copied(), &mut self.output.style);
         match (command.name, &arguments[..]) {
@@ -95,7 +95,7 @@ impl Shell {
         Ok(())
     }
 
-    async fn databases(&mut self, command: &Command, arguments: &[&str]) -> Result<()> {
+    async fn databases(&mut self, command: &DotCommand, arguments: &[&str]) -> Result<()> {
         let action = match *arguments {
             [] | ["list"] => DatabaseCommand::List { set: None },
             ["create", name] => DatabaseCommand::Create { name: name.into() },
@@ -106,10 +106,10 @@ impl Shell {
         database::execute(&self.admin, &action, &mut self.output).await
     }
 
-    async fn dump(&mut self, command: &Command, arguments: &[&str]) -> Result<()> {
+    async fn dump(&mut self, command: &DotCommand, arguments: &[&str]) -> Result<()> {
         let (options, patterns) = options(arguments);
         let patterns = patterns.into_iter().map(str::to_owned).collect();
-        let mut selection = Selection { patterns, ..Selection::default() };
+        let mut selection = DumpSelection { patterns, ..DumpSelection::default() };
         for option in options {
             match option {
                 "data-only" => selection.data_only = true,
@@ -125,7 +125,7 @@ impl Shell {
     /// Changes the database. After an error, the shell keeps its session.
     async fn open(
         &mut self,
-        command: &Command,
+        command: &DotCommand,
         arguments: &[&str],
         rest: &Script<'_>,
     ) -> Result<()> {
@@ -147,7 +147,7 @@ impl Shell {
         Ok(())
     }
 
-    fn begin_redirect(&mut self, command: &Command, arguments: &[&str]) -> Result<()> {
+    fn begin_redirect(&mut self, command: &DotCommand, arguments: &[&str]) -> Result<()> {
         let is_once = command.name == ".once";
         let program = arguments.iter().position(|word| word.starts_with('|'));
         let (own, program) = arguments.split_at(program.unwrap_or(arguments.len()));
@@ -181,11 +181,11 @@ impl Shell {
                     eprintln!("warning: .mode ignores {:?}", arguments[at..].join(" "));
                     break;
                 }
-                (_, Some(Mode::Insert)) if table.is_none() => table = Some(word.to_owned()),
+                (_, Some(OutputMode::Insert)) if table.is_none() => table = Some(word.to_owned()),
                 _ => bail!(".mode takes one argument: put the rest on its own line"),
             }
         }
-        if matches!(mode, Some(Mode::Csv | Mode::List | Mode::Tabs | Mode::Quote)) {
+        if matches!(mode, Some(OutputMode::Csv | OutputMode::List | OutputMode::Tabs | OutputMode::Quote)) {
             (style.separator, style.row_end) = (None, None);
         }
         if let Some(mode) = mode {
@@ -195,21 +195,21 @@ impl Shell {
     }
 }
 
-fn name_of(mode: Mode) -> String {
+fn name_of(mode: OutputMode) -> String {
     format!("{mode:?}").to_lowercase()
 }
 
 /// Finds a mode by its name, or by a start that no other name has.
-fn find_mode(typed: &str) -> Result<Mode> {
-    let (start, all) = (typed.to_lowercase(), Mode::value_variants().iter().copied());
-    let found: Vec<Mode> = all.clone().filter(|mode| name_of(*mode).starts_with(&start)).collect();
+fn find_mode(typed: &str) -> Result<OutputMode> {
+    let (start, all) = (typed.to_lowercase(), OutputMode::value_variants().iter().copied());
+    let found: Vec<OutputMode> = all.clone().filter(|mode| name_of(*mode).starts_with(&start)).collect();
     Ok(match (start.as_str(), &found[..]) {
         (_, [mode]) => *mode,
-        ("json", _) => Mode::Json,
+        ("json", _) => OutputMode::Json,
         // Spellings of sqlite3.
-        ("tab", _) => Mode::Tabs,
-        ("columns", _) => Mode::Column,
-        ("lines", _) => Mode::Line,
+        ("tab", _) => OutputMode::Tabs,
+        ("columns", _) => OutputMode::Column,
+        ("lines", _) => OutputMode::Line,
         _ => bail!("unknown mode {typed}: {}", all.map(name_of).collect::<Vec<_>>().join(", ")),
     })
 }

@@ -19,7 +19,7 @@ use quire_client::sql;
 use super::command;
 
 /// Table, view and column names, shared with the shell.
-pub(crate) type Names = Arc<Mutex<Vec<String>>>;
+pub(crate) type CompletionNames = Arc<Mutex<Vec<String>>>;
 
 const HISTORY_LINES_MAX: usize = 10_000;
 const SUGGESTIONS_MAX: usize = 200;
@@ -34,16 +34,16 @@ pub(crate) fn is_ready(input: &str) -> bool {
     text.is_empty() || text.starts_with('.') || sql::is_complete(text)
 }
 
-struct Ready;
+struct InputValidator;
 
-impl Validator for Ready {
+impl Validator for InputValidator {
     fn validate(&self, line: &str) -> ValidationResult {
         if is_ready(line) { ValidationResult::Complete } else { ValidationResult::Incomplete }
     }
 }
 
-struct Words {
-    names: Names,
+struct WordCompleter {
+    names: CompletionNames,
 }
 
 /// Returns the position of the last word or path in `line`, and its completions.
@@ -92,7 +92,7 @@ fn paths(typed: &str) -> Vec<String> {
     found
 }
 
-impl Completer for Words {
+impl Completer for WordCompleter {
     fn complete(&mut self, line: &str, pos: usize) -> CompletionResult {
         let before = line.get(..pos).unwrap_or(line);
         let (start, words) = candidates(before, &self.names.lock());
@@ -111,15 +111,15 @@ fn history_path() -> Option<PathBuf> {
 }
 
 /// Creates the editor. Without a history file, the history lasts until the process ends.
-pub(crate) fn editor(names: Names) -> Reedline {
+pub(crate) fn editor(names: CompletionNames) -> Reedline {
     const MENU: &str = "completions";
     let mut keys = default_emacs_keybindings();
     let complete = vec![ReedlineEvent::Menu(MENU.to_owned()), ReedlineEvent::MenuNext];
     keys.add_binding(KeyModifiers::NONE, KeyCode::Tab, ReedlineEvent::UntilFound(complete));
     let menu = Box::new(ColumnarMenu::default().with_name(MENU));
     let mut editor = Reedline::create()
-        .with_validator(Box::new(Ready))
-        .with_completer(Box::new(Words { names }))
+        .with_validator(Box::new(InputValidator))
+        .with_completer(Box::new(WordCompleter { names }))
         .with_partial_completions(true)
         .with_menu(ReedlineMenu::EngineCompleter(menu))
         .with_edit_mode(Box::new(Emacs::new(keys)));

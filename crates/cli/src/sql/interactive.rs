@@ -13,7 +13,7 @@ use crate::output::escape;
 use quire_client::{Value, params};
 
 use super::args::SqlArgs;
-use super::editor::{self, Names, ShellPrompt};
+use super::editor::{self, CompletionNames, ShellPrompt};
 use super::pager::{self, Pager};
 use super::runner::{ScriptEnd, Shell, advice, report};
 
@@ -30,10 +30,10 @@ pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
         bail!("{error}{}", advice(&error));
     }
 
-    let names = Names::default();
+    let names = CompletionNames::default();
     let mut editor = editor::editor(Arc::clone(&names));
     eprintln!("quire {}: .help for commands, Ctrl-D to leave", env!("CARGO_PKG_VERSION"));
-    shell.learn(&names).await;
+    shell.load_names(&names).await;
     loop {
         let prompt = ShellPrompt { text: format!("{}{}", shell.args.database, shell.mark()) };
         let line = tokio::task::spawn_blocking(move || {
@@ -84,7 +84,7 @@ pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
 
         // These statements, and `.import`, `.open` and `.read`, may change the names to complete.
         if mentions(&text, &["create", "drop", "alter", ".im", ".op", ".r"]) {
-            shell.learn(&names).await;
+            shell.load_names(&names).await;
         }
         if shell.session.accept_lost_state() {
             eprintln!("The connection was replaced: its temporary tables and settings are gone");
@@ -118,7 +118,7 @@ impl Shell {
     }
 
     /// Reads table and column names for completion. After an error the old names stay.
-    async fn learn(&mut self, names: &Names) {
+    async fn load_names(&mut self, names: &CompletionNames) {
         if self.session.in_transaction() {
             return;
         }

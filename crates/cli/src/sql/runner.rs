@@ -12,11 +12,11 @@ use quire_client::sql::{self, Piece};
 use quire_client::{Client, DriverError, Pipeline, RowStream, Session, params};
 
 use super::args::SqlArgs;
-use super::command::Command;
+use super::command::DotCommand;
 use super::pager;
 use super::parameters::Parameters;
 use super::redirect::Redirect;
-use super::script::{self, Script, Step};
+use super::script::{self, Script, ScriptStep};
 
 /// Deepest nesting of `.read`.
 const READ_DEPTH_MAX: usize = 10;
@@ -215,7 +215,7 @@ impl Shell {
         self.pipeline = None;
         // `quire sql .. | head` is no error, unless that skips changes.
         if matches!(ended, Err(ScriptEnd::Closed))
-            && let Some(skipped) = steps.find(Step::has_effect)
+            && let Some(skipped) = steps.find(ScriptStep::has_effect)
         {
             let message = "the output was closed, so the rest of the script did not run".to_owned();
             return Err(ScriptEnd::Failed { line: skipped.line(), message });
@@ -227,7 +227,7 @@ impl Shell {
         let progress = progress_bar(bytes as u64);
         while let Some(step) = steps.next() {
             let began = Instant::now();
-            if let Step::Batch(batch) = &step {
+            if let ScriptStep::Batch(batch) = &step {
                 progress.set_position(batch.first().map_or(0, |piece| piece.start as u64));
             }
             self.has_uncommitted |= self.session.in_transaction() && step.may_write();
@@ -238,7 +238,7 @@ impl Shell {
                 // stay in the buffer, and so a later write fails too.
                 let _ = self.output.flush();
             }
-            self.settle(result)?;
+            self.continue_unless_bail(result)?;
             if self.timer {
                 let time = format!("Run time: {:.3} s", began.elapsed().as_secs_f64());
                 match &mut self.redirect {
@@ -257,7 +257,7 @@ impl Shell {
     }
 
     /// After `.bail off`, reports an error and lets the script continue.
-    fn settle(&mut self, result: Result<(), ScriptEnd>) -> Result<(), ScriptEnd> {
+    fn continue_unless_bail(&mut self, result: Result<(), ScriptEnd>) -> Result<(), ScriptEnd> {
         match result {
             Err(ScriptEnd::Failed { line, message }) if !self.bail => {
                 let file = self.files.last().map(|file| format!(" (in {file})"));
@@ -270,7 +270,7 @@ impl Shell {
     }
 
     /// Runs a step, and completes its output to the file of `.output` or `.once`.
-    async fn redirected(&mut self, step: &Step<'_>, rest: &Script<'_>) -> Result<(), ScriptEnd> {
+    async fn redirected(&mut self, step: &ScriptStep<'_>, rest: &Script<'_>) -> Result<(), ScriptEnd> {
         // The flag is taken first, so that `.once` covers all steps of a `.read`.
         let is_last = self
             .redirect
@@ -294,12 +294,12 @@ impl Shell {
         result.and(self.end_redirect().map_err(|error| ScriptEnd::at(line, &error)))
     }
 
-    async fn step(&mut self, step: &Step<'_>, rest: &Script<'_>) -> Result<(), ScriptEnd> {
+    async fn step(&mut self, step: &ScriptStep<'_>, rest: &Script<'_>) -> Result<(), ScriptEnd> {
         let failed = |error| ScriptEnd::at(step.line(), &error);
         let command = match step {
-            Step::Statement(piece) => return self.statement_before(*piece, rest).await,
-            Step::Batch(batch) => return self.batch(batch).await,
-            Step::Dot { text, .. } => Command::parse(text).map_err(failed)?,
+            ScriptStep::Statement(piece) => return self.statement_before(*piece, rest).await,
+            ScriptStep::Batch(batch) => return self.batch(batch).await,
+            ScriptStep::Dot { text, .. } => DotCommand::parse(text).map_err(failed)?,
         };
         match command.name {
             ".quit" => {
@@ -417,7 +417,7 @@ impl Shell {
     async fn one_by_one(&mut self, batch: &[Piece<'_>]) -> Result<(), ScriptEnd> {
         for piece in batch {
             let result = self.statement(*piece).await;
-            self.settle(result)?;
+            self.continue_unless_bail(result)?;
         }
         Ok(())
     }

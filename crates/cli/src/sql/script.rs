@@ -19,16 +19,16 @@ use anyhow::Context as _;
 
 use quire_base::sql::is_reserved;
 use quire_base::sql::lexer::is_any;
-use quire_base::text::{Line, is_invisible};
+use quire_base::text::{LineCounter, is_invisible};
 use quire_client::sql::{self, Piece, Verb};
 
-use super::command::Command;
+use super::command::DotCommand;
 
 /// Limit of the text of a batch, in bytes.
 pub(crate) const BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step<'a> {
+pub enum ScriptStep<'a> {
     /// Line that begins with a dot.
     Dot { text: &'a str, line: usize },
     /// One statement, which may return rows.
@@ -37,28 +37,28 @@ pub enum Step<'a> {
     Batch(Vec<Piece<'a>>),
 }
 
-impl Step<'_> {
+impl ScriptStep<'_> {
     pub fn line(&self) -> usize {
         match self {
-            Step::Dot { line, .. } | Step::Statement(Piece { line, .. }) => *line,
-            Step::Batch(batch) => batch.first().map_or(1, |piece| piece.line),
+            ScriptStep::Dot { line, .. } | ScriptStep::Statement(Piece { line, .. }) => *line,
+            ScriptStep::Batch(batch) => batch.first().map_or(1, |piece| piece.line),
         }
     }
 
     /// False when the text proves that the step changes no data by itself.
     pub(crate) fn may_write(&self) -> bool {
         match self {
-            Step::Dot { .. } => self.command().is_some_and(|it| it.name == ".import"),
-            Step::Statement(piece) => {
+            ScriptStep::Dot { .. } => self.command().is_some_and(|it| it.name == ".import"),
+            ScriptStep::Statement(piece) => {
                 !sql::is_read_only(piece.text) && sql::control(piece.text).is_none()
             }
-            Step::Batch(_) => true,
+            ScriptStep::Batch(_) => true,
         }
     }
 
     /// True if the step may change a database or a file.
     pub(crate) fn has_effect(&self) -> bool {
-        let Some(Command { name, arguments }) = self.command() else { return self.may_write() };
+        let Some(DotCommand { name, arguments }) = self.command() else { return self.may_write() };
         match name {
             ".databases" | ".open" => arguments.len() > 1,
             _ => [".import", ".once", ".output", ".read"].contains(&name),
@@ -67,7 +67,7 @@ impl Step<'_> {
 
     /// False for a command that only changes a setting.
     pub(crate) fn may_print(&self) -> bool {
-        let Some(Command { name, arguments }) = self.command() else { return true };
+        let Some(DotCommand { name, arguments }) = self.command() else { return true };
         match name {
             ".databases" | ".dump" | ".help" | ".indexes" | ".print" | ".read" | ".schema"
             | ".tables" => true,
@@ -76,9 +76,9 @@ impl Step<'_> {
         }
     }
 
-    fn command(&self) -> Option<Command> {
-        let Step::Dot { text, .. } = self else { return None };
-        Command::parse(text).ok()
+    fn command(&self) -> Option<DotCommand> {
+        let ScriptStep::Dot { text, .. } = self else { return None };
+        DotCommand::parse(text).ok()
     }
 }
 
@@ -112,7 +112,7 @@ pub struct Script<'a> {
     text: &'a str,
     at: usize,
     /// Line number of the byte at `at`.
-    line: Line,
+    line: LineCounter,
     /// Statement or dot line that was read but could not join the last batch.
     held: Option<Piece<'a>>,
     left_out: usize,
@@ -120,7 +120,7 @@ pub struct Script<'a> {
 
 impl<'a> Script<'a> {
     pub fn new(text: &'a str) -> Script<'a> {
-        Script { text, at: 0, line: Line::default(), held: None, left_out: 0 }
+        Script { text, at: 0, line: LineCounter::default(), held: None, left_out: 0 }
     }
 
     pub(crate) fn left_out(&self) -> usize {
@@ -130,7 +130,7 @@ impl<'a> Script<'a> {
     /// True when a statement before the next `.open` creates something that stays in the database.
     pub(crate) fn creates(&self) -> bool {
         let mut rest = self.clone();
-        let opens = |text| Command::parse(text).is_ok_and(|command| command.name == ".open");
+        let opens = |text| DotCommand::parse(text).is_ok_and(|command| command.name == ".open");
         std::iter::from_fn(|| rest.piece())
             .take_while(|piece| !(piece.text.starts_with('.') && opens(piece.text)))
             .any(|piece| Verb::of(piece.text) == Verb::Create && !sql::leaves_state(piece.text))
@@ -177,35 +177,35 @@ impl<'a> Script<'a> {
 }
 
 impl<'a> Iterator for Script<'a> {
-    type Item = Step<'a>;
+    type Item = ScriptStep<'a>;
 
-    fn next(&mut self) -> Option<Step<'a>> {
+    fn next(&mut self) -> Option<ScriptStep<'a>> {
         let first = self.piece()?;
         if first.text.starts_with('.') {
-            return Some(Step::Dot { text: first.text, line: first.line });
+            return Some(ScriptStep::Dot { text: first.text, line: first.line });
         }
-        if !goes_together(first.text) {
-            return Some(Step::Statement(first));
+        if !can_batch(first.text) {
+            return Some(ScriptStep::Statement(first));
         }
         let mut bytes = first.text.len();
         let mut batch = vec![first];
         while let Some(piece) = self.piece() {
             bytes += piece.text.len();
-            if bytes > BATCH_BYTES || !goes_together(piece.text) {
+            if bytes > BATCH_BYTES || !can_batch(piece.text) {
                 self.held = Some(piece);
                 break;
             }
             batch.push(piece);
         }
         match batch[..] {
-            [alone] => Some(Step::Statement(alone)),
-            _ => Some(Step::Batch(batch)),
+            [alone] => Some(ScriptStep::Statement(alone)),
+            _ => Some(ScriptStep::Batch(batch)),
         }
     }
 }
 
 /// Returns true if a statement returns no rows and may run in any transaction.
-fn goes_together(statement: &str) -> bool {
+fn can_batch(statement: &str) -> bool {
     const FIRST: [&str; 7] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER"];
     let end = statement.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(statement.len());
     let first = statement.get(..end).unwrap_or_default();
@@ -246,9 +246,9 @@ mod tests {
     fn steps(text: &str) -> Vec<String> {
         Script::new(text)
             .map(|step| match step {
-                Step::Dot { text, line } => format!("{line} dot {text}"),
-                Step::Statement(piece) => format!("{} one {}", piece.line, piece.text),
-                Step::Batch(batch) => {
+                ScriptStep::Dot { text, line } => format!("{line} dot {text}"),
+                ScriptStep::Statement(piece) => format!("{} one {}", piece.line, piece.text),
+                ScriptStep::Batch(batch) => {
                     let lines: Vec<String> = batch.iter().map(|p| p.line.to_string()).collect();
                     format!("{} batch", lines.join(" "))
                 }
@@ -312,7 +312,7 @@ mod tests {
         let text = format!("INSERT INTO t VALUES('{}');\n", "x".repeat(1000)).repeat(1000);
         let sizes: Vec<usize> = Script::new(&text)
             .map(|step| match step {
-                Step::Batch(batch) => {
+                ScriptStep::Batch(batch) => {
                     assert!(join(&batch).len() <= BATCH_BYTES + batch.len());
                     batch.len()
                 }
@@ -326,7 +326,7 @@ mod tests {
     #[test]
     fn a_joined_batch_is_the_same_statements() {
         let text = "INSERT INTO t VALUES(1); INSERT INTO t VALUES(2) -- the end";
-        let Some(Step::Batch(batch)) = Script::new(text).next() else { panic!() };
+        let Some(ScriptStep::Batch(batch)) = Script::new(text).next() else { panic!() };
         let joined = join(&batch);
         assert_eq!(sql::pieces(&joined).count(), 2);
         assert!(sql::is_complete(&joined));

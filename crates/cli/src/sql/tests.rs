@@ -15,9 +15,9 @@ use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Connection, types};
 
 use crate::args::ServerArgs;
-use crate::output::table::Mode;
+use crate::output::table::OutputMode;
 use quire_client::wire::{
-    End, Frame, FrameDecoder, Params, Request, Response, RowsEncoder, ValueRef, code,
+    RowsEnd, Frame, FrameDecoder, Params, Request, Response, RowsEncoder, ValueRef, code,
 };
 
 use super::{ScriptEnd, Shell, SqlArgs};
@@ -180,18 +180,18 @@ fn query(
                 types::ValueRef::Blob(blob) => ValueRef::Blob(blob),
             })
             .collect();
-        if encoder.row(out, &values).unwrap() == quire_client::wire::Batch::Full {
-            encoder.finish(out, End::Part).unwrap();
+        if encoder.row(out, &values).unwrap() == quire_client::wire::MessageFill::Full {
+            encoder.finish(out, RowsEnd::Part).unwrap();
             encoder.begin(out);
         }
     }
-    encoder.finish(out, End::Done).unwrap();
+    encoder.finish(out, RowsEnd::Done).unwrap();
     Ok(())
 }
 
 impl Server {
     /// Runs a script. Returns its output, and the line and message of its error.
-    async fn run(&self, mode: Mode, text: &str) -> (String, Option<(usize, String)>) {
+    async fn run(&self, mode: OutputMode, text: &str) -> (String, Option<(usize, String)>) {
         let args = SqlArgs {
             past: Default::default(),
             server: ServerArgs { server: vec![self.address.clone()] },
@@ -219,7 +219,7 @@ impl Server {
     }
 
     async fn csv(&self, query: &str) -> String {
-        let (text, error) = self.run(Mode::Csv, query).await;
+        let (text, error) = self.run(OutputMode::Csv, query).await;
         assert_eq!(error, None);
         text.replace("\r\n", " ")
     }
@@ -236,7 +236,7 @@ async fn a_script_runs_in_one_session() {
     let server = server();
     let (out, error) = server
         .run(
-            Mode::Csv,
+            OutputMode::Csv,
             "CREATE TABLE t(a, b);\nBEGIN;\nINSERT INTO t VALUES(1, 'x;y');\n\
              INSERT INTO t VALUES(2, NULL) RETURNING a;\nCOMMIT;\nSELECT * FROM t;\n\
              CREATE TEMP TABLE u(c); INSERT INTO u VALUES(3);\nSELECT c FROM u",
@@ -252,14 +252,14 @@ async fn the_error_names_the_line_and_what_ran_before_stays() {
     let inserts = "INSERT INTO t VALUES(1);\n\nINSERT INTO t VALUES(2);\n\
                    INSERT INTO t VALUES(1);\nINSERT INTO t VALUES(3);\n";
     let text = format!("CREATE TABLE t(a PRIMARY KEY);\nSELECT 1;\n{inserts}");
-    let (_, error) = server.run(Mode::Csv, &text).await;
+    let (_, error) = server.run(OutputMode::Csv, &text).await;
     assert_eq!(error, Some((6, "UNIQUE constraint failed: t.a".to_owned())));
     assert_eq!(server.csv("SELECT count(*) FROM t").await, "count(*) 2 ");
 
     // The same INSERTs fail within a transaction. The transaction is rolled back when the script
     // ends, so the DELETE has no effect.
     let text = format!("BEGIN;\nDELETE FROM t;\n{inserts}COMMIT;");
-    let (_, error) = server.run(Mode::Csv, &text).await;
+    let (_, error) = server.run(OutputMode::Csv, &text).await;
     assert_eq!(error, Some((6, "UNIQUE constraint failed: t.a".to_owned())));
     assert_eq!(server.csv("SELECT count(*) FROM t").await, "count(*) 2 ");
 
@@ -268,9 +268,9 @@ async fn the_error_names_the_line_and_what_ran_before_stays() {
     // table".
     let text = "CREATE TEMP TABLE v(a PRIMARY KEY);\nSELECT 1;\nINSERT INTO v VALUES(1);\n\
                 INSERT INTO v VALUES(1);";
-    let (_, error) = server.run(Mode::Csv, text).await;
+    let (_, error) = server.run(OutputMode::Csv, text).await;
     assert_eq!(error, Some((4, "UNIQUE constraint failed: v.a".to_owned())));
-    let (_, error) = server.run(Mode::Csv, "\n\nSELEKT 1;").await;
+    let (_, error) = server.run(OutputMode::Csv, "\n\nSELEKT 1;").await;
     assert_eq!(error, Some((3, "near \"SELEKT\": syntax error".to_owned())));
 }
 
@@ -279,11 +279,11 @@ async fn many_statements_take_few_requests() {
     let server = server();
     let mut text = "CREATE TABLE t(a);\n".to_owned();
     text.push_str(&"INSERT INTO t VALUES('a row');\n".repeat(20_000));
-    let (_, error) = server.run(Mode::Table, &text).await;
+    let (_, error) = server.run(OutputMode::Table, &text).await;
     assert_eq!(error, None);
     assert!(server.state.requests.load(Ordering::SeqCst) < 20);
     assert_eq!(server.csv("SELECT count(*) FROM t").await, "count(*) 20000 ");
-    let (out, _) = server.run(Mode::Jsonl, "SELECT a FROM t").await;
+    let (out, _) = server.run(OutputMode::Jsonl, "SELECT a FROM t").await;
     assert_eq!(out, "{\"a\":\"a row\"}\n".repeat(20_000));
 }
 
@@ -294,7 +294,7 @@ async fn consecutive_reads_share_round_trips_only_with_quire() {
     for (is_quire, arrivals) in [(true, 0..64), (false, 640..700)] {
         let server = server();
         server.state.is_quire.store(is_quire, Ordering::SeqCst);
-        assert_eq!(server.run(Mode::List, &script).await, (expected.clone(), None));
+        assert_eq!(server.run(OutputMode::List, &script).await, (expected.clone(), None));
         let found = server.state.arrivals.load(Ordering::SeqCst);
         assert!(arrivals.contains(&found), "{found}");
     }
@@ -310,14 +310,14 @@ async fn reads_that_are_sent_ahead_give_their_own_rows_after_a_fault_at_any_of_t
     );
     let server = server();
     server.state.is_quire.store(true, Ordering::SeqCst);
-    server.run(Mode::List, "CREATE TABLE t(n)").await;
+    server.run(OutputMode::List, "CREATE TABLE t(n)").await;
     let first: String = (1..=900).map(|n| format!("{n}\n")).collect();
 
-    let stopped = server.run(Mode::List, &script).await;
+    let stopped = server.run(OutputMode::List, &script).await;
     assert_eq!(stopped, (format!("a\n{first}"), Some((3, "no such table: missing".to_owned()))));
     for (before, fault) in (0..8).flat_map(|n| [(n, Fault::Close), (n, Fault::NotLeader)]) {
         *server.state.faults.lock() = (0..before).map(|_| None).chain([Some(fault)]).collect();
-        let ran = server.run(Mode::List, &format!(".bail off\n{script}")).await;
+        let ran = server.run(OutputMode::List, &format!(".bail off\n{script}")).await;
         assert_eq!(ran, (format!("a\n{first}b\n0\n1\nc\n"), None), "{fault:?} after {before}");
         assert!(server.state.faults.lock().is_empty());
     }
@@ -332,19 +332,19 @@ async fn dot_commands() {
          .tables v%\n.schema t\n.mode jsonl\n.read {}\n.quit\nSELEKT",
         file.display()
     );
-    let (out, error) = server.run(Mode::Csv, &text).await;
+    let (out, error) = server.run(OutputMode::Csv, &text).await;
     assert_eq!(error, None);
     assert_eq!(out, "t\nv\nv\nCREATE TABLE t(x);\nCREATE INDEX i ON t(x);\n{\"x\":7}\n");
 
-    let (_, error) = server.run(Mode::Csv, "SELECT 1;\n.nonsense").await;
+    let (_, error) = server.run(OutputMode::Csv, "SELECT 1;\n.nonsense").await;
     assert_eq!(error, Some((2, "unknown command .nonsense; .help lists them".to_owned())));
-    let (_, error) = server.run(Mode::Csv, ".backup copy.db").await;
+    let (_, error) = server.run(OutputMode::Csv, ".backup copy.db").await;
     assert!(error.is_some_and(|(_, text)| text.contains("`quire dump DATABASE FILE`")));
     let itself = server.dir.path().join("loop.sql");
     server.file("loop.sql", &format!(".read {}", itself.display()));
-    let (_, error) = server.run(Mode::Csv, &format!(".read {}", itself.display())).await;
+    let (_, error) = server.run(OutputMode::Csv, &format!(".read {}", itself.display())).await;
     assert!(error.unwrap().1.starts_with(".read nests too deep"));
-    let (_, error) = server.run(Mode::Csv, ".read /nowhere/at/all").await;
+    let (_, error) = server.run(OutputMode::Csv, ".read /nowhere/at/all").await;
     assert!(error.unwrap().1.starts_with("cannot read /nowhere/at/all"));
 }
 
@@ -358,7 +358,7 @@ fn the_command_line() {
     let parse = |words: &[&str]| <Cli as clap::Parser>::try_parse_from(words).map(|cli| cli.sql);
     let args = parse(&["sql", "--server", "a:1,b:2", "--mode", "csv", "shop", "SELECT 1"]).unwrap();
     assert_eq!(args.server.addresses(), ["a:1", "b:2"]);
-    assert_eq!((args.mode, args.read), (Mode::Csv, None));
+    assert_eq!((args.mode, args.read), (OutputMode::Csv, None));
     assert_eq!((args.database.as_str(), args.sql.as_deref()), ("shop", Some("SELECT 1")));
     assert_eq!(args.timeout, Duration::from_secs(30));
     for limit in ["120", "2m"] {

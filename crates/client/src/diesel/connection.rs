@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use super::backend::Quire;
 use super::errors::for_diesel;
 use super::row::QuireRow;
-use super::statements::{Statement, statements};
+use super::statements::{BoundSql, statements};
 use super::transaction::Transactions;
 use crate::{Database, DriverError, Options, Row, Session, sql};
 
@@ -44,7 +44,7 @@ pub struct QuireConnection {
 debug_fields!(QuireConnection { session });
 
 #[derive(Default)]
-pub(super) struct Answer {
+pub(super) struct QueryOutput {
     rows: Vec<Row>,
     changes: usize,
 }
@@ -78,7 +78,7 @@ impl QuireConnection {
         })
     }
 
-    fn run_query(&mut self, query: &impl QueryFragment<Quire>) -> QueryResult<Answer> {
+    fn run_query(&mut self, query: &impl QueryFragment<Quire>) -> QueryResult<QueryOutput> {
         let shown = diesel::debug_query::<Quire, _>(query);
         self.instrumentation.on_connection_event(InstrumentationEvent::start_query(&shown));
         let answer = statements(query).and_then(|statements| self.run_together(&statements));
@@ -88,7 +88,7 @@ impl QuireConnection {
     }
 
     /// Runs the statements of one query. All of them take effect, or none.
-    fn run_together(&mut self, statements: &[Statement]) -> QueryResult<Answer> {
+    fn run_together(&mut self, statements: &[BoundSql]) -> QueryResult<QueryOutput> {
         if let [statement] = statements {
             match self.run(statement) {
                 // Outside of a transaction, the server stores the returned rows with the request
@@ -110,9 +110,9 @@ impl QuireConnection {
         }
     }
 
-    fn run_in_transaction(&mut self, statements: &[Statement]) -> QueryResult<Answer> {
+    fn run_in_transaction(&mut self, statements: &[BoundSql]) -> QueryResult<QueryOutput> {
         self.transaction(|connection| {
-            let mut all = Answer::default();
+            let mut all = QueryOutput::default();
             for statement in statements {
                 let answer = connection.run(statement).map_err(for_diesel)?;
                 all.rows.extend(answer.rows);
@@ -122,15 +122,15 @@ impl QuireConnection {
         })
     }
 
-    pub(super) fn run(&mut self, statement: &Statement) -> Result<Answer, DriverError> {
+    pub(super) fn run(&mut self, statement: &BoundSql) -> Result<QueryOutput, DriverError> {
         self.transactions.check_alive()?;
         let answer = wait(&self.runtime, send(&mut self.session, statement));
         answer.map_err(|error| self.judge_failure(error))
     }
 }
 
-async fn send(session: &mut Session, statement: &Statement) -> Result<Answer, DriverError> {
-    let Statement { sql, values } = statement;
+async fn send(session: &mut Session, statement: &BoundSql) -> Result<QueryOutput, DriverError> {
+    let BoundSql { sql, values } = statement;
     let values = values.as_slice();
 
     // A handle gives a write its request id, and repeats a PRAGMA on the next leader.
@@ -145,21 +145,21 @@ async fn send(session: &mut Session, statement: &Statement) -> Result<Answer, Dr
             None => session.query(sql, values).await?.rows,
         };
         let changes = if is_pragma || sql::is_read_only(sql) { 0 } else { rows.len() };
-        return Ok(Answer { rows, changes });
+        return Ok(QueryOutput { rows, changes });
     }
     let result = match handle {
         Some(database) => database.execute(sql, values).await?,
         None => session.execute(sql, values).await?,
     };
     let changes = usize::try_from(result.rows_affected).unwrap_or(usize::MAX);
-    Ok(Answer { rows: Vec::new(), changes })
+    Ok(QueryOutput { rows: Vec::new(), changes })
 }
 
 impl SimpleConnection for QuireConnection {
     fn batch_execute(&mut self, text: &str) -> QueryResult<()> {
         let shown = StrQueryHelper::new(text);
         self.instrumentation.on_connection_event(InstrumentationEvent::start_query(&shown));
-        let mut statements = sql::pieces(text).map(|piece| Statement::plain(piece.text));
+        let mut statements = sql::pieces(text).map(|piece| BoundSql::plain(piece.text));
         let done = statements.try_for_each(|statement| self.run(&statement).map(drop));
         let done = done.map_err(for_diesel);
         let finished = InstrumentationEvent::finish_query(&shown, done.as_ref().err());
@@ -181,7 +181,7 @@ impl Connection for QuireConnection {
         let database =
             database.map_err(|error| ConnectionError::InvalidConnectionUrl(error.to_string()))?;
         let mut connection = QuireConnection::new(database)?;
-        let opened = connection.run(&Statement::plain("SELECT 1"));
+        let opened = connection.run(&BoundSql::plain("SELECT 1"));
         opened.map_err(|error| ConnectionError::BadConnection(error.to_string()))?;
         Ok(connection)
     }

@@ -12,24 +12,24 @@ use crate::Value;
 /// Stands before each run of rows of an INSERT, and after the last. No SQL has this character.
 pub(super) const CUT: &str = "\0";
 
-pub(super) struct Statement {
+pub(super) struct BoundSql {
     pub(super) sql: String,
     pub(super) values: Vec<Value>,
 }
 
 /// Returns one statement, or one for each run of rows that an INSERT has.
-pub(super) fn statements(query: &impl QueryFragment<Quire>) -> QueryResult<Vec<Statement>> {
+pub(super) fn statements(query: &impl QueryFragment<Quire>) -> QueryResult<Vec<BoundSql>> {
     let (mut builder, mut binds) = (SqlBuilder::default(), Binds::default());
     query.to_sql(&mut builder, &Quire)?;
     query.collect_binds(&mut binds, &mut (), &Quire)?;
     let (sql, values) = (builder.sql, binds.0);
 
     let (Some(first), Some(last)) = (builder.cuts.first(), builder.cuts.last()) else {
-        return Ok(vec![Statement { sql, values }]);
+        return Ok(vec![BoundSql { sql, values }]);
     };
-    let of_run = |ends: &[Position]| {
+    let of_run = |ends: &[CutOffset]| {
         let (start, end) = (ends[0], ends[1]);
-        Statement {
+        BoundSql {
             sql: [&sql[..first.sql], &sql[start.sql..end.sql], &sql[last.sql..]].concat(),
             values: [
                 &values[..first.binds],
@@ -43,7 +43,7 @@ pub(super) fn statements(query: &impl QueryFragment<Quire>) -> QueryResult<Vec<S
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Position {
+struct CutOffset {
     sql: usize,
     binds: usize,
 }
@@ -53,13 +53,13 @@ struct Position {
 pub struct SqlBuilder {
     sql: String,
     binds: usize,
-    cuts: Vec<Position>,
+    cuts: Vec<CutOffset>,
 }
 
 impl QueryBuilder<Quire> for SqlBuilder {
     fn push_sql(&mut self, sql: &str) {
         match sql {
-            CUT => self.cuts.push(Position { sql: self.sql.len(), binds: self.binds }),
+            CUT => self.cuts.push(CutOffset { sql: self.sql.len(), binds: self.binds }),
             _ => self.sql.push_str(sql),
         }
     }
@@ -110,8 +110,8 @@ impl<'a> BindCollector<'a, Quire> for Binds {
     }
 }
 
-impl Statement {
-    pub(super) fn plain(sql: &str) -> Statement {
-        Statement { sql: sql.to_owned(), values: Vec::new() }
+impl BoundSql {
+    pub(super) fn plain(sql: &str) -> BoundSql {
+        BoundSql { sql: sql.to_owned(), values: Vec::new() }
     }
 }

@@ -13,7 +13,7 @@ use diesel::result::Error;
 
 use super::connection::{QuireConnection, wait};
 use super::errors::for_diesel;
-use super::statements::Statement;
+use super::statements::BoundSql;
 use crate::{Begin, BeginOnce, DriverError, ReadLevel, RequestId};
 
 /// State of the transactions of one connection.
@@ -162,7 +162,7 @@ impl QuireConnection {
     }
 
     fn control(&mut self, sql: &str) -> Result<(), DriverError> {
-        self.run(&Statement::plain(sql)).map(drop)
+        self.run(&BoundSql::plain(sql)).map(drop)
     }
 
     fn begin_immediate(&mut self) -> Result<(), DriverError> {

@@ -21,7 +21,7 @@ const PAGE_SIZE_AT: u64 = 16;
 const VERSIONS: std::ops::Range<usize> = 18..20;
 
 /// The right to sync. It stays with the work on the files, even if the call is cancelled.
-type Turn = OwnedMutexGuard<()>;
+type SyncGuard = OwnedMutexGuard<()>;
 
 pub(super) struct LocalFile {
     path: PathBuf,
@@ -41,13 +41,13 @@ pub(super) struct Staging {
     page_size: usize,
     /// XOR of the hashes of these pages.
     digest: u128,
-    turn: Turn,
+    turn: SyncGuard,
 }
 
-pub(super) enum Applied {
+pub(super) enum DownloadResult {
     Done,
     /// The changed pages do not fit the file, so the next download must bring all pages.
-    Forgotten(Turn),
+    Forgotten(SyncGuard),
 }
 
 fn beside(path: &Path, suffix: &str) -> PathBuf {
@@ -142,16 +142,16 @@ impl LocalFile {
     }
 
     /// Begins a download. Returns the revision that it starts from.
-    pub(super) fn stage(&self, turn: Turn) -> (Option<Revision>, Staging) {
+    pub(super) fn stage(&self, turn: SyncGuard) -> (Option<Revision>, Staging) {
         let (path, indexes) = (beside(&self.path, "-pull"), Vec::new());
         let (file, target, page_size, digest) = (None, None, 0, 0);
         (self.revision, Staging { path, file, target, indexes, page_size, digest, turn })
     }
 
-    pub(super) fn apply(&mut self, mut staged: Staging) -> io::Result<Applied> {
+    pub(super) fn apply(&mut self, mut staged: Staging) -> io::Result<DownloadResult> {
         let (revision, page_count) = staged.target.ok_or(io::ErrorKind::UnexpectedEof)?;
         if self.revision == Some(revision) {
-            return Ok(Applied::Done);
+            return Ok(DownloadResult::Done);
         }
 
         let (is_whole, mut file) =
@@ -171,7 +171,7 @@ impl LocalFile {
             if is_whole || self.revision.take().is_none() {
                 return Err(io::Error::other("the download does not have the leader's digest"));
             }
-            return Ok(Applied::Forgotten(staged.turn));
+            return Ok(DownloadResult::Forgotten(staged.turn));
         }
 
         // An equal schema cookie may belong to another schema now, so the connection ends too.
@@ -194,7 +194,7 @@ impl LocalFile {
         self.revision_file.set_len(text.len() as u64)?;
         self.revision_file.sync_data()?;
         self.revision = Some(revision);
-        Ok(Applied::Done)
+        Ok(DownloadResult::Done)
     }
 }
 

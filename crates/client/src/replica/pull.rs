@@ -49,7 +49,7 @@ pub(super) async fn pull(
 
     let patience = database.timeout + Duration::from_millis(wait_ms.into());
     let (deadline, mut backoff) = (Instant::now() + patience, Backoff::new(options));
-    let mut download = Download { staging: Some(staging), bytes: 0, patience: database.timeout };
+    let mut download = PageDownload { staging: Some(staging), bytes: 0, patience: database.timeout };
     loop {
         let address = inner.target.address(deadline).await?;
         let mut request = request.clone();
@@ -122,7 +122,7 @@ async fn ask(
     Err(AttemptError::Fail(DriverError::Sqlite { code, message }))
 }
 
-struct Download {
+struct PageDownload {
     /// `None` while another thread writes pages.
     staging: Option<Staging>,
     bytes: u64,
@@ -130,7 +130,7 @@ struct Download {
     patience: Duration,
 }
 
-impl Download {
+impl PageDownload {
     async fn read(&mut self, mut body: Incoming) -> Result<(Staging, Synced), AttemptError> {
         let wrong = || AttemptError::Fail(unexpected("no pages"));
         self.staging.iter_mut().for_each(Staging::restart);

@@ -7,7 +7,7 @@ use crate::wire::{Text, code};
 
 /// Effect of an SQL text. The effect decides if the client may send the text again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub(crate) enum CallEffect {
     Read,
     /// One statement that may write.
     Write,
@@ -17,17 +17,17 @@ pub(crate) enum Effect {
 
 /// The reason why a request has no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum SendFault {
     /// The server did not get the whole request, so it did not execute it.
     NotSent(String),
     /// The whole request was sent, and its outcome is unknown.
     Lost(String),
 }
 
-impl Fault {
+impl SendFault {
     pub(crate) fn cause(&self) -> &str {
         match self {
-            Fault::NotSent(cause) | Fault::Lost(cause) => cause,
+            SendFault::NotSent(cause) | SendFault::Lost(cause) => cause,
         }
     }
 }
@@ -42,14 +42,14 @@ pub(crate) enum AttemptError {
 }
 
 /// Decides if a call is retried or fails after the server answered with `Response::Failure`.
-pub(crate) fn classify_failure(effect: Effect, code: u64, message: &Text) -> AttemptError {
+pub(crate) fn classify_failure(effect: CallEffect, code: u64, message: &Text) -> AttemptError {
     let text = message.to_string();
     let lost = |cause: String| AttemptError::Fail(DriverError::OutcomeUnknown { cause });
     match code {
         code::NOT_LEADER if text.contains(code::NO_CLIENTS) => {
             AttemptError::Again(Outcome::ClientsRefused(text))
         }
-        code::NOT_LEADER | code::NOT_LEADER_OLD if effect == Effect::Script => {
+        code::NOT_LEADER | code::NOT_LEADER_OLD if effect == CallEffect::Script => {
             lost("the leader changed while the statements ran".to_owned())
         }
         code::NOT_LEADER | code::NOT_LEADER_OLD => AttemptError::Again(Outcome::NotLeader),
@@ -57,22 +57,22 @@ pub(crate) fn classify_failure(effect: Effect, code: u64, message: &Text) -> Att
             AttemptError::Again(Outcome::NotLeader)
         }
         code if code::is_outcome_unknown(code) => match effect {
-            Effect::Read => AttemptError::Again(Outcome::NotLeader),
-            Effect::Write | Effect::Script => lost(text),
+            CallEffect::Read => AttemptError::Again(Outcome::NotLeader),
+            CallEffect::Write | CallEffect::Script => lost(text),
         },
-        code::IOERR if text == code::EXEC_FAILED && effect != Effect::Read => lost(text),
+        code::IOERR if text == code::EXEC_FAILED && effect != CallEffect::Read => lost(text),
         code => AttemptError::Fail(DriverError::Sqlite { code, message: text }),
     }
 }
 
 /// Decides if a call is retried or fails after its connection broke.
-pub(crate) fn classify_fault(effect: Effect, fault: &Fault) -> AttemptError {
+pub(crate) fn classify_fault(effect: CallEffect, fault: &SendFault) -> AttemptError {
     let cause = fault.cause().to_owned();
     match fault {
-        Fault::Lost(_) if effect != Effect::Read => {
+        SendFault::Lost(_) if effect != CallEffect::Read => {
             AttemptError::Fail(DriverError::OutcomeUnknown { cause })
         }
-        Fault::NotSent(_) | Fault::Lost(_) => AttemptError::Again(Outcome::Broke(cause)),
+        SendFault::NotSent(_) | SendFault::Lost(_) => AttemptError::Again(Outcome::Broke(cause)),
     }
 }
 

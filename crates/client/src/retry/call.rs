@@ -11,17 +11,17 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
-use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
+use super::attempt::{AttemptError, CallEffect, SendFault, classify_failure, classify_fault, unexpected};
 use super::op::Op;
-use super::request_id::{RequestId, Sending};
+use super::request_id::{RequestId, OnceAttempt};
 use crate::last_writes::LastWrites;
 use crate::metrics::Counters;
 use crate::transport::background::callers_runtime;
 use crate::transport::connection::{Connection, dial_deadline};
 use crate::transport::leader::frozen::{FROZEN, unless_frozen};
 use crate::transport::leader::{Backoff, Leaders};
-use crate::transport::pool::{Lent, Pool, Wanted};
-use crate::types::rows::{Collector, Rows};
+use crate::transport::pool::{LentConnection, Pool, ConnectionSpec};
+use crate::types::rows::{RowCollector, Rows};
 use crate::wire::{EXTENSION_VERSION_ONCE, EXTENSION_VERSION_WATCH, Response, Text};
 use crate::{DriverError, Options, Outcome, ReadFrom};
 use quire_base::Freshness;
@@ -29,31 +29,31 @@ use quire_base::Freshness;
 /// State that the clones of a client share.
 pub(crate) struct Inner {
     pub(crate) options: Arc<Options>,
-    pub(crate) target: Target,
+    pub(crate) target: CallTarget,
     pub(crate) pool: Arc<Pool>,
     pub(crate) counters: Arc<Counters>,
 }
 
 #[derive(Clone)]
-pub(crate) enum Target {
+pub(crate) enum CallTarget {
     Leader(Arc<Leaders>),
     /// One member, leader or not.
     Member(Arc<str>),
 }
 
-impl Target {
+impl CallTarget {
     pub(crate) fn leaders(&self) -> Option<&Arc<Leaders>> {
         match self {
-            Target::Leader(leaders) => Some(leaders),
-            Target::Member(_) => None,
+            CallTarget::Leader(leaders) => Some(leaders),
+            CallTarget::Member(_) => None,
         }
     }
 
     /// Returns the address for the next attempt of a download.
     pub(crate) async fn address(&self, deadline: Instant) -> Result<Arc<str>, DriverError> {
         match self {
-            Target::Leader(leaders) => leaders.find(deadline).await,
-            Target::Member(address) => Ok(address.clone()),
+            CallTarget::Leader(leaders) => leaders.find(deadline).await,
+            CallTarget::Member(address) => Ok(address.clone()),
         }
     }
 
@@ -65,7 +65,7 @@ impl Target {
         backoff: &mut Backoff,
         deadline: Instant,
     ) -> Result<(), DriverError> {
-        let Target::Leader(leaders) = self else {
+        let CallTarget::Leader(leaders) = self else {
             return Err(DriverError::at_member(address, outcome));
         };
         leaders.demote(address, outcome);
@@ -77,7 +77,7 @@ impl Target {
 pub(crate) struct Call<'a> {
     pub(crate) database: Option<&'a str>,
     pub(crate) level: Option<Freshness>,
-    pub(crate) effect: Effect,
+    pub(crate) effect: CallEffect,
     /// Members that may serve the call, if it is a read.
     pub(crate) from: ReadFrom,
     /// True when the call may leave a transaction open. Then its connection does not return to the
@@ -116,22 +116,22 @@ impl<'a> Call<'a> {
 }
 
 fn classify_attempt_fault(
-    effect: Effect,
-    once: Option<&Sending<'_>>,
-    fault: &Fault,
+    effect: CallEffect,
+    once: Option<&OnceAttempt<'_>>,
+    fault: &SendFault,
 ) -> AttemptError {
-    if let (Some(sending), Fault::NotSent(_)) = (once, fault) {
-        sending.note_not_executed();
+    if let (Some(sending), SendFault::NotSent(_)) = (once, fault) {
+        sending.mark_not_executed();
     }
     // A call with an id can be repeated like a read.
-    let effect = if once.is_some() { Effect::Read } else { effect };
+    let effect = if once.is_some() { CallEffect::Read } else { effect };
     classify_fault(effect, fault)
 }
 
 /// Classifies the refusal of a request that prepares a connection.
 fn classify_refusal(refusal: Response) -> AttemptError {
     match refusal {
-        Response::Failure { code, message } => classify_failure(Effect::Read, code, &message),
+        Response::Failure { code, message } => classify_failure(CallEffect::Read, code, &message),
         _ => AttemptError::Fail(unexpected("another answer to Open")),
     }
 }
@@ -139,7 +139,7 @@ fn classify_refusal(refusal: Response) -> AttemptError {
 pub(crate) enum CallAnswer {
     /// The connection and the first message of the answer. If that message holds rows, more
     /// messages may follow on the connection.
-    First(Lent, Response),
+    First(LentConnection, Response),
     Rows(Rows),
 }
 
@@ -149,7 +149,7 @@ impl Inner {
         &self,
         call: Call<'_>,
         op: &Op,
-    ) -> Result<(Lent, Response), DriverError> {
+    ) -> Result<(LentConnection, Response), DriverError> {
         match self.run_until(call, op, None).await? {
             CallAnswer::First(lent, response) => Ok((lent, response)),
             CallAnswer::Rows(_) => Err(unexpected("rows")),
@@ -212,11 +212,11 @@ impl Inner {
         let mut refusal = None;
         loop {
             let (address, follower) = match &self.target {
-                Target::Leader(leaders) => {
+                CallTarget::Leader(leaders) => {
                     let found = leaders.find(call.deadline).await;
-                    (found.map_err(|error| error.because(refusal.take()))?, false)
+                    (found.map_err(|error| error.with_refusal(refusal.take()))?, false)
                 }
-                Target::Member(address) => (address.clone(), true),
+                CallTarget::Member(address) => (address.clone(), true),
             };
 
             let outcome = match self.attempt(&address, follower, call, op, collect).await {
@@ -230,14 +230,14 @@ impl Inner {
             tracing::debug!(%address, %outcome, "not executed");
 
             let leaders = match &self.target {
-                Target::Leader(leaders) => leaders,
+                CallTarget::Leader(leaders) => leaders,
                 // The connection may have broken unnoticed while it was idle in the pool. So a call
                 // to one member is retried once.
-                Target::Member(_) if matches!(outcome, Outcome::Broke(_)) && !broken => {
+                CallTarget::Member(_) if matches!(outcome, Outcome::Broke(_)) && !broken => {
                     broken = true;
                     continue;
                 }
-                Target::Member(_) => return Err(DriverError::at_member(&address, outcome)),
+                CallTarget::Member(_) => return Err(DriverError::at_member(&address, outcome)),
             };
 
             // The deadline may cut the last attempt short, which must not hide a closed gate.
@@ -257,7 +257,7 @@ impl Inner {
                 return Err(late);
             }
             if !backoff.wait(call.deadline).await {
-                return Err(leaders.no_leader().because(refusal));
+                return Err(leaders.no_leader().with_refusal(refusal));
             }
             self.counters.retries.add();
         }
@@ -265,7 +265,7 @@ impl Inner {
 
     /// Forgets the leader if `error` is `OutcomeUnknown`, so that the next call searches again.
     pub(super) fn forget_leader_if_unknown(&self, address: &Arc<str>, error: &DriverError) {
-        if let (Target::Leader(leaders), DriverError::OutcomeUnknown { cause }) =
+        if let (CallTarget::Leader(leaders), DriverError::OutcomeUnknown { cause }) =
             (&self.target, error)
         {
             leaders.demote(address, Outcome::Broke(cause.clone()));
@@ -288,8 +288,8 @@ impl Inner {
         }
         let result = self.exchange(&mut lent, call, op, collect).await;
         match result {
-            Ok(Exchanged::First(response)) => Ok(CallAnswer::First(lent, response)),
-            Ok(Exchanged::Rows(rows)) => Ok(CallAnswer::Rows(rows)),
+            Ok(ExchangeResult::First(response)) => Ok(CallAnswer::First(lent, response)),
+            Ok(ExchangeResult::Rows(rows)) => Ok(CallAnswer::Rows(rows)),
             Err(failure) => {
                 // After an unknown outcome or a failure that is retried, the server may have closed
                 // this connection's database. So the connection must not be reused, and `give_up`
@@ -307,16 +307,16 @@ impl Inner {
 
     async fn exchange(
         &self,
-        lent: &mut Lent,
+        lent: &mut LentConnection,
         call: Call<'_>,
         op: &Op,
         collect: Option<usize>,
-    ) -> Result<Exchanged, AttemptError> {
-        let sending = call.once.map(Sending::new);
+    ) -> Result<ExchangeResult, AttemptError> {
+        let sending = call.once.map(OnceAttempt::new);
         let once = sending.as_ref();
-        let faulty = |fault: Fault| classify_attempt_fault(call.effect, once, &fault);
+        let faulty = |fault: SendFault| classify_attempt_fault(call.effect, once, &fault);
         let failed = |code, message: &Text| match once {
-            Some(sending) => sending.judge(code, message),
+            Some(sending) => sending.classify(code, message),
             None => classify_failure(call.effect, code, message),
         };
         let connection = lent.get().map_err(faulty)?;
@@ -326,7 +326,7 @@ impl Inner {
         match op.perform(connection, once, call.deadline).await.map_err(faulty)? {
             Response::Failure { code, message } => Err(failed(code, &message)),
             Response::Rows(body) if let Some(bytes_max) = collect => {
-                let mut collector = Collector::new(bytes_max);
+                let mut collector = RowCollector::new(bytes_max);
                 let mut next = Response::Rows(body);
                 loop {
                     let done = match next {
@@ -335,12 +335,12 @@ impl Inner {
                         _ => Err(unexpected("no rows")),
                     };
                     if done.map_err(AttemptError::Fail)? {
-                        return Ok(Exchanged::Rows(collector.into_rows()));
+                        return Ok(ExchangeResult::Rows(collector.into_rows()));
                     }
                     next = connection.response(call.deadline).await.map_err(faulty)?;
                 }
             }
-            response => Ok(Exchanged::First(response)),
+            response => Ok(ExchangeResult::First(response)),
         }
     }
 
@@ -373,7 +373,7 @@ impl Inner {
         create: bool,
         deadline: Instant,
     ) -> Result<Box<Connection>, AttemptError> {
-        let faulty = |fault: Fault| classify_fault(Effect::Read, &fault);
+        let faulty = |fault: SendFault| classify_fault(CallEffect::Read, &fault);
         let dialled = self.dial(address, follower, deadline).await;
         let mut connection = dialled.map_err(AttemptError::Again)?;
         if let Some(refusal) = connection.greet(create, deadline).await.map_err(faulty)? {
@@ -392,9 +392,9 @@ impl Inner {
         address: &Arc<str>,
         follower: bool,
         call: Call<'_>,
-    ) -> Result<Lent, AttemptError> {
+    ) -> Result<LentConnection, AttemptError> {
         let Call { database, level, deadline, .. } = call;
-        let wanted = Wanted { address, database, level, follower };
+        let wanted = ConnectionSpec { address, database, level, follower };
         let slot = self.pool.slot(wanted, deadline).await;
         let mut slot = slot.map_err(AttemptError::Fail)?;
         // If the database was renamed after an earlier attempt, a new one would not know the id.
@@ -404,7 +404,7 @@ impl Inner {
             None => Box::pin(self.open(address, follower, create, deadline)).await?,
         };
         let mut lent = slot.lend(connection);
-        let faulty = |fault: Fault| classify_fault(Effect::Read, &fault);
+        let faulty = |fault: SendFault| classify_fault(CallEffect::Read, &fault);
         let connection = lent.get().map_err(faulty)?;
         let answer = connection.prepare_for(database, level, create, deadline).await;
         let failure = match answer.map_err(faulty)? {
@@ -432,7 +432,7 @@ impl Inner {
     }
 }
 
-enum Exchanged {
+enum ExchangeResult {
     First(Response),
     Rows(Rows),
 }

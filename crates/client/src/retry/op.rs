@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::attempt::{Effect, Fault};
-use super::request_id::Sending;
+use super::attempt::{CallEffect, SendFault};
+use super::request_id::OnceAttempt;
 use crate::transport::connection::Connection;
 use crate::wire::field::len_u64;
 use crate::wire::{
-    self, EXTENSION_VERSION_BATCH, Params, Request, Response, RowsDecoder, Step, Text, ValueRef,
+    self, EXTENSION_VERSION_BATCH, Params, Request, Response, RowsDecoder, RowStep, Text, ValueRef,
     WireError,
 };
 use crate::{DriverError, sql};
@@ -55,7 +55,7 @@ impl Op {
 
     /// Makes the tracing span of a call. The span has the operation, the database and a fingerprint
     /// (a hash) of the statement, but never the SQL text or the parameters.
-    pub(crate) fn span(&self, database: Option<&str>, effect: Effect) -> tracing::Span {
+    pub(crate) fn span(&self, database: Option<&str>, effect: CallEffect) -> tracing::Span {
         let span = tracing::debug_span!(
             "quire.call",
             db.system.name = "sqlite",
@@ -106,14 +106,14 @@ impl Op {
     pub(crate) async fn perform(
         &self,
         connection: &mut Connection,
-        once: Option<&Sending<'_>>,
+        once: Option<&OnceAttempt<'_>>,
         deadline: Instant,
-    ) -> Result<Response, Fault> {
+    ) -> Result<Response, SendFault> {
         let database = u64::from(connection.database_id());
         // If an earlier attempt may have run, a prepared statement is sent as SQL text. The server
         // looks up the request id before it parses that text. Preparing the statement again could
         // fail: after a DROP TABLE has run, the table is gone.
-        let as_text = once.is_some_and(Sending::is_in_doubt);
+        let as_text = once.is_some_and(OnceAttempt::is_in_doubt);
 
         let request = match self {
             Op::Connect => return Ok(Response::Empty),
@@ -137,7 +137,7 @@ impl Op {
                     Ok(Ok(prepared)) => prepared,
                     Ok(Err(response)) => return Ok(response),
                     // Preparing executes nothing, so the statement itself counts as not sent.
-                    Err(fault) => return Err(Fault::NotSent(fault.cause().to_owned())),
+                    Err(fault) => return Err(SendFault::NotSent(fault.cause().to_owned())),
                 };
                 let (database, statement) = (connection.database_id(), prepared.id);
                 match self {
@@ -177,9 +177,9 @@ fn join(statements: &[wire::BatchItem]) -> (String, Params) {
 async fn perform_batch(
     batch: &Request,
     connection: &mut Connection,
-    once: Option<&Sending<'_>>,
+    once: Option<&OnceAttempt<'_>>,
     deadline: Instant,
-) -> Result<Response, Fault> {
+) -> Result<Response, SendFault> {
     if let Request::Batch { statements, .. } = batch
         && !connection.supports_version(EXTENSION_VERSION_BATCH)
     {
@@ -195,7 +195,7 @@ async fn perform_batch(
     let mut response = connection.request_once(once, batch, deadline).await?;
     loop {
         let Response::Rows(body) = &response else { return Ok(response) };
-        let last = last_row(body).map_err(|error| Fault::Lost(error.to_string()))?;
+        let last = last_row(body).map_err(|error| SendFault::Lost(error.to_string()))?;
         if !connection.is_busy() {
             return Ok(last);
         }
@@ -208,7 +208,7 @@ async fn perform_batch(
 fn last_row(body: &[u8]) -> Result<Response, WireError> {
     let mut rows = RowsDecoder::new(body)?;
     let (mut last, mut row) = ((0, 0), Vec::new());
-    while let Step::Row = rows.next_row(&mut row)? {
+    while let RowStep::Row = rows.next_row(&mut row)? {
         if let [ValueRef::Integer(rowid), ValueRef::Integer(changes), ..] = row[..] {
             last = (rowid, changes.unsigned_abs());
         }

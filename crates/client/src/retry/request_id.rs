@@ -10,7 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::attempt::{AttemptError, Effect, classify_failure};
+use super::attempt::{AttemptError, CallEffect, classify_failure};
 use crate::error::{DriverError, Outcome};
 use crate::wire::{Text, code};
 
@@ -23,11 +23,11 @@ pub struct RequestId {
     bytes: [u8; 16],
     /// Age of the id when this value was made.
     age: Duration,
-    sent: Arc<Mutex<Sent>>,
+    sent: Arc<Mutex<SendHistory>>,
 }
 
 #[derive(Debug, Default)]
-struct Sent {
+struct SendHistory {
     first: Option<Instant>,
     /// Number of attempts that may have been executed.
     maybe_executed: usize,
@@ -53,15 +53,15 @@ impl RequestId {
 }
 
 /// One attempt at a call with an id.
-pub(crate) struct Sending<'a> {
+pub(crate) struct OnceAttempt<'a> {
     id: &'a RequestId,
     /// Set while this attempt may have been executed.
     in_doubt: AtomicBool,
 }
 
-impl<'a> Sending<'a> {
-    pub(crate) fn new(id: &'a RequestId) -> Sending<'a> {
-        Sending { id, in_doubt: AtomicBool::new(false) }
+impl<'a> OnceAttempt<'a> {
+    pub(crate) fn new(id: &'a RequestId) -> OnceAttempt<'a> {
+        OnceAttempt { id, in_doubt: AtomicBool::new(false) }
     }
 
     pub(crate) fn bytes(&self) -> [u8; 16] {
@@ -75,7 +75,7 @@ impl<'a> Sending<'a> {
 
     /// Records that the attempt is being sent. Returns the id's age in milliseconds, which is 0 for
     /// the first use of a new id.
-    pub(crate) fn note_sent(&self) -> u64 {
+    pub(crate) fn mark_sent(&self) -> u64 {
         let mut sent = self.id.sent.lock();
         if !self.in_doubt.swap(true, Ordering::Relaxed) {
             sent.maybe_executed += 1;
@@ -91,7 +91,7 @@ impl<'a> Sending<'a> {
     }
 
     /// Records that this attempt was certainly not executed. Earlier attempts may have been.
-    pub(crate) fn note_not_executed(&self) {
+    pub(crate) fn mark_not_executed(&self) {
         let mut sent = self.id.sent.lock();
         if self.in_doubt.swap(false, Ordering::Relaxed) {
             sent.maybe_executed -= 1;
@@ -99,7 +99,7 @@ impl<'a> Sending<'a> {
     }
 
     /// Decides if the call is retried or fails after a Failure answer to this attempt.
-    pub(super) fn judge(&self, number: u64, message: &Text) -> AttemptError {
+    pub(super) fn classify(&self, number: u64, message: &Text) -> AttemptError {
         if number == code::REQUEST_FORGOTTEN {
             return AttemptError::Fail(DriverError::OutcomeUnknown { cause: message.to_string() });
         }
@@ -109,9 +109,9 @@ impl<'a> Sending<'a> {
         const FULL: u64 = 13;
         let early = [code::BUSY, code::NOMEM, FULL, code::INTERRUPT, code::CORRUPT, code::IOERR];
         if !code::is_outcome_unknown(number) {
-            self.note_not_executed();
+            self.mark_not_executed();
         }
-        match classify_failure(Effect::Read, number, message) {
+        match classify_failure(CallEffect::Read, number, message) {
             AttemptError::Fail(DriverError::Sqlite { .. })
                 if early.contains(&(number & 0xFF)) && self.is_in_doubt() =>
             {

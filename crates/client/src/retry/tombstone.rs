@@ -6,12 +6,12 @@
 //!
 //! *Invariant*: a write is reported as failed only if none of its attempts can succeed.
 
-use super::attempt::Effect;
+use super::attempt::CallEffect;
 use super::call::{Call, CallAnswer, Inner};
 use super::op::Op;
 use crate::DriverError;
 use crate::transport::leader::Backoff;
-use crate::transport::pool::Lent;
+use crate::transport::pool::LentConnection;
 use crate::wire::{Params, Response};
 use quire_base::phrases;
 
@@ -25,7 +25,7 @@ impl Inner {
         error: DriverError,
     ) -> Result<CallAnswer, DriverError> {
         let begin = Op::Exec("BEGIN IMMEDIATE".into(), Params::default());
-        let check = Call { effect: Effect::Read, opens_transaction: true, ..call };
+        let check = Call { effect: CallEffect::Read, opens_transaction: true, ..call };
         let unknown = |why: &str| DriverError::OutcomeUnknown {
             cause: format!("an attempt had no answer, and its repeat failed ({error}); {why}"),
         };
@@ -36,7 +36,7 @@ impl Inner {
                 // An earlier round has committed the tombstone, and lost that answer.
                 Ok(CallAnswer::First(_, Response::AlreadyExecuted { .. })) => return Err(error),
                 Ok(CallAnswer::First(lent, _)) => {
-                    if commit_mark(lent, call).await {
+                    if commit_tombstone(lent, call).await {
                         return Err(error);
                     }
                 }
@@ -63,7 +63,7 @@ impl Inner {
 }
 
 /// Returns true if the server has confirmed the commit. Otherwise the connection is closed.
-async fn commit_mark(mut lent: Lent, call: Call<'_>) -> bool {
+async fn commit_tombstone(mut lent: LentConnection, call: Call<'_>) -> bool {
     let Ok(connection) = lent.get() else { return false };
     let commit = Op::Exec("COMMIT".into(), Params::default());
     let answer = commit.perform(connection, None, call.deadline).await;

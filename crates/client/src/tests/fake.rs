@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::task::JoinHandle;
 
 use crate::wire::{
-    End, FrameDecoder, Handshake, Header, NodeInfo, Request, Response, RowsEncoder, Status, Value,
+    RowsEnd, FrameDecoder, Handshake, Header, NodeInfo, Request, Response, RowsEncoder, Status, Value,
     ValueRef, code,
 };
 use crate::{ClusterId, Dial, Role, Stream};
@@ -357,7 +357,7 @@ fn usual(shared: &Shared, request: &Request, statements: &mut u32) -> Reply {
                 let rowid = ValueRef::Integer(i64::try_from(row).unwrap());
                 encoder.row(&mut out, &[rowid, ValueRef::Integer(1)]).unwrap();
             }
-            encoder.finish(&mut out, End::Done).unwrap();
+            encoder.finish(&mut out, RowsEnd::Done).unwrap();
             Response::Rows(out.split_off(Header::BYTES).freeze())
         }
         Request::Cluster { .. } => Response::Nodes { nodes: shared.members.lock().clone() },
@@ -384,7 +384,7 @@ fn put_parts(out: &mut BytesMut, parts: &[usize]) {
             encoder.row(out, &[ValueRef::Integer(n)]).unwrap();
             n += 1;
         }
-        let end = if at + 1 == parts.len() { End::Done } else { End::Part };
+        let end = if at + 1 == parts.len() { RowsEnd::Done } else { RowsEnd::Part };
         encoder.finish(out, end).unwrap();
     }
 }

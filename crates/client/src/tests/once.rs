@@ -2,7 +2,7 @@
 //! server that does not know ids. A repeat returns the saved result.
 
 use super::*;
-use crate::retry::request_id::Sending;
+use crate::retry::request_id::OnceAttempt;
 use crate::wire::request::HELLO_NO_CREATE;
 use crate::wire::{EXTENSION_VERSION_ONCE, Request};
 
@@ -111,15 +111,15 @@ async fn a_closure_with_an_executed_commit_is_not_run_again() {
 #[tokio::test]
 async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
     let id = RequestId::given([1; 16], Duration::ZERO);
-    let (lost, unsent) = (Sending::new(&id), Sending::new(&id));
-    lost.note_sent();
-    unsent.note_not_executed();
+    let (lost, unsent) = (OnceAttempt::new(&id), OnceAttempt::new(&id));
+    lost.mark_sent();
+    unsent.mark_not_executed();
     assert!(id.may_be_executed());
-    let refused = Sending::new(&id);
-    refused.note_sent();
-    refused.note_not_executed();
+    let refused = OnceAttempt::new(&id);
+    refused.mark_sent();
+    refused.mark_not_executed();
     assert!(id.may_be_executed(), "of the last one only");
-    lost.note_not_executed();
+    lost.mark_not_executed();
     assert!(!id.may_be_executed());
 
     let fake = knowing().await;

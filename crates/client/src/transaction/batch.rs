@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: a batch is committed as a whole or not at all. So it is retried like one write.
 
-use crate::retry::attempt::Effect;
+use crate::retry::attempt::CallEffect;
 use crate::retry::op::Op;
 use crate::types::params::{IntoParams, encode};
 use crate::wire::{self, EXTENSION_VERSION_BATCH, EXTENSION_VERSION_WATCH, Request};
@@ -146,7 +146,7 @@ impl Database {
         if statements.is_empty() {
             return Ok(Vec::new());
         }
-        let mut call = self.call(Effect::Write, false).with_id(Some(id));
+        let mut call = self.call(CallEffect::Write, false).with_id(Some(id));
         call.version_min = EXTENSION_VERSION_WATCH;
         let op = Op::BatchRows(Request::Batch { database: 0, statements });
         results(&self.client().inner.collect(call, &op).await?)
@@ -162,7 +162,7 @@ impl Database {
             return Ok(ExecResult::default());
         }
         let counts = statements.iter().any(|statement| statement.changes.is_some());
-        let mut call = self.call(Effect::Write, false).with_id(id);
+        let mut call = self.call(CallEffect::Write, false).with_id(id);
         if id.is_some() || counts {
             call.version_min = EXTENSION_VERSION_BATCH;
         }

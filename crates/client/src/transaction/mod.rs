@@ -137,7 +137,7 @@ impl Transaction {
     }
 
     /// Marks the transaction as ended, so that a drop does not move it into `owner`.
-    fn note_ended(&mut self) {
+    fn mark_ended(&mut self) {
         if let Some(owner) = self.owner.take() {
             *owner.lock() = ClosureTransaction::Ended;
         }
@@ -148,13 +148,13 @@ impl Transaction {
     async fn run_execute(&mut self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
         self.ready(sql).await?;
         let result = self.session.run_execute(sql, params).await;
-        self.noted(result)
+        self.record_error(result)
     }
 
     async fn run_query(&mut self, sql: &str, params: Params) -> Result<Rows, DriverError> {
         self.ready(sql).await?;
         let result = self.session.run_query(sql, params).await;
-        self.noted(result)
+        self.record_error(result)
     }
 
     async fn run_stream(
@@ -179,7 +179,7 @@ impl Transaction {
             return Ok(ExecResult::default());
         }
         let result = self.session.batch(statements).await;
-        self.noted(result)
+        self.record_error(result)
     }
 
     /// Runs a [`Transaction::batch`], and returns the result of each statement.
@@ -193,7 +193,7 @@ impl Transaction {
             return Ok(Vec::new());
         }
         let result = self.session.batch_results(statements).await;
-        self.noted(result)
+        self.record_error(result)
     }
 
     /// Begins a savepoint, which can be undone without the rest of the transaction. Until it ends,
@@ -216,7 +216,7 @@ impl Transaction {
     /// [`DriverError::OutcomeUnknown`]: the transaction may have been committed. After any other
     /// error it was not committed.
     pub async fn commit(mut self) -> Result<(), DriverError> {
-        self.note_ended();
+        self.mark_ended();
         self.end().await
     }
 
@@ -234,7 +234,7 @@ impl Transaction {
     /// the same id to find out, as [`Database::begin_once`] describes. After any other error it was
     /// not committed.
     pub async fn commit_with(mut self, outcome: &[u8]) -> Result<(), DriverError> {
-        self.note_ended();
+        self.mark_ended();
         self.end_with(outcome).await
     }
 
@@ -242,14 +242,14 @@ impl Transaction {
         self.prepare_next().await?;
         if !outcome.is_empty() {
             let result = self.session.set_outcome(outcome).await;
-            self.noted(result)?;
+            self.record_error(result)?;
         }
         self.end().await
     }
 
     /// Rolls the transaction back.
     pub async fn rollback(mut self) -> Result<(), DriverError> {
-        self.note_ended();
+        self.mark_ended();
         if self.session.in_transaction() {
             self.session.execute("ROLLBACK", ()).await?;
         }
@@ -275,29 +275,29 @@ impl Transaction {
     async fn control(&mut self, sql: &str) -> Result<(), DriverError> {
         self.prepare_next().await?;
         let result = self.session.execute(sql, ()).await.map(drop);
-        self.noted(result)
+        self.record_error(result)
     }
 
     /// Undoes a dropped savepoint. Fails if the transaction is lost.
     async fn prepare_next(&mut self) -> Result<(), DriverError> {
         if let Some(depth) = self.undo {
-            self.alive()?;
+            self.check_alive()?;
             self.session.execute(&undo(depth), ()).await?;
             // `undo` is cleared only after success. So after a failure or a dropped future, no
             // statement can run with the savepoint's changes still in place.
             self.undo = None;
         }
-        self.alive()
+        self.check_alive()
     }
 
-    fn noted<T>(&mut self, result: Result<T, DriverError>) -> Result<T, DriverError> {
+    fn record_error<T>(&mut self, result: Result<T, DriverError>) -> Result<T, DriverError> {
         if let Err(error) = &result {
             self.worth_repeating = is_worth_repeating(error);
         }
         result
     }
 
-    fn alive(&self) -> Result<(), DriverError> {
+    fn check_alive(&self) -> Result<(), DriverError> {
         if self.session.in_transaction() && !self.session.is_lost() {
             return Ok(());
         }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::closure::take;
 use super::{Begin, ClosureTransaction, Transaction};
 use crate::database::{Database, effect_without_control};
-use crate::retry::attempt::Effect;
+use crate::retry::attempt::CallEffect;
 use crate::retry::op::Op;
 use crate::transport::leader::Backoff;
 use crate::types::params::{IntoParams, encode_counted};
@@ -41,12 +41,12 @@ impl Client {
 
 impl Database {
     /// Returns a new id if [`crate::Options::request_ids`] is set and the statement can have one.
-    pub(crate) fn own_id(&self, sql: &str, effect: Effect) -> Option<RequestId> {
+    pub(crate) fn own_id(&self, sql: &str, effect: CallEffect) -> Option<RequestId> {
         const VERBS_WITH_ID: &[&str] =
             &["INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "CREATE", "ALTER", "DROP"];
         let carries =
             || VERBS_WITH_ID.contains(&crate::sql::operation(sql).to_ascii_uppercase().as_str());
-        let asked = self.client().inner.options.request_ids && effect == Effect::Write;
+        let asked = self.client().inner.options.request_ids && effect == CallEffect::Write;
         (asked && carries()).then(|| self.client().request_id())
     }
 
@@ -187,9 +187,9 @@ impl Database {
 }
 
 /// Checks that the text is one statement that neither begins nor ends a transaction.
-fn check_one(sql: &str) -> Result<Effect, DriverError> {
+fn check_one(sql: &str) -> Result<CallEffect, DriverError> {
     let effect = effect_without_control(sql)?;
-    if effect == Effect::Script {
+    if effect == CallEffect::Script {
         let text = "a request id goes with one statement, or with a transaction";
         return Err(DriverError::Invalid(text.to_owned()));
     }

@@ -15,7 +15,7 @@ use tokio::net::UnixStream;
 
 use super::names;
 use crate::error::DriverError;
-use quire_base::address::{Kind, check_listen};
+use quire_base::address::{AddressKind, check_listen};
 
 /// A connection that reads and writes.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any {}
@@ -71,19 +71,19 @@ impl Dial for PlainDial {
 
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            Ok(match Kind::of(address) {
-                Kind::Tcp => {
+            Ok(match AddressKind::of(address) {
+                AddressKind::Tcp => {
                     let found = names::SYSTEM.resolve(address).await?;
                     let stream = TcpStream::connect(found.as_slice()).await?;
                     stream.set_nodelay(true)?;
                     Box::new(stream) as Box<dyn Stream>
                 }
                 #[cfg(unix)]
-                Kind::Path(path) => Box::new(UnixStream::connect(path).await?),
+                AddressKind::Path(path) => Box::new(UnixStream::connect(path).await?),
                 #[cfg(unix)]
-                Kind::Abstract(name) => Box::new(UnixStream::connect(format!("\0{name}")).await?),
+                AddressKind::Abstract(name) => Box::new(UnixStream::connect(format!("\0{name}")).await?),
                 #[cfg(not(unix))]
-                Kind::Path(_) | Kind::Abstract(_) => {
+                AddressKind::Path(_) | AddressKind::Abstract(_) => {
                     return Err(io::Error::other("only Unix has sockets with a path"));
                 }
             })
@@ -92,7 +92,7 @@ impl Dial for PlainDial {
 
     fn learn_name<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if matches!(Kind::of(address), Kind::Tcp) {
+            if matches!(AddressKind::of(address), AddressKind::Tcp) {
                 names::SYSTEM.learn(address).await;
             }
         })

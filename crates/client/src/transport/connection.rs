@@ -1,5 +1,5 @@
 //! One connection to one server. It sends a request and reads the answer. After a failure, a
-//! [`Fault`] tells the caller whether the request may have been executed.
+//! [`SendFault`] tells the caller whether the request may have been executed.
 //!
 //! A connection remembers its state on the server: the open database, the read level, the prepared
 //! statements. So the pool can lend a connection that already fits a call.
@@ -29,12 +29,12 @@ use super::leader::Leaders;
 use super::leader::frozen::{FROZEN, unless_frozen};
 use super::polling::Polling;
 use super::vote::ClusterId;
-use crate::metrics::{Counters, OpenMark};
-use crate::retry::attempt::Fault;
-use crate::retry::request_id::Sending;
+use crate::metrics::{Counters, OpenConnectionGuard};
+use crate::retry::attempt::SendFault;
+use crate::retry::request_id::OnceAttempt;
 use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
 use crate::wire::{
-    EXTENSION_VERSION, End, Frame, FrameDecoder, Handshake, Request, Response, Text, WireError,
+    EXTENSION_VERSION, RowsEnd, Frame, FrameDecoder, Handshake, Request, Response, Text, WireError,
     code,
 };
 use crate::{Options, Outcome};
@@ -50,13 +50,13 @@ enum Extension {
 
 /// What a server says about itself in its answer to Hello. A dqlite server says nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Identity {
+pub(crate) struct ServerIdentity {
     pub(crate) node: Option<u64>,
     pub(crate) cluster: Option<ClusterId>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Prepared {
+pub(crate) struct PreparedHandle {
     pub(crate) sql: Arc<str>,
     pub(crate) id: u32,
     pub(crate) params: u64,
@@ -88,11 +88,11 @@ pub(crate) struct Connection {
     create: bool,
     database: Option<(String, u32)>,
     extension: Extension,
-    identity: Identity,
+    identity: ServerIdentity,
     has_shown_token: bool,
     level: Option<Freshness>,
     /// Prepared statements, least recently used first.
-    statements: VecDeque<Prepared>,
+    statements: VecDeque<PreparedHandle>,
     last_answer_at: Instant,
     /// Timer for the deadline of the next answer. It is reused, because resetting a timer is cheap
     /// and adding a new timer would wake the runtime.
@@ -100,7 +100,7 @@ pub(crate) struct Connection {
     polling: Polling,
     /// Set if calls use this connection to reach the leader. They stop waiting if it is frozen.
     pub(crate) leaders: Option<Arc<Leaders>>,
-    _open: OpenMark,
+    _open: OpenConnectionGuard,
 }
 
 const STATEMENTS_MAX: usize = 64;
@@ -134,11 +134,11 @@ async fn write_by(
 }
 
 /// Decodes a message. The second value says if more messages of the same answer follow.
-fn decode(frame: &Frame) -> Result<(Response, End), WireError> {
+fn decode(frame: &Frame) -> Result<(Response, RowsEnd), WireError> {
     let response = Response::decode(frame)?;
     let end = match &response {
-        Response::Rows(body) => End::of(body)?,
-        _ => End::Done,
+        Response::Rows(body) => RowsEnd::of(body)?,
+        _ => RowsEnd::Done,
     };
     Ok((response, end))
 }
@@ -186,7 +186,7 @@ impl Connection {
             create: true,
             database: None,
             extension: Extension::Absent,
-            identity: Identity::default(),
+            identity: ServerIdentity::default(),
             has_shown_token: false,
             level: None,
             statements: VecDeque::new(),
@@ -194,7 +194,7 @@ impl Connection {
             timer: Box::pin(sleep_until(deadline)),
             polling: Polling::default(),
             leaders: None,
-            _open: OpenMark::new(counters),
+            _open: OpenConnectionGuard::new(counters),
         }))
     }
 
@@ -206,7 +206,7 @@ impl Connection {
         &self.address
     }
 
-    pub(crate) fn identity(&self) -> Identity {
+    pub(crate) fn identity(&self) -> ServerIdentity {
         self.identity
     }
 
@@ -279,7 +279,7 @@ impl Connection {
         &mut self,
         request: &Request,
         deadline: Instant,
-    ) -> Result<Response, Fault> {
+    ) -> Result<Response, SendFault> {
         self.send(&[request], deadline).await?;
         self.response(deadline).await
     }
@@ -287,20 +287,20 @@ impl Connection {
     /// Like [`Connection::request`], but sends the statement's request id with it, if it has one.
     pub(crate) async fn request_once(
         &mut self,
-        sending: Option<&Sending<'_>>,
+        sending: Option<&OnceAttempt<'_>>,
         request: &Request,
         deadline: Instant,
-    ) -> Result<Response, Fault> {
+    ) -> Result<Response, SendFault> {
         let Some(sending) = sending else { return self.request(request, deadline).await };
         if self.last_answer_at.elapsed() > ID_AFTER_ANSWER_MAX {
             let asked = self.request(&Request::Leader, deadline).await;
-            asked.map_err(|fault| Fault::NotSent(fault.cause().to_owned()))?;
+            asked.map_err(|fault| SendFault::NotSent(fault.cause().to_owned()))?;
         }
-        let (database, age_ms) = (u64::from(self.database_id()), sending.note_sent());
+        let (database, age_ms) = (u64::from(self.database_id()), sending.mark_sent());
         let named = Request::RequestId { database, id: sending.bytes(), age_ms };
         self.send(&[&named, request], deadline).await?;
         if self.response(deadline).await? != Response::Empty {
-            return Err(Fault::Lost("the server broke the protocol: an id refused".to_owned()));
+            return Err(SendFault::Lost("the server broke the protocol: an id refused".to_owned()));
         }
         self.response(deadline).await
     }
@@ -310,7 +310,7 @@ impl Connection {
         &mut self,
         requests: &[Request],
         deadline: Instant,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), SendFault> {
         self.send(&Vec::from_iter(requests), deadline).await?;
         // An Interrupt would stop only the last of them.
         self.interruptible = false;
@@ -318,25 +318,25 @@ impl Connection {
     }
 
     /// Sends requests. Each adds a pending answer, even if this future is dropped halfway.
-    async fn send(&mut self, requests: &[&Request], deadline: Instant) -> Result<(), Fault> {
+    async fn send(&mut self, requests: &[&Request], deadline: Instant) -> Result<(), SendFault> {
         if self.is_busy() && !matches!(requests, [Request::Interrupt { .. }]) {
-            return Err(Fault::NotSent("an earlier answer was not read".to_owned()));
+            return Err(SendFault::NotSent("an earlier answer was not read".to_owned()));
         }
-        callers_runtime().map_err(|error| Fault::NotSent(error.to_string()))?;
+        callers_runtime().map_err(|error| SendFault::NotSent(error.to_string()))?;
         self.pending_answers += requests.len();
         self.interruptible = false;
         for request in requests {
             let encoded = request.encode(&mut self.out);
-            encoded.map_err(|error| Fault::NotSent(error.to_string()))?;
+            encoded.map_err(|error| SendFault::NotSent(error.to_string()))?;
         }
 
         let (leaders, address) = (self.leaders.as_ref(), &self.address);
         // A server executes only whole frames, so nothing runs before the last byte is written.
         let write = self.stream.write_all(&self.out);
-        write_by(leaders, address, deadline, write).await.map_err(Fault::NotSent)?;
+        write_by(leaders, address, deadline, write).await.map_err(SendFault::NotSent)?;
         self.out.clear();
         // A wrapping stream such as TLS may still hold bytes.
-        write_by(leaders, address, deadline, self.stream.flush()).await.map_err(Fault::Lost)?;
+        write_by(leaders, address, deadline, self.stream.flush()).await.map_err(SendFault::Lost)?;
 
         // Only requests that run statements count as interruptible. `interrupt` discards answers
         // until it reads Empty, the answer to Interrupt. Other requests may be answered with Empty
@@ -379,12 +379,12 @@ impl Connection {
     }
 
     /// Reads the next message of the pending answers. Dropping this future loses no message.
-    pub(crate) async fn response(&mut self, deadline: Instant) -> Result<Response, Fault> {
+    pub(crate) async fn response(&mut self, deadline: Instant) -> Result<Response, SendFault> {
         if !self.is_busy() {
-            return Err(Fault::Lost("the server broke the protocol: no more rows".to_owned()));
+            return Err(SendFault::Lost("the server broke the protocol: no more rows".to_owned()));
         }
         let decoded = match self.frame(deadline).await {
-            Ok(frame) => decode(&frame).map_err(|error| Fault::Lost(error.to_string())),
+            Ok(frame) => decode(&frame).map_err(|error| SendFault::Lost(error.to_string())),
             Err(fault) => Err(fault),
         };
         self.last_answer_at = Instant::now();
@@ -392,26 +392,26 @@ impl Connection {
         // Interrupt. After a timeout the statement can still be interrupted.
         self.interruptible &= decoded.is_ok() || self.answer_overdue;
         let (response, end) = decoded?;
-        if end == End::Done {
+        if end == RowsEnd::Done {
             self.pending_answers -= 1;
         }
         Ok(response)
     }
 
-    async fn frame(&mut self, deadline: Instant) -> Result<Frame, Fault> {
-        let runtime = callers_runtime().map_err(|error| Fault::Lost(error.to_string()))?;
+    async fn frame(&mut self, deadline: Instant) -> Result<Frame, SendFault> {
+        let runtime = callers_runtime().map_err(|error| SendFault::Lost(error.to_string()))?;
         loop {
             match self.decoder.next_frame() {
                 Ok(Some(frame)) => return Ok(frame),
                 Ok(None) => {}
-                Err(error) => return Err(Fault::Lost(error.to_string())),
+                Err(error) => return Err(SendFault::Lost(error.to_string())),
             }
             if self.in_transaction && self.polling.poll(&*self.stream, &mut self.decoder) {
                 continue;
             }
 
             let (leaders, since) = (self.leaders.as_ref(), Instant::now());
-            let due = leaders.map_or(deadline, |it| deadline.min(since + it.silence_max()));
+            let due = leaders.map_or(deadline, |it| deadline.min(since + it.check_after()));
             let mut reading = pin!(self.stream.read_buf(self.decoder.space()));
             let mut read = if self.runtime == Some(runtime) {
                 self.timer.as_mut().reset(due);
@@ -428,22 +428,22 @@ impl Connection {
             if read.is_none() && due < deadline {
                 let reading = timeout_at(deadline, reading);
                 let late = Box::pin(unless_frozen(leaders, &self.address, since, reading)).await;
-                read = late.ok_or_else(|| Fault::Lost(FROZEN.to_owned()))?.ok();
+                read = late.ok_or_else(|| SendFault::Lost(FROZEN.to_owned()))?.ok();
             }
             match read {
-                Some(Ok(0)) => return Err(Fault::Lost("the server closed the connection".into())),
+                Some(Ok(0)) => return Err(SendFault::Lost("the server closed the connection".into())),
                 Some(Ok(_)) => {}
-                Some(Err(error)) => return Err(Fault::Lost(error.to_string())),
+                Some(Err(error)) => return Err(SendFault::Lost(error.to_string())),
                 None => {
                     self.answer_overdue = true;
-                    return Err(Fault::Lost("no answer in time".into()));
+                    return Err(SendFault::Lost("no answer in time".into()));
                 }
             }
         }
     }
 
     /// Asks the server to stop the running statement, and reads all pending answers.
-    pub(crate) async fn interrupt(&mut self, deadline: Instant) -> Result<(), Fault> {
+    pub(crate) async fn interrupt(&mut self, deadline: Instant) -> Result<(), SendFault> {
         let before_statement = self.pending_answers.saturating_sub(1);
         let database = u64::from(self.database_id());
         self.send(&[&Request::Interrupt { database }], deadline).await?;
@@ -464,12 +464,12 @@ impl Connection {
         &mut self,
         create: bool,
         deadline: Instant,
-    ) -> Result<Option<Response>, Fault> {
+    ) -> Result<Option<Response>, SendFault> {
         self.create = create;
         match self.request(&self.hello(), deadline).await? {
             Response::HelloOk { version, node, cluster } => {
                 self.extension = Extension::Present(version);
-                self.identity = Identity { node: Some(node), cluster };
+                self.identity = ServerIdentity { node: Some(node), cluster };
             }
             Response::Failure { code: code::PARSE, .. } => {}
             other => return Ok(Some(other)),
@@ -483,7 +483,7 @@ impl Connection {
         &mut self,
         options: &Options,
         deadline: Instant,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), SendFault> {
         let Some(token) = options.token.as_ref().filter(|_| !self.has_shown_token) else {
             return Ok(());
         };
@@ -499,7 +499,7 @@ impl Connection {
         if self.request(&Request::Auth { token: token.into() }, deadline).await? != Response::Empty
         {
             let why = "the server knows no tokens: it runs an earlier version";
-            return Err(Fault::NotSent(why.to_owned()));
+            return Err(SendFault::NotSent(why.to_owned()));
         }
         self.has_shown_token = true;
         Ok(())
@@ -513,7 +513,7 @@ impl Connection {
         level: Option<Freshness>,
         create: bool,
         deadline: Instant,
-    ) -> Result<Option<Response>, Fault> {
+    ) -> Result<Option<Response>, SendFault> {
         if self.database.is_none()
             && self.create != create
             && let Some(refusal) = self.greet(create, deadline).await?
@@ -549,7 +549,7 @@ impl Connection {
         &mut self,
         sql: &Arc<str>,
         deadline: Instant,
-    ) -> Result<Result<Prepared, Response>, Fault> {
+    ) -> Result<Result<PreparedHandle, Response>, SendFault> {
         let known = self.statements.iter().position(|prepared| prepared.sql == *sql);
         if let Some(prepared) = known.and_then(|at| self.statements.remove(at)) {
             self.statements.push_back(prepared.clone());
@@ -569,7 +569,7 @@ impl Connection {
             Request::Prepare { database: u64::from(database), sql: (&**sql).into(), tail: false };
         match self.request(&request, deadline).await? {
             Response::Stmt { statement, params, .. } => {
-                let prepared = Prepared { sql: sql.clone(), id: statement, params };
+                let prepared = PreparedHandle { sql: sql.clone(), id: statement, params };
                 self.statements.push_back(prepared.clone());
                 Ok(Ok(prepared))
             }

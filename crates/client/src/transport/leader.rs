@@ -34,9 +34,9 @@ use tracing::Instrument as _;
 use super::background::Background;
 use super::connection::Connection;
 use super::members::Members;
-use super::vote::{ClusterId, Verdict, Vote};
+use super::vote::{ClusterId, VoteVerdict, Vote};
 use crate::metrics::Counters;
-use crate::retry::attempt::Fault;
+use crate::retry::attempt::SendFault;
 use crate::wire::{Request, Response};
 use crate::{DriverError, Options, Outcome, Server, ServerStore};
 use frozen::Checks;
@@ -50,17 +50,17 @@ const REPEATS_MAX: usize = 16;
 type Search = Shared<BoxFuture<'static, Option<Arc<str>>>>;
 
 /// A leader's address, and a connection to it.
-type Found = (Arc<str>, Box<Connection>);
+type FoundLeader = (Arc<str>, Box<Connection>);
 
 /// Source of the addresses that define a client's cluster.
-pub(crate) enum Given {
+pub(crate) enum AddressSource {
     Fixed(Vec<Server>),
     Stored(Arc<dyn ServerStore>),
 }
 
 pub(crate) struct Leaders {
     options: Arc<Options>,
-    given: Given,
+    given: AddressSource,
     /// Result of the last vote. `None` until a node has answered.
     cluster: watch::Sender<Option<Option<ClusterId>>>,
     counters: Arc<Counters>,
@@ -119,9 +119,9 @@ impl Backoff {
 }
 
 /// Guard that clears `Leaders::refreshing` on drop, even if the refresh task is dropped unfinished.
-struct Refreshing(Arc<Leaders>);
+struct RefreshGuard(Arc<Leaders>);
 
-impl Drop for Refreshing {
+impl Drop for RefreshGuard {
     fn drop(&mut self) {
         self.0.refreshing.store(false, Ordering::Release);
     }
@@ -154,11 +154,11 @@ type NonLeaders = Vec<(Arc<str>, Box<Connection>)>;
 /// An address to ask, and whether to follow a redirect. If the flag is true and this server names
 /// another node as the leader, that node is asked in the same round. A server that is asked again
 /// has its connection already.
-type Question = (Arc<str>, bool, Option<Box<Connection>>);
+type ProbeRequest = (Arc<str>, bool, Option<Box<Connection>>);
 
 impl Leaders {
     pub(crate) fn new(
-        given: Given,
+        given: AddressSource,
         options: Arc<Options>,
         counters: Arc<Counters>,
         background: Arc<Background>,
@@ -176,7 +176,7 @@ impl Leaders {
                 let mut state = self.state.lock();
                 if let Some(current) = state.current.clone() {
                     drop(state);
-                    self.refresh_in_time(&current);
+                    self.refresh_if_due(&current);
                     return Ok(current);
                 }
                 if self.closed.load(Ordering::Acquire) {
@@ -216,7 +216,7 @@ impl Leaders {
         if state.current.as_ref() == Some(address) {
             state.current = None;
         }
-        state.members.note(address, outcome);
+        state.members.record_outcome(address, outcome);
     }
 
     pub(crate) fn close(&self) {
@@ -245,7 +245,7 @@ impl Leaders {
         let current = state.current.clone();
         drop(state);
         if let Some(current) = &current {
-            self.refresh_in_time(current);
+            self.refresh_if_due(current);
         }
         (current.as_deref() != Some(&*picked)).then(|| picked.into())
     }
@@ -269,7 +269,7 @@ impl Leaders {
                 state.search = None;
                 state.refreshed = address.is_some().then(Instant::now);
                 if let Some(leader) = &address {
-                    state.members.note_leader(leader);
+                    state.members.record_leader(leader);
                 }
             }
             match found {
@@ -286,14 +286,14 @@ impl Leaders {
     }
 
     /// Searches among all addresses except `without`. Ends at once if they disagree on the cluster.
-    async fn search(&self, without: Option<&Arc<str>>, deadline: Instant) -> Option<Found> {
+    async fn search(&self, without: Option<&Arc<str>>, deadline: Instant) -> Option<FoundLeader> {
         let mut backoff = Backoff::in_search(&self.options);
         while !self.closed.load(Ordering::Acquire) {
             let mut non_leaders = Vec::new();
             self.load(deadline).await;
             let (given, [known, first]) = {
                 let mut state = self.state.lock();
-                state.members.note_tie(None);
+                state.members.set_tie(None);
                 (state.members.given(), state.members.candidates())
             };
             let mut found = self.ask(&known, &given, without, deadline, &mut non_leaders).await;
@@ -306,7 +306,7 @@ impl Leaders {
                 Ok(None) => self.ask_why(non_leaders, deadline).await,
                 Ok(found) => return found,
                 Err(tie) => {
-                    self.state.lock().members.note_tie(Some(tie));
+                    self.state.lock().members.set_tie(Some(tie));
                     return None;
                 }
             }
@@ -319,8 +319,8 @@ impl Leaders {
 
     async fn load(&self, deadline: Instant) {
         let store = match &self.given {
-            Given::Fixed(servers) => return self.state.lock().members.load(servers.clone()),
-            Given::Stored(store) => store,
+            AddressSource::Fixed(servers) => return self.state.lock().members.load(servers.clone()),
+            AddressSource::Stored(store) => store,
         };
         match timeout_at(deadline, store.get()).await {
             Ok(Ok(servers)) => self.state.lock().members.load(servers),
@@ -338,12 +338,12 @@ impl Leaders {
         without: Option<&Arc<str>>,
         deadline: Instant,
         non_leaders: &mut NonLeaders,
-    ) -> Result<Option<Found>, String> {
+    ) -> Result<Option<FoundLeader>, String> {
         let mut asked: HashSet<String> = without.iter().map(|it| it.to_string()).collect();
         let mut voters: HashSet<&str> =
             voters.iter().filter(|it| !asked.contains(*it)).map(String::as_str).collect();
         let addresses = addresses.iter().filter(|address| asked.insert(address.to_string()));
-        let mut queue: VecDeque<Question> =
+        let mut queue: VecDeque<ProbeRequest> =
             addresses.map(|to| (to[..].into(), true, None)).collect();
         let mut vote = Vote::new(voters.len(), self.cluster());
         let (mut probes, mut unjudged, mut repeats) = (FuturesUnordered::new(), Vec::new(), 0);
@@ -361,7 +361,7 @@ impl Leaders {
             let repeat_at = Instant::now() + self.options.probe_timeout / 8;
             let repeat_at = (repeats < REPEATS_MAX).then_some(repeat_at);
             let due = match vote.verdict() {
-                Verdict::Open(until) => until.into_iter().chain(repeat_at).min(),
+                VoteVerdict::Open(until) => until.into_iter().chain(repeat_at).min(),
                 // The wait has ended since the answers were judged.
                 _ if !unjudged.is_empty() => Some(Instant::now()),
                 _ => repeat_at,
@@ -391,8 +391,8 @@ impl Leaders {
             }
 
             let is_open = match vote.verdict() {
-                Verdict::Tied(why) => return Err(why),
-                Verdict::Chosen(cluster) if vote.has_heard() => {
+                VoteVerdict::Tied(why) => return Err(why),
+                VoteVerdict::Chosen(cluster) if vote.has_heard() => {
                     self.cluster.send_replace(Some(cluster));
                     false
                 }
@@ -402,7 +402,7 @@ impl Leaders {
             // An answer that names a cluster waits until the vote has chosen ours.
             let is_due = |(.., probe): &mut (_, _, Probe)| !is_open || probe.cluster().is_none();
             for (address, follow, probe) in unjudged.extract_if(.., is_due) {
-                let (outcome, connection) = match self.believe(&address, probe) {
+                let (outcome, connection) = match self.reject_other_cluster(&address, probe) {
                     Probe::Leads(connection) => {
                         let cluster = connection.identity().cluster.or(self.cluster());
                         self.cluster.send_replace(Some(cluster));
@@ -420,7 +420,7 @@ impl Leaders {
                     Probe::KnowsNone(connection) => (Outcome::KnowsNoLeader, Some(connection)),
                     Probe::Fails(outcome) => (outcome, None),
                 };
-                self.state.lock().members.note(&address, outcome);
+                self.state.lock().members.record_outcome(&address, outcome);
                 if let Some(connection) = connection
                     && non_leaders.len() < PROBES_MAX
                 {
@@ -431,10 +431,10 @@ impl Leaders {
     }
 
     /// Turns the answer of a node of another cluster into a failure.
-    fn believe(&self, address: &str, probe: Probe) -> Probe {
+    fn reject_other_cluster(&self, address: &str, probe: Probe) -> Probe {
         match probe.connection().map(Connection::identity) {
-            Some(identity) if !self.is_ours(identity) => return Probe::Fails(identity::stranger()),
-            Some(identity) => self.state.lock().members.note_node(address, identity.node),
+            Some(identity) if !self.is_ours(identity) => return Probe::Fails(identity::other_cluster()),
+            Some(identity) => self.state.lock().members.record_node(address, identity.node),
             None => {}
         }
         probe
@@ -446,7 +446,7 @@ impl Leaders {
         connection: &mut Connection,
         request: &Request,
         deadline: Instant,
-    ) -> Result<Response, Fault> {
+    ) -> Result<Response, SendFault> {
         connection.show_token(&self.options, deadline).await?;
         connection.request(request, deadline).await
     }
@@ -459,7 +459,7 @@ impl Leaders {
             if let Ok(Response::StatusOk(status)) =
                 self.request(&mut connection, &Request::Status, answered).await
             {
-                self.state.lock().members.note_status(&address, status);
+                self.state.lock().members.record_status(&address, status);
             }
         };
         futures_util::future::join_all(non_leaders.into_iter().map(ask)).await;
@@ -526,7 +526,7 @@ impl Leaders {
         }
         match self.request(&mut connection, &Request::Status, answered).await {
             Ok(Response::StatusOk(status)) if !status.why.as_bytes().is_empty() => {
-                self.state.lock().members.note_status(address, status);
+                self.state.lock().members.record_status(address, status);
                 Probe::KnowsNone(connection)
             }
             Ok(_) => Probe::Leads(connection),
@@ -535,7 +535,7 @@ impl Leaders {
     }
 
     /// Starts a refresh of the members if the last refresh is at least `refresh_every` old.
-    fn refresh_in_time(self: &Arc<Self>, leader: &Arc<str>) {
+    fn refresh_if_due(self: &Arc<Self>, leader: &Arc<str>) {
         {
             let mut state = self.state.lock();
             let due = |at: Instant| at.elapsed() >= self.options.refresh_every;
@@ -559,7 +559,7 @@ impl Leaders {
         if self.refreshing.swap(true, Ordering::AcqRel) {
             return;
         }
-        let (alone, background) = (Refreshing(self.clone()), self.background.clone());
+        let (alone, background) = (RefreshGuard(self.clone()), self.background.clone());
         background.spawn(async move {
             let _alone = alone;
             let answered = Instant::now() + self.options.probe_timeout;
@@ -570,19 +570,19 @@ impl Leaders {
             if let Ok(Response::Nodes { nodes }) = answer {
                 self.counters.refreshes.add();
                 let changed = self.state.lock().members.confirm(&nodes);
-                if let (Some(servers), Given::Stored(store)) = (changed, &self.given)
-                    && self.lead_to(&servers, leader, &address).await
+                if let (Some(servers), AddressSource::Stored(store)) = (changed, &self.given)
+                    && self.reaches_leader(&servers, leader, &address).await
                 {
-                    self.keep(&**store, servers).await;
+                    self.save_members(&**store, servers).await;
                 }
             }
         });
     }
 
-    async fn keep(&self, store: &dyn ServerStore, servers: Vec<Server>) {
+    async fn save_members(&self, store: &dyn ServerStore, servers: Vec<Server>) {
         let deadline = Instant::now() + self.options.call_timeout;
         match timeout_at(deadline, store.set(servers.clone())).await {
-            Ok(Ok(())) => self.state.lock().members.note_stored(servers),
+            Ok(Ok(())) => self.state.lock().members.set_stored(servers),
             Ok(Err(error)) => tracing::warn!(%error, "the list of servers cannot be written"),
             Err(_) => tracing::warn!("the list of servers was not written in time"),
         }

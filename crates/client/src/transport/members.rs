@@ -96,7 +96,7 @@ impl Members {
         (self.stored != servers).then_some(servers)
     }
 
-    pub(super) fn note_stored(&mut self, servers: Vec<Server>) {
+    pub(super) fn set_stored(&mut self, servers: Vec<Server>) {
         self.stored = servers;
     }
 
@@ -118,7 +118,7 @@ impl Members {
     }
 
     /// Records which node of the client's cluster has answered at `address`.
-    pub(super) fn note_node(&mut self, address: &str, node: Option<u64>) {
+    pub(super) fn record_node(&mut self, address: &str, node: Option<u64>) {
         if self.nodes.len() >= 2 * SERVERS_MAX {
             self.nodes.clear();
         }
@@ -131,7 +131,7 @@ impl Members {
     }
 
     /// Records why a round of the search could choose no cluster, or that it could.
-    pub(super) fn note_tie(&mut self, tie: Option<String>) {
+    pub(super) fn set_tie(&mut self, tie: Option<String>) {
         self.tie = tie;
     }
 
@@ -139,7 +139,7 @@ impl Members {
         self.tie.is_some()
     }
 
-    pub(crate) fn note(&mut self, address: &str, outcome: Outcome) {
+    pub(crate) fn record_outcome(&mut self, address: &str, outcome: Outcome) {
         if let Some(attempt) = self.attempts.iter_mut().find(|a| a.address == address) {
             attempt.outcome = outcome;
         } else if self.attempts.len() < 2 * SERVERS_MAX {
@@ -160,7 +160,7 @@ impl Members {
 
     /// Records the report of a node that knows no leader. The next round of the search for the
     /// leader also asks the members that the report lists.
-    pub(super) fn note_status(&mut self, address: &str, status: Status) {
+    pub(super) fn record_status(&mut self, address: &str, status: Status) {
         for member in &status.members {
             let of = member.address.to_string();
             if check(&of).is_ok() {
@@ -174,7 +174,7 @@ impl Members {
     }
 
     /// Records that `address` leads. Clears all status reports, and the last failure of `address`.
-    pub(super) fn note_leader(&mut self, address: &str) {
+    pub(super) fn record_leader(&mut self, address: &str) {
         self.status_reports.clear();
         self.attempts.retain(|attempt| attempt.address != address);
     }
@@ -192,14 +192,14 @@ impl Members {
         }
 
         let asked = |(id, address): (u64, String)| {
-            let answers = |it: &Attempt| it.outcome.voice() == Reachability::Answers;
+            let answers = |it: &Attempt| it.outcome.reachability() == Reachability::Answers;
             let is_its = |it: &Attempt| self.node_at(&it.address) == Some(id);
             let state = match self.outcome_of(&address) {
                 _ if self.attempts.iter().any(|it| is_its(it) && answers(it)) => {
                     Reachability::Answers
                 }
-                Some(outcome) => outcome.voice(),
-                None => Reachability::Silent("was not asked".to_owned()),
+                Some(outcome) => outcome.reachability(),
+                None => Reachability::Unreachable("was not asked".to_owned()),
             };
             (address, state)
         };
@@ -231,7 +231,7 @@ impl Members {
 
     /// Explains that a node names a leader, but no voter answers at its listed address.
     fn why_out_of_reach(&self, voters: &[(u64, String)]) -> Option<String> {
-        let is_unreachable = |it: &&Outcome| it.voice() != Reachability::Answers;
+        let is_unreachable = |it: &&Outcome| it.reachability() != Reachability::Answers;
         let failure = |address: &str| self.outcome_of(address).filter(is_unreachable);
         if voters.is_empty() || !voters.iter().all(|(_, address)| failure(address).is_some()) {
             return None;

@@ -19,12 +19,12 @@ const PATIENCE: Duration = Duration::from_millis(250);
 const NAMES_MAX: usize = 1024;
 
 /// All clients of a process share the answers, as they share the name server.
-pub(super) static SYSTEM: Names = Names::new(|address| Ok(address.to_socket_addrs()?.collect()));
+pub(super) static SYSTEM: NameCache = NameCache::new(|address| Ok(address.to_socket_addrs()?.collect()));
 
 type Resolver = fn(&str) -> io::Result<Vec<SocketAddr>>;
-type Answer = Result<Vec<SocketAddr>, Arc<io::Error>>;
+type LookupResult = Result<Vec<SocketAddr>, Arc<io::Error>>;
 
-pub(super) struct Names {
+pub(super) struct NameCache {
     resolver: Resolver,
     lookups: Mutex<BTreeMap<String, Lookup>>,
 }
@@ -34,9 +34,9 @@ pub(super) struct Names {
 struct Lookup {
     began: Instant,
     /// `None` while the lookup runs.
-    answer: watch::Receiver<Option<Answer>>,
+    answer: watch::Receiver<Option<LookupResult>>,
     /// What the lookups before this one have found.
-    earlier: Option<Answer>,
+    earlier: Option<LookupResult>,
 }
 
 impl Lookup {
@@ -45,23 +45,23 @@ impl Lookup {
     }
 
     /// A failure does not replace addresses: the name server may be down, and the member up.
-    fn best_answer(&self) -> Option<Answer> {
+    fn best_answer(&self) -> Option<LookupResult> {
         match self.answer.borrow().clone() {
             Some(Err(_)) if matches!(self.earlier, Some(Ok(_))) => self.earlier.clone(),
             answer => answer.or_else(|| self.earlier.clone()),
         }
     }
 
-    async fn wait(&self) -> Option<Answer> {
+    async fn wait(&self) -> Option<LookupResult> {
         let mut receiver = self.answer.clone();
         let answer = receiver.wait_for(Option::is_some).await.ok()?;
         answer.clone()
     }
 }
 
-impl Names {
-    const fn new(resolver: Resolver) -> Names {
-        Names { resolver, lookups: Mutex::new(BTreeMap::new()) }
+impl NameCache {
+    const fn new(resolver: Resolver) -> NameCache {
+        NameCache { resolver, lookups: Mutex::new(BTreeMap::new()) }
     }
 
     /// Resolves `host:port`. The caller limits the time.
@@ -81,7 +81,7 @@ impl Names {
         answer.map_err(|error| io::Error::new(error.kind(), error))
     }
 
-    /// Waits for the first lookup of `address`. After that, [`Names::resolve`] is always quick.
+    /// Waits for the first lookup of `address`. After that, [`NameCache::resolve`] is always quick.
     pub(super) async fn learn(&self, address: &str) {
         let known = self.lookups.lock().get(address).and_then(Lookup::best_answer);
         if known.is_none() {
@@ -135,7 +135,7 @@ mod tests {
         let (server, answers) = mpsc::channel();
         *ANSWERS.lock() = Some(answers);
         let names =
-            Names::new(|_| ANSWERS.lock().as_ref().unwrap().recv().map_err(io::Error::other)?);
+            NameCache::new(|_| ANSWERS.lock().as_ref().unwrap().recv().map_err(io::Error::other)?);
         let at = |host: u8| vec![SocketAddr::from(([127, 0, 0, host], 1))];
 
         assert!(names.resolve("a:1").now_or_never().is_none());

@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout_at};
 use super::background::{Background, callers_runtime};
 use super::connection::Connection;
 use crate::metrics::Counters;
-use crate::retry::attempt::Fault;
+use crate::retry::attempt::SendFault;
 use crate::{DriverError, Options};
 use quire_base::Freshness;
 
@@ -44,11 +44,11 @@ pub(crate) struct Pool {
     closed: AtomicBool,
     counters: Arc<Counters>,
     background: Arc<Background>,
-    pub(crate) settings: crate::settings::Settings,
+    pub(crate) settings: crate::settings::PoolPragmas,
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct ConnectionSpec<'a> {
     pub(crate) address: &'a Arc<str>,
     pub(crate) database: Option<&'a str>,
     pub(crate) level: Option<Freshness>,
@@ -57,7 +57,7 @@ pub(crate) struct Wanted<'a> {
 }
 
 /// A permit for one connection, with an idle connection if one fits.
-pub(crate) struct Slot {
+pub(crate) struct PoolSlot {
     pool: Arc<Pool>,
     permit: OwnedSemaphorePermit,
     idle: Option<Box<Connection>>,
@@ -100,15 +100,15 @@ impl Pool {
     /// Waits for a slot and takes the idle connection that fits best.
     pub(crate) async fn slot(
         self: &Arc<Self>,
-        wanted: Wanted<'_>,
+        wanted: ConnectionSpec<'_>,
         deadline: Instant,
-    ) -> Result<Slot, DriverError> {
+    ) -> Result<PoolSlot, DriverError> {
         let permit = self.permit(deadline).await?;
         if self.is_closed() {
             return Err(DriverError::Closed);
         }
         let idle = self.take(wanted);
-        Ok(Slot { pool: self.clone(), permit, idle })
+        Ok(PoolSlot { pool: self.clone(), permit, idle })
     }
 
     async fn permit(&self, deadline: Instant) -> Result<OwnedSemaphorePermit, DriverError> {
@@ -130,8 +130,8 @@ impl Pool {
         permit.map_err(busy)?.map_err(|_| DriverError::Closed)
     }
 
-    fn take(&self, wanted: Wanted<'_>) -> Option<Box<Connection>> {
-        let Wanted { address, database, level, follower } = wanted;
+    fn take(&self, wanted: ConnectionSpec<'_>) -> Option<Box<Connection>> {
+        let ConnectionSpec { address, database, level, follower } = wanted;
         let runtime = callers_runtime().ok();
         let mut idle = self.idle.lock();
         loop {
@@ -202,30 +202,30 @@ impl Pool {
     }
 }
 
-impl Slot {
+impl PoolSlot {
     pub(crate) fn take_idle(&mut self) -> Option<Box<Connection>> {
         self.idle.take()
     }
 
     /// Puts a connection into this slot and lends it.
-    pub(crate) fn lend(self, connection: Box<Connection>) -> Lent {
-        Lent { connection: Some(connection), pool: self.pool, permit: Some(self.permit) }
+    pub(crate) fn lend(self, connection: Box<Connection>) -> LentConnection {
+        LentConnection { connection: Some(connection), pool: self.pool, permit: Some(self.permit) }
     }
 }
 
 /// A lent connection. Dropping it returns the connection to the pool, if it is reusable.
-pub(crate) struct Lent {
-    /// `None` only after [`Lent::discard`] or [`Lent::give_up`].
+pub(crate) struct LentConnection {
+    /// `None` only after [`LentConnection::discard`] or [`LentConnection::give_up`].
     connection: Option<Box<Connection>>,
     pool: Arc<Pool>,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Lent {
-    pub(crate) fn get(&mut self) -> Result<&mut Connection, Fault> {
+impl LentConnection {
+    pub(crate) fn get(&mut self) -> Result<&mut Connection, SendFault> {
         self.connection
             .as_deref_mut()
-            .ok_or_else(|| Fault::NotSent("the connection is closed".into()))
+            .ok_or_else(|| SendFault::NotSent("the connection is closed".into()))
     }
 
     pub(crate) fn discard(&mut self) {
@@ -240,7 +240,7 @@ impl Lent {
     }
 }
 
-impl Drop for Lent {
+impl Drop for LentConnection {
     fn drop(&mut self) {
         // The permit is released only after the connection is back in the pool or closed. Otherwise
         // another caller could open a connection above the limit.

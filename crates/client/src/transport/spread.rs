@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::retry::attempt::{AttemptError, Effect};
-use crate::retry::call::{Call, CallAnswer, Inner, Target};
+use crate::retry::attempt::{AttemptError, CallEffect};
+use crate::retry::call::{Call, CallAnswer, Inner, CallTarget};
 use crate::retry::op::Op;
 use crate::wire::code;
 use crate::{DriverError, ReadFrom, last_writes};
@@ -36,13 +36,13 @@ impl Inner {
         op: &Op,
         collect: Option<usize>,
     ) -> Result<Option<CallAnswer>, DriverError> {
-        let Target::Leader(leaders) = &self.target else { return Ok(None) };
+        let CallTarget::Leader(leaders) = &self.target else { return Ok(None) };
         let spares = match call.level.unwrap_or_default().level {
             ReadLevel::Local => true,
             ReadLevel::Linearizable => false,
             ReadLevel::Lease => return Ok(None),
         };
-        let reads = call.effect == Effect::Read && call.database.is_some();
+        let reads = call.effect == CallEffect::Read && call.database.is_some();
         if call.from == ReadFrom::Leader || !reads || call.opens_transaction {
             return Ok(None);
         }

@@ -38,7 +38,7 @@ pub struct Vote {
 
 /// State of a [`Vote`].
 #[derive(Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum VoteVerdict {
     /// Wait for the next answer, at most until this time.
     Open(Option<Instant>),
     /// `None` if no node has ever reported a cluster.
@@ -74,18 +74,18 @@ impl Vote {
     }
 
     /// Returns the state at this moment.
-    pub fn verdict(&self) -> Verdict {
+    pub fn verdict(&self) -> VoteVerdict {
         let votes = |rank: usize| self.clusters.get(rank).map_or(0, |(_, it)| it.len());
         let (lead, is_tied) = (votes(0) - votes(1), votes(1) > 0 && votes(0) == votes(1));
         let best = self.clusters.first().map(|(id, _)| *id).or(self.last);
         let wait =
             if lead == self.outstanding || best == self.last { SHORT_WAIT } else { LONG_WAIT };
         match self.heard.map(|heard| heard + wait) {
-            _ if is_tied && self.outstanding == 0 => Verdict::Tied(self.describe()),
-            _ if is_tied => Verdict::Open(None),
-            _ if self.outstanding == 0 || lead > self.outstanding => Verdict::Chosen(best),
-            Some(until) if until <= Instant::now() => Verdict::Chosen(best),
-            until => Verdict::Open(until),
+            _ if is_tied && self.outstanding == 0 => VoteVerdict::Tied(self.describe()),
+            _ if is_tied => VoteVerdict::Open(None),
+            _ if self.outstanding == 0 || lead > self.outstanding => VoteVerdict::Chosen(best),
+            Some(until) if until <= Instant::now() => VoteVerdict::Chosen(best),
+            until => VoteVerdict::Open(until),
         }
     }
 

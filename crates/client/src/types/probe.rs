@@ -10,28 +10,28 @@ use serde::de::{self, Deserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
 /// True when `V` is the visitor that `deserialize` uses.
-pub(super) fn is_visitor_of<V, T>(deserialize: fn(Probe) -> Result<T, Found>) -> bool {
-    matches!(deserialize(Probe), Err(Found(Some(visitor))) if visitor == typeid::of::<V>())
+pub(super) fn is_visitor_of<V, T>(deserialize: fn(VisitorProbe) -> Result<T, VisitorId>) -> bool {
+    matches!(deserialize(VisitorProbe), Err(VisitorId(Some(visitor))) if visitor == typeid::of::<V>())
 }
 
 /// A deserializer that only finds out which visitor it is given.
-pub(super) struct Probe;
+pub(super) struct VisitorProbe;
 
 #[derive(Debug, thiserror::Error)]
 #[error("a probe has no value")]
-pub(super) struct Found(Option<TypeId>);
+pub(super) struct VisitorId(Option<TypeId>);
 
-impl de::Error for Found {
-    fn custom<T: std::fmt::Display>(_: T) -> Found {
-        Found(None)
+impl de::Error for VisitorId {
+    fn custom<T: std::fmt::Display>(_: T) -> VisitorId {
+        VisitorId(None)
     }
 }
 
-impl<'de> Deserializer<'de> for Probe {
-    type Error = Found;
+impl<'de> Deserializer<'de> for VisitorProbe {
+    type Error = VisitorId;
 
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Found> {
-        Err(Found(Some(typeid::of::<V>())))
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, VisitorId> {
+        Err(VisitorId(Some(typeid::of::<V>())))
     }
 
     forward_to_deserialize_any! {

@@ -12,11 +12,11 @@ use tokio::time::Instant;
 use super::typed::Row;
 use crate::error::DriverError;
 use crate::retry::attempt::{
-    AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected,
+    AttemptError, CallEffect, SendFault, classify_failure, classify_fault, unexpected,
 };
 use crate::transport::connection::Connection;
-use crate::transport::pool::Lent;
-use crate::wire::{End, Response, RowsDecoder, Step, Text};
+use crate::transport::pool::LentConnection;
+use crate::wire::{RowsEnd, Response, RowsDecoder, RowStep, Text};
 
 /// A whole result.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -48,7 +48,7 @@ impl ExecResult {
 }
 
 /// Decodes messages with rows.
-pub(crate) struct Collector {
+pub(crate) struct RowCollector {
     columns: Arc<[String]>,
     rows: Vec<Row>,
     /// Number of rows decoded so far, including rows that were already taken out of `rows`.
@@ -57,9 +57,9 @@ pub(crate) struct Collector {
     bytes_max: usize,
 }
 
-impl Collector {
-    pub(crate) fn new(bytes_max: usize) -> Collector {
-        Collector { columns: Arc::default(), rows: Vec::new(), count: 0, bytes: 0, bytes_max }
+impl RowCollector {
+    pub(crate) fn new(bytes_max: usize) -> RowCollector {
+        RowCollector { columns: Arc::default(), rows: Vec::new(), count: 0, bytes: 0, bytes_max }
     }
 
     /// Adds a message. Returns true if it was the last one.
@@ -77,12 +77,12 @@ impl Collector {
         let mut row = Vec::new();
         loop {
             match decoder.next_row(&mut row).map_err(broken)? {
-                Step::Row => {
+                RowStep::Row => {
                     self.count += 1;
                     let values = row.iter().map(|value| value.to_value()).collect();
                     self.rows.push(Row::new(self.columns.clone(), values, self.count));
                 }
-                Step::End(end) => return Ok(end == End::Done),
+                RowStep::End(end) => return Ok(end == RowsEnd::Done),
             }
         }
     }
@@ -92,38 +92,38 @@ impl Collector {
     }
 }
 
-pub(crate) enum Source<'a> {
-    Own(Lent),
-    Pinned(&'a mut Lent),
+pub(crate) enum RowOrigin<'a> {
+    Owned(LentConnection),
+    Pinned(&'a mut LentConnection),
     /// No connection, because the result is complete.
     Nowhere,
 }
 
-impl Source<'_> {
-    fn get(&mut self) -> Result<&mut Connection, Fault> {
+impl RowOrigin<'_> {
+    fn get(&mut self) -> Result<&mut Connection, SendFault> {
         match self {
-            Source::Own(lent) => lent.get(),
-            Source::Pinned(lent) => lent.get(),
-            Source::Nowhere => Err(Fault::NotSent("no connection".to_owned())),
+            RowOrigin::Owned(lent) => lent.get(),
+            RowOrigin::Pinned(lent) => lent.get(),
+            RowOrigin::Nowhere => Err(SendFault::NotSent("no connection".to_owned())),
         }
     }
 
     fn discard(&mut self) {
         match self {
-            Source::Own(lent) => lent.discard(),
-            Source::Pinned(lent) => lent.discard(),
-            Source::Nowhere => {}
+            RowOrigin::Owned(lent) => lent.discard(),
+            RowOrigin::Pinned(lent) => lent.discard(),
+            RowOrigin::Nowhere => {}
         }
     }
 }
 
 /// A result that is read as it arrives.
 pub struct RowStream<'a> {
-    source: Source<'a>,
-    effect: Effect,
+    source: RowOrigin<'a>,
+    effect: CallEffect,
     timeout: Duration,
     /// Rows that arrived and were not returned yet.
-    arrived: Collector,
+    arrived: RowCollector,
     done: bool,
 }
 
@@ -131,23 +131,23 @@ debug_fields!(RowStream<'_> { effect, done });
 
 impl<'a> RowStream<'a> {
     pub(crate) fn new(
-        source: Source<'a>,
+        source: RowOrigin<'a>,
         first: &Response,
-        effect: Effect,
+        effect: CallEffect,
         timeout: Duration,
     ) -> Result<RowStream<'a>, DriverError> {
         let Response::Rows(body) = first else { return Err(unexpected("no rows")) };
-        let mut arrived = Collector::new(usize::MAX);
+        let mut arrived = RowCollector::new(usize::MAX);
         let done = arrived.add(body)?;
         Ok(RowStream { source, effect, timeout, arrived, done })
     }
 
     pub(crate) fn empty() -> RowStream<'a> {
         RowStream {
-            source: Source::Nowhere,
-            effect: Effect::Read,
+            source: RowOrigin::Nowhere,
+            effect: CallEffect::Read,
             timeout: Duration::ZERO,
-            arrived: Collector::new(usize::MAX),
+            arrived: RowCollector::new(usize::MAX),
             done: true,
         }
     }

@@ -17,7 +17,7 @@ use serde::{Deserialize, forward_to_deserialize_any};
 
 use super::rows::Rows;
 #[cfg(any(feature = "chrono", feature = "time"))]
-use super::times::ForVisitor;
+use super::times::VisitorTime;
 use crate::error::DriverError;
 use crate::wire::Value;
 
@@ -285,7 +285,7 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
 
     fn deserialize_any<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
         #[cfg(any(feature = "chrono", feature = "time"))]
-        if let Some(time) = ForVisitor::of::<V>(self.value) {
+        if let Some(time) = VisitorTime::of::<V>(self.value) {
             return time.visit(visitor);
         }
         #[cfg(feature = "serde_json")]
@@ -400,7 +400,7 @@ impl<'r> RowDe<'r> {
     /// True when the only column is a time for `V`. Like rows, some times are read as tuples.
     #[cfg(any(feature = "chrono", feature = "time"))]
     fn is_time_for<V>(self) -> bool {
-        matches!(&*self.0.values, [value] if ForVisitor::of::<V>(value).is_some())
+        matches!(&*self.0.values, [value] if VisitorTime::of::<V>(value).is_some())
     }
 
     #[cfg(not(any(feature = "chrono", feature = "time")))]

@@ -84,7 +84,7 @@ mod tests {
     use super::super::field::Fields;
     use super::super::frame::Frame;
     use super::super::response::kind;
-    use super::super::{End, FrameDecoder, RowsEncoder};
+    use super::super::{RowsEnd, FrameDecoder, RowsEncoder};
     use super::*;
 
     fn messages_of(rows: &[ValueRef<'_>]) -> Vec<Frame> {
@@ -95,7 +95,7 @@ mod tests {
         for value in rows {
             encoder.row(&mut out, &[*value]).unwrap();
         }
-        encoder.finish(&mut out, End::Part).unwrap();
+        encoder.finish(&mut out, RowsEnd::Part).unwrap();
 
         let mut frames = FrameDecoder::new(1 << 20);
         frames.push(&out);
@@ -142,6 +142,6 @@ mod tests {
         let mut values = vec![ValueRef::Null; 20];
         values.push(ValueRef::Blob(&[0; 100_000]));
         assert_eq!(kinds_of(&values), [kind::COLUMNS, kind::ROWS]);
-        assert_eq!(End::of(&messages_of(&values)[0].body), Ok(End::Part));
+        assert_eq!(RowsEnd::of(&messages_of(&values)[0].body), Ok(RowsEnd::Part));
     }
 }

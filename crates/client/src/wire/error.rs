@@ -8,7 +8,7 @@ use super::code;
 
 /// Reaction of a server to a request that it cannot decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ErrorReaction {
     /// Close the connection without an answer.
     Close,
     /// Send a Failure and keep the connection.
@@ -63,23 +63,23 @@ pub enum WireError {
 
 impl WireError {
     /// Returns the server's reaction to the error.
-    pub fn answer(&self) -> Answer {
+    pub fn answer(&self) -> ErrorReaction {
         match self {
             WireError::UnknownRequest(_) => {
-                Answer::Failure { code: code::PARSE, text: code::UNKNOWN_REQUEST }
+                ErrorReaction::Failure { code: code::PARSE, text: code::UNKNOWN_REQUEST }
             }
-            WireError::UnknownSchema { two_schemas, .. } => Answer::Failure {
+            WireError::UnknownSchema { two_schemas, .. } => ErrorReaction::Failure {
                 code: if *two_schemas { code::ERROR } else { code::PARSE },
                 text: code::UNKNOWN_SCHEMA,
             },
             WireError::BatchTooLong => {
-                Answer::Failure { code: code::TOOBIG, text: code::BATCH_TOO_LONG }
+                ErrorReaction::Failure { code: code::TOOBIG, text: code::BATCH_TOO_LONG }
             }
             WireError::TooLong { .. }
             | WireError::EmptyBody
             | WireError::Truncated(_)
             | WireError::Malformed(_)
-            | WireError::UnknownResponse(_) => Answer::Close,
+            | WireError::UnknownResponse(_) => ErrorReaction::Close,
         }
     }
 }

@@ -55,15 +55,15 @@ pub use databases::{
     CatalogAction, DatabaseVersion, ImportAction, ImportTarget, Schedule, ScheduleAction,
     ScheduleStatus,
 };
-pub use error::{Answer, WireError};
+pub use error::{ErrorReaction, WireError};
 pub use files::{FilesDecoder, FilesPiece};
 pub use frame::{Frame, FrameDecoder, Header};
 pub use request::{BatchItem, ReadLevel, Request};
-pub use response::{Dialect, File, NodeInfo, Response, Status, StatusMember};
-pub use rows::{Batch, End, RowsDecoder, RowsEncoder, Step};
+pub use response::{ResponseDialect, DumpFile, NodeInfo, Response, Status, StatusMember};
+pub use rows::{MessageFill, RowsEnd, RowsDecoder, RowsEncoder, RowStep};
 pub use schema::{SchemaNode, SchemaStatus};
 pub use sessions::{SessionInfo, Sessions};
-pub use value::{BadParameter, Declared, Params};
+pub use value::{BadParameter, DeclaredType, Params};
 
 /// First eight bytes of a connection, as a little-endian integer that selects the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use super::databases::{CatalogAction, DatabaseVersion, ImportAction, ScheduleAct
 use super::error::WireError;
 use super::field::{Fields, len_u64, padding, put_blob, put_text};
 use super::frame::{self, Frame};
-use super::supervisor::Supervise;
+use super::supervisor::SupervisorRequest;
 use super::value::Params;
 use crate::types::value::Text;
 
@@ -366,7 +366,7 @@ pub enum Request {
         token: Text,
     },
     /// Takes, renews or releases the lease of supervised databases, or commits pages to one.
-    Supervise(Supervise),
+    Supervise(SupervisorRequest),
 }
 
 impl Request {
@@ -540,7 +540,7 @@ impl Request {
             kind::IMPORT => Request::Import(ImportAction::read(&frame.body, reader)?),
             kind::BACKUP => Request::Backup { name: text(reader, "a database name")? },
             kind::AUTH => Request::Auth { token: text(reader, "a token")? },
-            kind::SUPERVISE => Request::Supervise(Supervise::read(&frame.body, reader)?),
+            kind::SUPERVISE => Request::Supervise(SupervisorRequest::read(&frame.body, reader)?),
             kind::SCHEDULE => Request::Schedule(ScheduleAction::read(reader)?),
             kind::WATCH => Request::Watch {
                 database: reader.u64("a database id")?,

@@ -2,7 +2,7 @@
 //!
 //! The layout of two responses depends on what the client sent before. The response Node has no id
 //! after the legacy handshake. The response Nodes has roles only if the request Cluster asked for
-//! format 1. The caller of the decoder passes the expected layouts as a [`Dialect`].
+//! format 1. The caller of the decoder passes the expected layouts as a [`ResponseDialect`].
 //!
 //! *Invariant*: the body of a Failure is its code and then its text.
 
@@ -17,7 +17,7 @@ use super::files::put_file_head;
 use super::frame::{self, Frame};
 use super::schema::{self, SchemaStatus};
 use super::sessions::{self, Sessions};
-use super::supervisor::Supervised;
+use super::supervisor::SupervisorResponse;
 use crate::types::value::Text;
 
 /// Response types.
@@ -79,16 +79,16 @@ pub const DIGEST_DAMAGED: u64 = 1;
 
 /// Layouts that the decoder expects for the responses Node and Nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Dialect {
+pub struct ResponseDialect {
     /// True if the connection began with the legacy handshake. The response Node then has no id.
     pub legacy: bool,
     /// True if the request Cluster asked for format 1. The response Nodes then has roles.
     pub roles: bool,
 }
 
-impl Default for Dialect {
-    fn default() -> Dialect {
-        Dialect { legacy: false, roles: true }
+impl Default for ResponseDialect {
+    fn default() -> ResponseDialect {
+        ResponseDialect { legacy: false, roles: true }
     }
 }
 
@@ -105,7 +105,7 @@ pub struct NodeInfo {
 
 /// File in an answer to Dump.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct File {
+pub struct DumpFile {
     /// Name of the file.
     pub name: Text,
     /// Bytes of the file. The encoder pads them to a multiple of 8 bytes.
@@ -248,7 +248,7 @@ pub enum Response {
     /// Answer to Dump. Large answers are written and read piece by piece: [`super::files`].
     Files {
         /// Files of the database.
-        files: Vec<File>,
+        files: Vec<DumpFile>,
     },
     /// Answer to Describe.
     Metadata {
@@ -307,7 +307,7 @@ pub enum Response {
     /// Answer to the request for the schedules of backups.
     SchedulesOk(Vec<ScheduleStatus>),
     /// Answer to Supervise.
-    SuperviseOk(Supervised),
+    SuperviseOk(SupervisorResponse),
 }
 
 impl Response {
@@ -350,13 +350,13 @@ impl Response {
         u8::from(matches!(self, Response::Stmt { tail: Some(_), .. }))
     }
 
-    /// Reads a response with the default [`Dialect`]: Node has an id, and Nodes has roles.
+    /// Reads a response with the default [`ResponseDialect`]: Node has an id, and Nodes has roles.
     pub fn decode(frame: &Frame) -> Result<Response, WireError> {
-        Response::decode_as(frame, Dialect::default())
+        Response::decode_as(frame, ResponseDialect::default())
     }
 
     /// Reads a response with the layouts of `dialect`.
-    pub fn decode_as(frame: &Frame, dialect: Dialect) -> Result<Response, WireError> {
+    pub fn decode_as(frame: &Frame, dialect: ResponseDialect) -> Result<Response, WireError> {
         let (kind, schema) = (frame.header.kind, frame.header.schema);
         if schema > u8::from(kind == kind::STMT) {
             return Err(WireError::Malformed("schema of a response"));
@@ -416,7 +416,7 @@ impl Response {
             },
             kind::SCHEDULES_OK => Response::SchedulesOk(read_schedules(reader)?),
             kind::WATCH_OK => Response::WatchOk(DatabaseVersion::read(reader)?),
-            kind::SUPERVISE_OK => Response::SuperviseOk(Supervised::read(reader)?),
+            kind::SUPERVISE_OK => Response::SuperviseOk(SupervisorResponse::read(reader)?),
             kind => return Err(WireError::UnknownResponse(kind)),
         })
     }
@@ -561,7 +561,7 @@ fn read_status(reader: &mut Fields<'_>) -> Result<Status, WireError> {
     Ok(status)
 }
 
-fn put_files(out: &mut BytesMut, files: &[File]) {
+fn put_files(out: &mut BytesMut, files: &[DumpFile]) {
     out.put_u64_le(len_u64(files.len()));
     for file in files {
         put_file_head(out, file.name.as_bytes(), len_u64(file.content.len()));
@@ -571,11 +571,11 @@ fn put_files(out: &mut BytesMut, files: &[File]) {
     }
 }
 
-fn read_files(body: &Bytes, reader: &mut Fields<'_>) -> Result<Vec<File>, WireError> {
+fn read_files(body: &Bytes, reader: &mut Fields<'_>) -> Result<Vec<DumpFile>, WireError> {
     reader.list("a count of files", |reader| {
         let name = reader.text("a file name")?.into();
         let content = body.slice_ref(reader.blob("a file")?);
-        Ok(File { name, content })
+        Ok(DumpFile { name, content })
     })
 }
 

@@ -30,23 +30,23 @@ const COLUMNS_ROWS_MIN: usize = 16;
 
 /// End of a Rows message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum RowsEnd {
     /// The result ends here.
     Done,
     /// Another Rows message follows.
     Part,
 }
 
-impl End {
+impl RowsEnd {
     pub(super) fn marker(self) -> u64 {
-        if self == End::Done { DONE } else { PART }
+        if self == RowsEnd::Done { DONE } else { PART }
     }
 
     /// Reads the marker at the end of a message's body, without decoding the rows.
-    pub fn of(body: &[u8]) -> Result<End, WireError> {
+    pub fn of(body: &[u8]) -> Result<RowsEnd, WireError> {
         match body.last_chunk().map(|word| u64::from_le_bytes(*word)) {
-            Some(DONE) => Ok(End::Done),
-            Some(PART) => Ok(End::Part),
+            Some(DONE) => Ok(RowsEnd::Done),
+            Some(PART) => Ok(RowsEnd::Part),
             _ => Err(WireError::Malformed("end of rows")),
         }
     }
@@ -54,7 +54,7 @@ impl End {
 
 /// State of a message after a row was added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Batch {
+pub enum MessageFill {
     /// The message takes more rows.
     More,
     /// The message is full: finish it with [`End::Part`] and begin the next one.
@@ -141,7 +141,7 @@ impl RowsEncoder {
     /// exceed `message_bytes_max`. The check adds 16 bytes for the frame's header and the marker,
     /// and may overestimate each text or blob by up to 16 bytes. It also applies to the first row
     /// of a message. After an error the message is unchanged.
-    pub fn row(&mut self, out: &mut BytesMut, values: &[ValueRef<'_>]) -> Result<Batch, WireError> {
+    pub fn row(&mut self, out: &mut BytesMut, values: &[ValueRef<'_>]) -> Result<MessageFill, WireError> {
         if values.len() != self.columns || self.columns == 0 {
             return Err(WireError::Malformed("number of values in a row"));
         }
@@ -158,7 +158,7 @@ impl RowsEncoder {
         }
         // A large value is not worth another copy.
         if self.by_column.is_some() && room > self.batch_bytes {
-            self.finish(out, End::Part)?;
+            self.finish(out, RowsEnd::Part)?;
             self.begin(out);
         }
 
@@ -182,13 +182,13 @@ impl RowsEncoder {
         Ok(self.state_at(bytes))
     }
 
-    fn state_at(&self, bytes: usize) -> Batch {
-        if bytes >= self.batch_bytes { Batch::Full } else { Batch::More }
+    fn state_at(&self, bytes: usize) -> MessageFill {
+        if bytes >= self.batch_bytes { MessageFill::Full } else { MessageFill::More }
     }
 
     /// Ends the message. [`End::Part`] needs at least one row in the message.
-    pub fn finish(&mut self, out: &mut BytesMut, end: End) -> Result<(), WireError> {
-        if end == End::Part && self.rows == 0 {
+    pub fn finish(&mut self, out: &mut BytesMut, end: RowsEnd) -> Result<(), WireError> {
+        if end == RowsEnd::Part && self.rows == 0 {
             return Err(WireError::Malformed("part without rows"));
         }
         let mut kind = kind::ROWS;
@@ -223,11 +223,11 @@ fn put_row(out: &mut BytesMut, values: &[ValueRef<'_>]) {
 
 /// Result of [`RowsDecoder::next_row`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum RowStep {
     /// A row was read.
     Row,
     /// The message has ended.
-    End(End),
+    End(RowsEnd),
 }
 
 /// Reads one Rows message.
@@ -251,11 +251,11 @@ impl<'a> RowsDecoder<'a> {
     }
 
     /// Clears `row`, and fills it with the values of the next row.
-    pub fn next_row(&mut self, row: &mut Vec<ValueRef<'a>>) -> Result<Step, WireError> {
+    pub fn next_row(&mut self, row: &mut Vec<ValueRef<'a>>) -> Result<RowStep, WireError> {
         row.clear();
         match self.reader.peek() {
-            Some(DONE) => return Ok(Step::End(End::Done)),
-            Some(PART) => return Ok(Step::End(End::Part)),
+            Some(DONE) => return Ok(RowStep::End(RowsEnd::Done)),
+            Some(PART) => return Ok(RowStep::End(RowsEnd::Part)),
             Some(_) if !self.names.is_empty() => {}
             Some(_) => return Err(WireError::Malformed("row without columns")),
             None => return Err(WireError::Truncated("a row")),
@@ -267,6 +267,6 @@ impl<'a> RowsDecoder<'a> {
         for code in codes {
             row.push(ValueRef::get(code, &mut self.reader)?);
         }
-        Ok(Step::Row)
+        Ok(RowStep::Row)
     }
 }

@@ -13,12 +13,12 @@ use crate::types::value::Text;
 /// Most databases of one supervisor.
 pub const DATABASES_MAX: usize = 64;
 
-/// In [`Piece::pages`], each page follows its number, which has this many bytes.
+/// In [`CommitPiece::pages`], each page follows its number, which has this many bytes.
 pub const PAGE_NUMBER_BYTES: usize = 4;
 
 /// Request of a supervisor. Each is safe to repeat, and is answered by SuperviseOk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Supervise {
+pub struct SupervisorRequest {
     /// Random number that the supervisor chose at its start.
     pub supervisor: u64,
     /// Names of its databases, at least one. A commit is for the first.
@@ -38,7 +38,7 @@ pub enum SupervisorAction {
     /// Extends its lease.
     Renew,
     /// Sends a piece of a commit.
-    Commit(Piece),
+    Commit(CommitPiece),
     /// Ends its lease.
     Release {
         /// A fault that operators must hear of, or empty.
@@ -49,7 +49,7 @@ pub enum SupervisorAction {
 /// A part of a commit. All pieces of a commit use one connection, and differ only in their number,
 /// their pages and `is_last`. A connection must send a small request before a large one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Piece {
+pub struct CommitPiece {
     /// The version on which the commit is made.
     pub base: DatabaseVersion,
     /// Size of the database after the commit.
@@ -64,18 +64,18 @@ pub struct Piece {
     pub pages: Bytes,
 }
 
-/// Answer to [`Supervise`].
+/// Answer to [`SupervisorRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Supervised {
+pub struct SupervisorResponse {
     /// True if an operator wants the program on another machine.
     pub must_hand_over: bool,
     /// The databases of the request, as the cluster has committed them. Empty after Release.
-    pub databases: Vec<Committed>,
+    pub databases: Vec<CommittedVersion>,
 }
 
 /// The applied version of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommittedVersion {
     /// Id and version.
     pub at: DatabaseVersion,
     /// Page size in bytes.
@@ -95,7 +95,7 @@ fn read_list<T>(
     (0..count).map(|_| read(reader)).collect()
 }
 
-impl Supervise {
+impl SupervisorRequest {
     pub(super) fn put(&self, out: &mut BytesMut) {
         out.put_u64_le(self.supervisor);
         out.put_u64_le(len_u64(self.databases.len()));
@@ -117,7 +117,7 @@ impl Supervise {
         }
     }
 
-    pub(super) fn read(body: &Bytes, reader: &mut Fields<'_>) -> Result<Supervise, WireError> {
+    pub(super) fn read(body: &Bytes, reader: &mut Fields<'_>) -> Result<SupervisorRequest, WireError> {
         let supervisor = reader.u64("a supervisor")?;
         let databases = read_list(reader, |it| it.text("a database name").map(Text::from))?;
         // Roles are on databases, so a request without one would need no role.
@@ -127,11 +127,11 @@ impl Supervise {
         let action = match reader.u64("an action")? {
             1 => SupervisorAction::Take { machine: reader.text("a machine")?.into() },
             2 => SupervisorAction::Renew,
-            3 => SupervisorAction::Commit(Piece::read(body, reader)?),
+            3 => SupervisorAction::Commit(CommitPiece::read(body, reader)?),
             4 => SupervisorAction::Release { alert: reader.text("an alert")?.into() },
             _ => return Err(WireError::Malformed("action of a request")),
         };
-        Ok(Supervise { supervisor, databases, action })
+        Ok(SupervisorRequest { supervisor, databases, action })
     }
 
     /// Returns an upper bound of the bytes that `put` appends.
@@ -148,7 +148,7 @@ impl Supervise {
     }
 }
 
-impl Piece {
+impl CommitPiece {
     fn put(&self, out: &mut BytesMut) {
         self.base.put(out);
         out.put_u128_le(self.digest);
@@ -158,8 +158,8 @@ impl Piece {
         put_blob(out, &self.pages);
     }
 
-    fn read(body: &Bytes, reader: &mut Fields<'_>) -> Result<Piece, WireError> {
-        Ok(Piece {
+    fn read(body: &Bytes, reader: &mut Fields<'_>) -> Result<CommitPiece, WireError> {
+        Ok(CommitPiece {
             base: DatabaseVersion::read(reader)?,
             digest: u128::from_le_bytes(reader.array("a digest")?),
             page_count: reader.u32("a count of pages")?,
@@ -170,26 +170,26 @@ impl Piece {
     }
 }
 
-impl Supervised {
+impl SupervisorResponse {
     pub(super) fn put(&self, out: &mut BytesMut) {
         out.put_u64_le(self.must_hand_over.into());
         out.put_u64_le(len_u64(self.databases.len()));
-        for Committed { at, page_size, digest } in &self.databases {
+        for CommittedVersion { at, page_size, digest } in &self.databases {
             at.put(out);
             out.put_u64_le(*page_size);
             out.put_u128_le(*digest);
         }
     }
 
-    pub(super) fn read(reader: &mut Fields<'_>) -> Result<Supervised, WireError> {
+    pub(super) fn read(reader: &mut Fields<'_>) -> Result<SupervisorResponse, WireError> {
         let must_hand_over = reader.u64("flags")? & 1 != 0;
         let databases = read_list(reader, |reader| {
-            Ok(Committed {
+            Ok(CommittedVersion {
                 at: DatabaseVersion::read(reader)?,
                 page_size: reader.u64("a page size")?,
                 digest: u128::from_le_bytes(reader.array("a digest")?),
             })
         })?;
-        Ok(Supervised { must_hand_over, databases })
+        Ok(SupervisorResponse { must_hand_over, databases })
     }
 }

@@ -30,7 +30,7 @@ fn frame(bytes: &[u8]) -> Frame {
 }
 
 /// Column names, rows and end marker of a message.
-type Table = (Vec<Vec<u8>>, Vec<Vec<Value>>, End);
+type Table = (Vec<Vec<u8>>, Vec<Vec<Value>>, RowsEnd);
 
 fn rows(body: &[u8]) -> Result<Table, WireError> {
     let mut decoder = RowsDecoder::new(body)?;
@@ -38,13 +38,13 @@ fn rows(body: &[u8]) -> Result<Table, WireError> {
     let (mut rows, mut row) = (Vec::new(), Vec::new());
     loop {
         match decoder.next_row(&mut row)? {
-            Step::Row => rows.push(row.iter().map(|value| value.to_value()).collect()),
-            Step::End(end) => return Ok((names, rows, end)),
+            RowStep::Row => rows.push(row.iter().map(|value| value.to_value()).collect()),
+            RowStep::End(end) => return Ok((names, rows, end)),
         }
     }
 }
 
-fn encode_rows(names: &[Vec<u8>], rows: &[Vec<Value>], end: End) -> BytesMut {
+fn encode_rows(names: &[Vec<u8>], rows: &[Vec<Value>], end: RowsEnd) -> BytesMut {
     let mut out = BytesMut::new();
     let mut encoder = RowsEncoder::new(names.iter().map(Vec::as_slice));
     encoder.begin(&mut out);
@@ -84,7 +84,7 @@ fn request_again(bytes: &[u8]) -> BytesMut {
     encode_request(&request)
 }
 
-fn response_again(bytes: &[u8], dialect: Dialect) -> BytesMut {
+fn response_again(bytes: &[u8], dialect: ResponseDialect) -> BytesMut {
     match Response::decode_as(&frame(bytes), dialect).unwrap() {
         Response::Rows(body) => {
             let (names, rows, end) = rows(&body).unwrap();
@@ -105,21 +105,21 @@ fn golden_frames() {
         let again = |dialect| {
             if client { request_again(&bytes) } else { response_again(&bytes, dialect) }
         };
-        let legacy = Dialect { legacy: true, roles: true };
+        let legacy = ResponseDialect { legacy: true, roles: true };
         let word = || u64::from_le_bytes(bytes.clone().try_into().unwrap());
         match expectation.split(' ').collect::<Vec<_>>()[..] {
-            ["same"] => assert_eq!(again(Dialect::default()), bytes, "{name}"),
+            ["same"] => assert_eq!(again(ResponseDialect::default()), bytes, "{name}"),
             ["legacy"] => assert_eq!(again(legacy), bytes, "{name}"),
-            ["padding"] => assert_eq!(again(Dialect::default()).len(), bytes.len(), "{name}"),
+            ["padding"] => assert_eq!(again(ResponseDialect::default()).len(), bytes.len(), "{name}"),
             ["handshake"] => assert_eq!(Handshake::from_word(word()).unwrap().word(), word()),
             ["refused"] => assert_eq!(Handshake::from_word(word()), None),
             ["close"] => {
                 let error = Request::decode(&frame(&bytes)).unwrap_err();
-                assert_eq!(error.answer(), Answer::Close, "{name}");
+                assert_eq!(error.answer(), ErrorReaction::Close, "{name}");
             }
             ["failure", code] => {
                 let error = Request::decode(&frame(&bytes)).unwrap_err();
-                let Answer::Failure { code: got, .. } = error.answer() else { panic!("{name}") };
+                let ErrorReaction::Failure { code: got, .. } = error.answer() else { panic!("{name}") };
                 assert_eq!(got, code.parse::<u64>().unwrap(), "{name}");
             }
             ["bind"] => match Request::decode(&frame(&bytes)).unwrap() {
@@ -156,7 +156,7 @@ fn a_frame_that_announces_too_much_is_refused_at_its_header() {
     decoder.push(&header.to_bytes());
     let error = decoder.next_frame().unwrap_err();
     assert_eq!(error, WireError::TooLong { bytes: 8 << 32, bytes_max: 64 << 10 });
-    assert_eq!(error.answer(), Answer::Close);
+    assert_eq!(error.answer(), ErrorReaction::Close);
 
     let mut decoder = FrameDecoder::new(64 << 10);
     decoder.push(&[0; 8]);
@@ -232,7 +232,7 @@ fn a_bad_parameter_is_not_a_bad_frame() {
     let Ok(Request::ExecSql { params, .. }) = Request::decode(&frame) else { panic!() };
     let values: Vec<_> = params.iter().collect();
     assert_eq!(values, [Ok(ValueRef::Integer(7)), Err(BadParameter)]);
-    let answer = Answer::Failure { code: 1, text: "bind parameters" };
+    let answer = ErrorReaction::Failure { code: 1, text: "bind parameters" };
     assert_eq!(BadParameter.answer(), answer);
 }
 
@@ -243,14 +243,14 @@ fn batches_are_full_when_they_have_their_size() {
     let mut sizes = Vec::new();
     encoder.begin(&mut out);
     for n in 0..1000 {
-        if encoder.row(&mut out, &[ValueRef::Integer(n)]).unwrap() == Batch::Full {
+        if encoder.row(&mut out, &[ValueRef::Integer(n)]).unwrap() == MessageFill::Full {
             sizes.push(encoder.rows());
-            encoder.finish(&mut out, End::Part).unwrap();
+            encoder.finish(&mut out, RowsEnd::Part).unwrap();
             encoder.begin(&mut out);
         }
     }
     sizes.push(encoder.rows());
-    encoder.finish(&mut out, End::Done).unwrap();
+    encoder.finish(&mut out, RowsEnd::Done).unwrap();
     assert_eq!(sizes, [255, 255, 255, 235]);
     assert_eq!(&out[..6], b"before");
 
@@ -268,7 +268,7 @@ fn a_row_that_no_message_carries_leaves_no_trace() {
     let mut out = BytesMut::new();
     let mut encoder = RowsEncoder::new([&b"a"[..], b"b"]).with_limits(64, 1 << 16);
     encoder.begin(&mut out);
-    assert_eq!(encoder.finish(&mut out, End::Part), Err(WireError::Malformed("part without rows")));
+    assert_eq!(encoder.finish(&mut out, RowsEnd::Part), Err(WireError::Malformed("part without rows")));
     encoder.row(&mut out, &[ValueRef::Null, ValueRef::Blob(b"x")]).unwrap();
     let before = out.clone();
     let big = vec![b'x'; 1 << 16];
@@ -282,26 +282,26 @@ fn a_row_that_no_message_carries_leaves_no_trace() {
 
 #[test]
 fn declared_types_dress_values() {
-    let time = Declared::of(Some("DateTime"));
+    let time = DeclaredType::of(Some("DateTime"));
     assert_eq!(time.convert(ValueRef::Integer(5)), ValueRef::UnixTime(5));
     assert_eq!(time.convert(ValueRef::Text(b"2024")), ValueRef::Iso8601(b"2024"));
     assert_eq!(time.convert(ValueRef::Null), ValueRef::Null);
     assert_eq!(time.convert(ValueRef::Float(0.5)), ValueRef::Float(0.5));
-    let boolean = Declared::of(Some("BOOLEAN"));
+    let boolean = DeclaredType::of(Some("BOOLEAN"));
     assert_eq!(time.convert(ValueRef::Text(b"")), ValueRef::Text(b""));
     assert_eq!(boolean.convert(ValueRef::Integer(1)), ValueRef::Boolean(true));
     assert_eq!(boolean.convert(ValueRef::Integer(7)), ValueRef::Integer(7));
     assert_eq!(boolean.convert(ValueRef::Text(b"no")), ValueRef::Text(b"no"));
     for plain in [None, Some("DATETIME(6)"), Some("TIME"), Some("Bool"), Some("")] {
-        assert_eq!(Declared::of(plain), Declared::Plain);
+        assert_eq!(DeclaredType::of(plain), DeclaredType::Plain);
     }
 }
 
 #[test]
 fn files_written_piece_by_piece_are_the_same_bytes() {
     let files = vec![
-        File { name: "n.db".into(), content: Bytes::from(vec![7; 4096]) },
-        File { name: "n.db-wal".into(), content: Bytes::new() },
+        DumpFile { name: "n.db".into(), content: Bytes::from(vec![7; 4096]) },
+        DumpFile { name: "n.db-wal".into(), content: Bytes::new() },
     ];
     let mut out = BytesMut::new();
     put_files_head(&mut out, &[(b"n.db", 4096), (b"n.db-wal", 0)]).unwrap();
@@ -314,7 +314,7 @@ fn files_written_piece_by_piece_are_the_same_bytes() {
 }
 
 /// Reads all files of a message that arrives in pieces of `cut` bytes.
-fn files_in_pieces(message: &[u8], cut: usize) -> Result<Vec<File>, WireError> {
+fn files_in_pieces(message: &[u8], cut: usize) -> Result<Vec<DumpFile>, WireError> {
     let (header, body) = message.split_first_chunk().expect("a header");
     let mut decoder = FilesDecoder::new(Header::from_bytes(*header))?;
     let mut files: Vec<(Text, u64, Vec<u8>)> = Vec::new();
@@ -331,7 +331,7 @@ fn files_in_pieces(message: &[u8], cut: usize) -> Result<Vec<File>, WireError> {
         }
     }
     assert!(files.iter().all(|(_, size, content)| *size == content.len() as u64));
-    Ok(files.into_iter().map(|(name, _, content)| File { name, content: content.into() }).collect())
+    Ok(files.into_iter().map(|(name, _, content)| DumpFile { name, content: content.into() }).collect())
 }
 
 #[test]
@@ -534,9 +534,9 @@ fn node(roles: bool) -> impl Strategy<Value = NodeInfo> {
     })
 }
 
-fn file() -> impl Strategy<Value = File> {
+fn file() -> impl Strategy<Value = DumpFile> {
     (text(), prop::collection::vec(any::<[u8; 8]>(), 0..10))
-        .prop_map(|(name, words)| File { name, content: words.concat().into() })
+        .prop_map(|(name, words)| DumpFile { name, content: words.concat().into() })
 }
 
 fn status() -> impl Strategy<Value = Status> {
@@ -613,7 +613,7 @@ fn sessions() -> impl Strategy<Value = Sessions> {
         .prop_map(|([node, total], sessions)| Sessions { node, total, sessions })
 }
 
-fn response() -> impl Strategy<Value = (Response, Dialect)> {
+fn response() -> impl Strategy<Value = (Response, ResponseDialect)> {
     let number = any::<u64>;
     let today = prop_oneof![
         (number(), text()).prop_map(|(code, message)| Response::Failure { code, message }),
@@ -663,9 +663,9 @@ fn response() -> impl Strategy<Value = (Response, Dialect)> {
         prop::collection::vec(schedule_status(), 0..4).prop_map(Response::SchedulesOk),
         version().prop_map(Response::WatchOk),
     ];
-    let old = Dialect { legacy: true, roles: false };
+    let old = ResponseDialect { legacy: true, roles: false };
     prop_oneof![
-        today.prop_map(|response| (response, Dialect::default())),
+        today.prop_map(|response| (response, ResponseDialect::default())),
         text().prop_map(move |address| (Response::NodeLegacy { address }, old)),
         prop::collection::vec(node(false), 0..5)
             .prop_map(move |nodes| (Response::Nodes { nodes }, old)),
@@ -703,7 +703,7 @@ proptest! {
 
     #[test]
     fn rows_come_back((names, table) in table(), done in any::<bool>()) {
-        let end = if done || table.is_empty() { End::Done } else { End::Part };
+        let end = if done || table.is_empty() { RowsEnd::Done } else { RowsEnd::Part };
         let bytes = encode_rows(&names, &table, end);
         prop_assert_eq!(rows(&frame(&bytes).body), Ok((names, table, end)));
     }
@@ -720,7 +720,7 @@ proptest! {
         let frame = Frame { header, body: body.into() };
         let _ = rows(&frame.body);
         for legacy in [false, true] {
-            let _ = Response::decode_as(&frame, Dialect { legacy, roles: legacy });
+            let _ = Response::decode_as(&frame, ResponseDialect { legacy, roles: legacy });
         }
         if let Ok(Request::Exec { params, .. } | Request::ExecSql { params, .. }
             | Request::Query { params, .. } | Request::QuerySql { params, .. })

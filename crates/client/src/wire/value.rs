@@ -10,7 +10,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::code;
-use super::error::{Answer, WireError};
+use super::error::{ErrorReaction, WireError};
 use super::field::{Fields, WORD, find_nul, len_u64, padding, put_blob, put_text_without_nul};
 
 pub use crate::types::value::{Text, Value, ValueRef};
@@ -106,7 +106,7 @@ impl<'a> ValueRef<'a> {
 /// Class of the type that a column has in `CREATE TABLE`. The class decides with which type code
 /// the column's values are sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Declared {
+pub enum DeclaredType {
     /// Any other declared type, or none. Values are sent with the type that SQLite stored.
     #[default]
     Plain,
@@ -116,17 +116,17 @@ pub enum Declared {
     Boolean,
 }
 
-impl Declared {
+impl DeclaredType {
     /// Returns the variant for a declared type. The whole name must match, ignoring case. So
     /// `DATETIME(6)` gives `Plain`.
-    pub fn of(declared: Option<&str>) -> Declared {
-        let Some(declared) = declared else { return Declared::Plain };
+    pub fn of(declared: Option<&str>) -> DeclaredType {
+        let Some(declared) = declared else { return DeclaredType::Plain };
         if ["DATETIME", "DATE", "TIMESTAMP"].iter().any(|t| t.eq_ignore_ascii_case(declared)) {
-            Declared::Time
+            DeclaredType::Time
         } else if "BOOLEAN".eq_ignore_ascii_case(declared) {
-            Declared::Boolean
+            DeclaredType::Boolean
         } else {
-            Declared::Plain
+            DeclaredType::Plain
         }
     }
 
@@ -134,10 +134,10 @@ impl Declared {
     /// column to a boolean. All other values stay unchanged.
     pub fn convert(self, value: ValueRef<'_>) -> ValueRef<'_> {
         match (self, value) {
-            (Declared::Time, ValueRef::Integer(seconds)) => ValueRef::UnixTime(seconds),
+            (DeclaredType::Time, ValueRef::Integer(seconds)) => ValueRef::UnixTime(seconds),
             // dqlite's clients read an empty time as NULL.
-            (Declared::Time, ValueRef::Text(text)) if !text.is_empty() => ValueRef::Iso8601(text),
-            (Declared::Boolean, ValueRef::Integer(value @ (0 | 1))) => {
+            (DeclaredType::Time, ValueRef::Text(text)) if !text.is_empty() => ValueRef::Iso8601(text),
+            (DeclaredType::Boolean, ValueRef::Integer(value @ (0 | 1))) => {
                 ValueRef::Boolean(value == 1)
             }
             (_, value) => value,
@@ -152,8 +152,8 @@ pub struct BadParameter;
 
 impl BadParameter {
     /// Returns the failure that the server sends to the client for this error.
-    pub fn answer(self) -> Answer {
-        Answer::Failure { code: code::ERROR, text: code::BIND_PARAMETERS }
+    pub fn answer(self) -> ErrorReaction {
+        ErrorReaction::Failure { code: code::ERROR, text: code::BIND_PARAMETERS }
     }
 }
 

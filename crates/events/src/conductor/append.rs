@@ -11,7 +11,7 @@ use super::codec::Message;
 use super::error::Error;
 use super::plugins::{ApplyError, Commit};
 use super::state::Conductor;
-use super::sync::{Goal, catch_up};
+use super::sync::{SyncGoal, catch_up};
 use super::tx::{Event, TxRw};
 use crate::backoff::Backoff;
 use crate::clock::{from_micros, to_micros};
@@ -48,7 +48,7 @@ impl Conductor {
         let appended = self.db.tx_rw(|tx| Box::pin(self.try_append(tx, event.clone()))).await;
         let (version, commits) = appended?;
         let content = NewEvent { created_at: event.time, ..NewEvent::new(event.type_name, "") };
-        self.note_committed(Position::of(&log::Event { position: version, content }));
+        self.record_committed(Position::of(&log::Event { position: version, content }));
         for commit in commits {
             if let Err(error) = commit.await {
                 tracing::error!(%error, version, "a processor's commit failed; it will catch up");
@@ -92,7 +92,7 @@ impl Conductor {
         for (mut applied, processor) in join_all(first).await.into_iter().zip(&self.stateful) {
             if matches!(applied, Err(ApplyError::OutOfSync)) {
                 // An open transaction may have the pool's only connection.
-                let goal = Goal { version: assumed, stop: None };
+                let goal = SyncGoal { version: assumed, stop: None };
                 match tx.is_unused() {
                     true => catch_up(&self.codec, processor, &mut &self.db.0, goal).await?,
                     false => catch_up(&self.codec, processor, tx, goal).await?,

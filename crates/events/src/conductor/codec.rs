@@ -97,10 +97,10 @@ impl Codec {
         let Event { version, type_name, payload, media_type, time, revision_vcs } = event;
         let payload = match types.is_none_or(|types| types.contains(&&*type_name)) {
             true => self.registry.decode(&type_name, &media_type, payload.as_bytes())?,
-            false => Payload::new(Unread),
+            false => Payload::new(UnreadPayload),
         };
         Ok(Message { version, type_name, time, revision_vcs, payload })
     }
 }
 
-struct Unread;
+struct UnreadPayload;

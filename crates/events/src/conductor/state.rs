@@ -29,14 +29,14 @@ pub struct Plugins {
 }
 
 /// A plug-in with the count of its failures.
-pub(super) struct Paced<P: ?Sized> {
+pub(super) struct PacedPlugin<P: ?Sized> {
     pub(super) plugin: Arc<P>,
     pacer: parking_lot::Mutex<Pacer>,
 }
 
-impl<P: ?Sized> Paced<P> {
-    fn new(backoff: Backoff, plugin: Arc<P>) -> Paced<P> {
-        Paced { plugin, pacer: Pacer::new(backoff).into() }
+impl<P: ?Sized> PacedPlugin<P> {
+    fn new(backoff: Backoff, plugin: Arc<P>) -> PacedPlugin<P> {
+        PacedPlugin { plugin, pacer: Pacer::new(backoff).into() }
     }
 
     /// Waits before an attempt, if the last one has failed.
@@ -47,7 +47,7 @@ impl<P: ?Sized> Paced<P> {
         }
     }
 
-    pub(super) fn note_success(&self) {
+    pub(super) fn reset_backoff(&self) {
         self.pacer.lock().reset();
     }
 }
@@ -57,8 +57,8 @@ pub struct Conductor {
     pub(super) db: Db,
     pub(super) codec: Codec,
     pub(super) stateless: Vec<Arc<dyn StatelessProcessor>>,
-    pub(super) stateful: Vec<Paced<dyn StatefulProcessor>>,
-    pub(super) reactors: Vec<Paced<dyn Reactor>>,
+    pub(super) stateful: Vec<PacedPlugin<dyn StatefulProcessor>>,
+    pub(super) reactors: Vec<PacedPlugin<dyn Reactor>>,
     pub(super) reactor_lease: LeaseOptions,
     /// Held while an append or a sync calls the processors. Reactors do not block appends.
     pub(super) processing: Mutex<()>,
@@ -90,8 +90,8 @@ impl Conductor {
             db,
             codec,
             stateless,
-            stateful: stateful.into_iter().map(|it| Paced::new(it.backoff(), it)).collect(),
-            reactors: reactors.into_iter().map(|it| Paced::new(it.backoff(), it)).collect(),
+            stateful: stateful.into_iter().map(|it| PacedPlugin::new(it.backoff(), it)).collect(),
+            reactors: reactors.into_iter().map(|it| PacedPlugin::new(it.backoff(), it)).collect(),
             reactor_lease,
             processing: Mutex::default(),
             syncing: Mutex::default(),
@@ -121,7 +121,7 @@ impl Conductor {
             // The reactors' checkpoints have the old id in their names.
             return Err(log::Error::Gone(feed.log().name).into());
         }
-        self.note_committed(head);
+        self.record_committed(head);
         Ok(head.number())
     }
 
@@ -130,7 +130,7 @@ impl Conductor {
         self.seen.lock().number()
     }
 
-    pub(super) fn note_committed(&self, position: Position) {
+    pub(super) fn record_committed(&self, position: Position) {
         let mut seen = self.seen.lock();
         if position.number() > seen.number() {
             *seen = position;

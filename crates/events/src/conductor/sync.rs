@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::codec::Codec;
 use super::error::Error;
 use super::plugins::{ApplyError, Reactor, StatefulProcessor};
-use super::state::{Conductor, Paced};
+use super::state::{Conductor, PacedPlugin};
 use super::tx::{Event, Reader, projection};
 use crate::BoxError;
 use crate::consumer::{self, Consumer, Handler};
@@ -29,12 +29,12 @@ const OUT_OF_SYNC_MAX: u32 = 8;
 
 /// The version that a plug-in must reach, unless it is stopped before.
 #[derive(Clone, Copy)]
-pub(super) struct Goal<'a> {
+pub(super) struct SyncGoal<'a> {
     pub(super) version: u64,
     pub(super) stop: Option<&'a CancellationToken>,
 }
 
-impl Goal<'_> {
+impl SyncGoal<'_> {
     fn ends_at(&self, version: u64) -> bool {
         version >= self.version || self.stop.is_some_and(CancellationToken::is_cancelled)
     }
@@ -60,7 +60,7 @@ impl Conductor {
         processing: MutexGuard<'_, ()>,
         stop: Option<&CancellationToken>,
     ) -> Result<bool, Error> {
-        let (goal, mut all) = (Goal { version: self.version().await?, stop }, Vec::new());
+        let (goal, mut all) = (SyncGoal { version: self.version().await?, stop }, Vec::new());
         for processor in &self.stateful {
             all.push(async move {
                 let position = catch_up(&self.codec, processor, &mut &self.db.0, goal).await?;
@@ -87,8 +87,8 @@ impl Conductor {
     /// Returns false if another instance runs the reactor, or has moved its version.
     async fn sync_reactor(
         &self,
-        reactor: &Paced<dyn Reactor>,
-        goal: Goal<'_>,
+        reactor: &PacedPlugin<dyn Reactor>,
+        goal: SyncGoal<'_>,
     ) -> Result<bool, Error> {
         let (mut tables, id) = (&self.db.0, reactor.plugin.projection_id());
         if goal.ends_at(tables.read_projection_version(id).await?.unwrap_or(0)) {
@@ -107,7 +107,7 @@ impl Conductor {
         reactor.pause().await;
         match consumer.catch_up_to(goal.version, &handler, &stop).await {
             Ok(is_done) => {
-                reactor.note_success();
+                reactor.reset_backoff();
                 Ok(is_done)
             }
             Err(consumer::Error::Stopped(_, why)) => Err(match why.downcast::<TxFailed>() {
@@ -120,19 +120,19 @@ impl Conductor {
 }
 
 /// A reactor as the handler of a consumer.
-struct Reaction<'a>(&'a Conductor, &'a Paced<dyn Reactor>);
+struct Reaction<'a>(&'a Conductor, &'a PacedPlugin<dyn Reactor>);
 
 /// Error of a reactor, or a [`TxFailed`].
-struct Failed(BoxError);
+struct ReactorError(BoxError);
 
 /// Error of the transaction around a reactor.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 struct TxFailed(Error);
 
-impl From<Error> for Failed {
-    fn from(error: Error) -> Failed {
-        Failed(TxFailed(error).into())
+impl From<Error> for ReactorError {
+    fn from(error: Error) -> ReactorError {
+        ReactorError(TxFailed(error).into())
     }
 }
 
@@ -142,10 +142,10 @@ impl Handler for Reaction<'_> {
         let Reaction(Conductor { db, codec, .. }, reactor) = *self;
         let event = &codec.decode(Event::of(event))?;
         let reacted = db.tx_read_only(|tx| {
-            Box::pin(async move { reactor.plugin.react(event, tx).await.map_err(Failed) })
+            Box::pin(async move { reactor.plugin.react(event, tx).await.map_err(ReactorError) })
         });
-        reacted.await.map_err(|Failed(why)| why)?;
-        reactor.note_success();
+        reacted.await.map_err(|ReactorError(why)| why)?;
+        reactor.reset_backoff();
         Ok(())
     }
 }
@@ -153,16 +153,16 @@ impl Handler for Reaction<'_> {
 /// Brings a stateful processor to its goal. Returns its version.
 pub(super) async fn catch_up(
     codec: &Codec,
-    processor: &Paced<dyn StatefulProcessor>,
+    processor: &PacedPlugin<dyn StatefulProcessor>,
     log: &mut impl Reader,
-    goal: Goal<'_>,
+    goal: SyncGoal<'_>,
 ) -> Result<u64, Error> {
     let (mut ahead, mut committed, mut refusals) = (VecDeque::new(), 0, 0);
     loop {
         processor.pause().await;
         let own = processor.plugin.version().await.map_err(Error::Stateful)?;
         if goal.ends_at(own) {
-            processor.note_success();
+            processor.reset_backoff();
             return Ok(own);
         }
         if own < committed || refusals == OUT_OF_SYNC_MAX {
@@ -175,7 +175,7 @@ pub(super) async fn catch_up(
             Ok(commit) => {
                 commit.await.map_err(Error::Stateful)?;
                 (committed, refusals) = (event.version, 0);
-                processor.note_success();
+                processor.reset_backoff();
             }
             Err(ApplyError::OutOfSync) => refusals += 1,
             Err(ApplyError::Failed(why)) => return Err(Error::Stateful(why)),

@@ -24,7 +24,7 @@ use crate::limits::{self, KEY_BYTES_MAX, PAGE_EVENTS_MAX};
 use crate::log::{self, Event, Filter};
 use crate::poison::{self, Poisons, State};
 use crate::{BoxError, schema};
-use turn::{End, Turn};
+use turn::{TurnEnd, ConsumerTurn};
 
 /// Beginning of the names of a consumer's checkpoint and lease.
 pub(crate) const PREFIX: &str = "reactor:";
@@ -58,14 +58,14 @@ impl From<DbError> for Error {
 
 /// State of a consumer's checkpoint.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Saved {
+pub(crate) struct ConsumerState {
     /// See [`Feed::name`].
     pub(crate) feed: String,
     pub(crate) position: String,
 }
 
-impl Saved {
-    pub(crate) fn of(progress: &Progress) -> Saved {
+impl ConsumerState {
+    pub(crate) fn of(progress: &Progress) -> ConsumerState {
         let state = progress.state.as_deref().unwrap_or_default();
         serde_json::from_slice(state).unwrap_or_default()
     }
@@ -150,7 +150,7 @@ impl Consumer {
     /// Returns the position of the last event that is done.
     pub async fn position(&self) -> Result<Position, Error> {
         let progress = self.checkpoint.load(&*self.db).await?;
-        let Saved { feed, position } = Saved::of(&progress);
+        let ConsumerState { feed, position } = ConsumerState::of(&progress);
         if !feed.is_empty() && feed != self.feed.name() {
             let why = format!("the consumer {} reads {feed}: choose another name", self.name);
             return Err(log::Error::Invalid(why).into());
@@ -243,17 +243,17 @@ impl Consumer {
             let lease =
                 Lease::acquire(self.db.clone(), &self.poisons.consumer, &self.lease).await?;
             let Some(lease) = lease else { return Ok(false) };
-            let turn = Turn { consumer: self, handler, lease: &lease, stop, at };
+            let turn = ConsumerTurn { consumer: self, handler, lease: &lease, stop, at };
             let ended = turn.run(last, look.next).await;
             if let Err(error) = lease.release().await {
                 tracing::debug!(%error, consumer = self.name, "a lease was not released");
             }
             match ended {
                 Ok(()) => break,
-                Err(End::Replaced) => return Ok(false),
-                Err(End::Failed(Error::Log(log::Error::BeyondHead { .. }))) => {}
-                Err(End::Failed(error)) => return Err(error),
-                Err(End::Again) => failures = failures.saturating_add(1),
+                Err(TurnEnd::Replaced) => return Ok(false),
+                Err(TurnEnd::Failed(Error::Log(log::Error::BeyondHead { .. }))) => {}
+                Err(TurnEnd::Failed(error)) => return Err(error),
+                Err(TurnEnd::Again) => failures = failures.saturating_add(1),
             }
             stop.run_until_cancelled(sleep(self.backoff.pause(failures))).await;
         }
@@ -262,7 +262,7 @@ impl Consumer {
 
     /// Returns the statements that move the checkpoint, and so end a stop.
     fn save(&self, from: Position, to: Position) -> Result<Vec<Statement>, DbError> {
-        let saved = Saved { feed: self.feed.name(), position: to.to_string() };
+        let saved = ConsumerState { feed: self.feed.name(), position: to.to_string() };
         let state = serde_json::to_vec(&saved).ok().map(Into::into);
         let progress = Progress { position: to.number(), state };
         let mut all = self.checkpoint.statements(self.db.dialect(), from.number(), progress)?;

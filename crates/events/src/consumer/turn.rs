@@ -15,10 +15,10 @@ use crate::feed::{PageSize, Position};
 use crate::lease::Lease;
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
 use crate::log::{self, Event};
-use crate::poison::{self, Attempt, Poison, State};
+use crate::poison::{self, FailedAttempt, Poison, State};
 
 /// Reason why a turn ends early.
-pub(super) enum End {
+pub(super) enum TurnEnd {
     /// The lease is lost, or the checkpoint was moved.
     Replaced,
     /// An event has failed, and is parked if it fails more often.
@@ -26,13 +26,13 @@ pub(super) enum End {
     Failed(Error),
 }
 
-impl<E: Into<Error>> From<E> for End {
-    fn from(error: E) -> End {
-        End::Failed(error.into())
+impl<E: Into<Error>> From<E> for TurnEnd {
+    fn from(error: E) -> TurnEnd {
+        TurnEnd::Failed(error.into())
     }
 }
 
-pub(super) struct Turn<'a> {
+pub(super) struct ConsumerTurn<'a> {
     pub(super) consumer: &'a Consumer,
     pub(super) handler: &'a dyn Handler,
     pub(super) lease: &'a Lease,
@@ -43,17 +43,17 @@ pub(super) struct Turn<'a> {
 
 /// Handled events with their effects, before the commit.
 #[derive(Default)]
-struct Pending<'a> {
+struct HandledEvents<'a> {
     events: Vec<(&'a Event, Vec<Statement>)>,
     statements: usize,
     bytes: usize,
     time: Duration,
 }
 
-impl Turn<'_> {
+impl ConsumerTurn<'_> {
     /// Handles the events up to the number `last`. `looked` is the end of the page that was read
     /// before the lease was taken.
-    pub(super) async fn run(mut self, last: u64, looked: Position) -> Result<(), End> {
+    pub(super) async fn run(mut self, last: u64, looked: Position) -> Result<(), TurnEnd> {
         let Consumer { feed, db, any_of, poisons, .. } = self.consumer;
         self.at = self.consumer.position().await?;
         let (orders, mut size) = (poisons.orders(&**db).await?, PageSize::default());
@@ -62,7 +62,7 @@ impl Turn<'_> {
         }
         while self.at.number() < last && !self.stop.is_cancelled() {
             let page = feed.read(self.at, any_of, size.0).await?;
-            size.note(&page);
+            size.adapt(&page);
             let events = page.events.iter().take_while(|event| event.position <= last);
             let end = match events.clone().last() {
                 _ if page.next.number() <= last => page.next,
@@ -73,7 +73,7 @@ impl Turn<'_> {
             let wanted = events.filter(|event| !orders.skipped.contains(&event.position));
             self.handle_all(wanted.collect()).await?;
             if (self.at.number() + 1..=last).contains(&end.number()) && !self.stop.is_cancelled() {
-                self.commit(end, Vec::new()).await?.map_err(|_| End::Replaced)?;
+                self.commit(end, Vec::new()).await?.map_err(|_| TurnEnd::Replaced)?;
             }
             if page.next.number() >= last.min(page.head) {
                 break;
@@ -82,8 +82,8 @@ impl Turn<'_> {
         Ok(())
     }
 
-    async fn handle_all(&mut self, events: Vec<&Event>) -> Result<(), End> {
-        let mut pending = Pending::default();
+    async fn handle_all(&mut self, events: Vec<&Event>) -> Result<(), TurnEnd> {
+        let mut pending = HandledEvents::default();
         for event in events {
             if self.stop.is_cancelled() {
                 break;
@@ -104,9 +104,9 @@ impl Turn<'_> {
     }
 
     /// Returns the effects of an event, or the handler's error.
-    async fn handle(&self, event: &Event) -> Result<Result<Vec<Statement>, BoxError>, End> {
+    async fn handle(&self, event: &Event) -> Result<Result<Vec<Statement>, BoxError>, TurnEnd> {
         if self.lease.loss().is_some() {
-            return Err(End::Replaced);
+            return Err(TurnEnd::Replaced);
         }
         let mut effects = Vec::new();
         let handled =
@@ -115,7 +115,7 @@ impl Turn<'_> {
     }
 
     /// Commits events together. If the database refuses that, each gets its own commit.
-    async fn commit_all(&mut self, Pending { events, .. }: Pending<'_>) -> Result<(), End> {
+    async fn commit_all(&mut self, HandledEvents { events, .. }: HandledEvents<'_>) -> Result<(), TurnEnd> {
         if let [_, .., (last, _)] = events[..] {
             let all = events.iter().flat_map(|(_, effects)| effects.clone()).collect();
             if self.commit(Position::of(last), all).await?.is_ok() {
@@ -135,7 +135,7 @@ impl Turn<'_> {
         &mut self,
         to: Position,
         effects: Vec<Statement>,
-    ) -> Result<Result<(), BoxError>, End> {
+    ) -> Result<Result<(), BoxError>, TurnEnd> {
         let written = self.write(self.consumer.save(self.at, to)?, effects).await?;
         Ok(written.map(|()| self.at = to))
     }
@@ -144,13 +144,13 @@ impl Turn<'_> {
         &self,
         own: Vec<Statement>,
         effects: Vec<Statement>,
-    ) -> Result<Result<(), BoxError>, End> {
+    ) -> Result<Result<(), BoxError>, TurnEnd> {
         let (db, count, has_effects) = (&self.consumer.db, 1 + own.len(), !effects.is_empty());
         let fence = self.lease.fence().check(db.dialect());
         let statements = Vec::from_iter([fence].into_iter().chain(own).chain(effects));
         match db.write_new(statements).await {
             Ok(_) => Ok(Ok(())),
-            Err(DbError::Unmet { statement }) if statement < count => Err(End::Replaced),
+            Err(DbError::Unmet { statement }) if statement < count => Err(TurnEnd::Replaced),
             Err(error) if has_effects && error.fate() == Fate::Reject => {
                 Ok(Err(poison::refusal(error)))
             }
@@ -159,26 +159,26 @@ impl Turn<'_> {
     }
 
     /// Records an event that has failed. Succeeds if it is parked.
-    async fn fail(&mut self, event: &Event, why: BoxError) -> Result<(), End> {
+    async fn fail(&mut self, event: &Event, why: BoxError) -> Result<(), TurnEnd> {
         let Consumer { db, name, poisons, park_after, .. } = self.consumer;
         let attempt =
-            Attempt { part: "", position: event.position, kind: &event.kind, error: &*why };
+            FailedAttempt { part: "", position: event.position, kind: &event.kind, error: &*why };
         let (poison, will_park) = poisons.judge(&**db, attempt, *park_after).await?;
         let is_parked = poison.state == State::Parked;
         let to = if is_parked { Position::of(event) } else { self.at };
         let own = [self.consumer.save(self.at, to)?, poisons.save(&poison, will_park)].concat();
-        self.write(own, Vec::new()).await?.map_err(|_| End::Replaced)?;
+        self.write(own, Vec::new()).await?.map_err(|_| TurnEnd::Replaced)?;
         self.at = to;
         poison::report(name, &poison, poison::is_undecoded(&*why));
         match (is_parked, will_park) {
             (true, _) => Ok(()),
-            (_, true) => Err(End::Again),
+            (_, true) => Err(TurnEnd::Again),
             _ => Err(Error::Stopped(event.position, why).into()),
         }
     }
 
     /// Gives a parked event to the handler again. The checkpoint stays.
-    async fn retry(&self, poison: &Poison) -> Result<(), End> {
+    async fn retry(&self, poison: &Poison) -> Result<(), TurnEnd> {
         let Consumer { feed, poisons, .. } = self.consumer;
         // This read fails if a restore has given the event's number to another event.
         feed.read(self.at, &[], 1).await?;
@@ -198,11 +198,11 @@ impl Turn<'_> {
         };
         let Err(why) = written else { return Ok(()) };
         let again = poisons.park_again(poison, &*why);
-        self.write(vec![again], Vec::new()).await?.map_err(|_| End::Replaced)
+        self.write(vec![again], Vec::new()).await?.map_err(|_| TurnEnd::Replaced)
     }
 }
 
-impl<'a> Pending<'a> {
+impl<'a> HandledEvents<'a> {
     fn add(&mut self, event: &'a Event, effects: Vec<Statement>, took: Duration) {
         self.statements += effects.len();
         self.bytes += effects.iter().flat_map(|it| &it.params).map(Value::bytes).sum::<usize>();

@@ -80,10 +80,10 @@ impl Signals {
 /// The task that feeds an engine's [`Signals`] from its server. A drop ends the task.
 #[cfg(any(feature = "cluster", feature = "postgres"))]
 #[derive(Debug, Default)]
-pub(super) struct Feed(Mutex<Option<tokio::task::AbortHandle>>);
+pub(super) struct SignalTask(Mutex<Option<tokio::task::AbortHandle>>);
 
 #[cfg(any(feature = "cluster", feature = "postgres"))]
-impl Feed {
+impl SignalTask {
     /// Starts the task unless it runs. Needs a tokio runtime.
     pub(super) fn start(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut running = self.0.lock();
@@ -94,7 +94,7 @@ impl Feed {
 }
 
 #[cfg(any(feature = "cluster", feature = "postgres"))]
-impl Drop for Feed {
+impl Drop for SignalTask {
     fn drop(&mut self) {
         if let Some(task) = self.0.get_mut() {
             task.abort();

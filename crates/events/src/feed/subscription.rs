@@ -28,7 +28,7 @@ impl Default for PageSize {
 }
 
 impl PageSize {
-    pub(crate) fn note(&mut self, page: &Page) {
+    pub(crate) fn adapt(&mut self, page: &Page) {
         if page.events.len() == self.0 {
             self.0 = (self.0 * 4).min(PAGE_EVENTS_MAX);
         } else if page.next.number() < page.head {
@@ -107,7 +107,7 @@ impl Subscription {
         let (read, seen) = (read.await, *seen);
         self.reading = None;
         let page = read.map_err(|ended| DbError::Lost(ended.to_string()))??;
-        self.size.note(&page);
+        self.size.adapt(&page);
         (self.page, self.next) = (page.events.into(), page.next);
         if self.next.number() < page.head {
             self.start_read();

@@ -25,7 +25,7 @@ const LAST_TIME: &str = "SELECT created_at FROM ev_event \
 #[serde(deny_unknown_fields)]
 struct AppendBody {
     events: Vec<EventBody>,
-    source: Option<Writer>,
+    source: Option<AppendSource>,
     none_since: Option<Vec<ConditionBody>>,
     fence: Option<String>,
 }
@@ -47,7 +47,7 @@ struct EventBody {
 /// The source of all events of an append.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Writer {
+struct AppendSource {
     #[serde(rename = "type")]
     kind: String,
     id: String,
@@ -66,7 +66,7 @@ fn keep_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<Box<RawValue>>
 }
 
 impl EventBody {
-    fn into_event(self, writer: Option<&Writer>) -> Result<NewEvent, String> {
+    fn into_event(self, writer: Option<&AppendSource>) -> Result<NewEvent, String> {
         let (payload, default_type) = match (self.data, self.data_base64) {
             (Some(_), Some(_)) => return Err("give data or data_base64, not both".into()),
             (Some(_), None) if !self.media_type.as_deref().is_none_or(json::is_json_type) => {
@@ -86,7 +86,7 @@ impl EventBody {
             return Err("meta must be an object".into());
         }
         let source =
-            |it: &Writer| Source { kind: it.kind.clone(), id: it.id.clone(), version: None };
+            |it: &AppendSource| Source { kind: it.kind.clone(), id: it.id.clone(), version: None };
         let event = NewEvent {
             kind: self.kind,
             id: self.id,
@@ -123,21 +123,21 @@ enum Reason<'a> {
     Fenced,
     /// An event matches the condition with this index.
     Matched(usize),
-    WrongVersion(&'a Writer),
+    WrongVersion(&'a AppendSource),
     Duplicate(&'a str),
 }
 
-pub(super) struct Append {
+pub(super) struct LogAppend {
     log: String,
     /// There is at least one event. No event has its time or its version yet.
     events: Vec<NewEvent>,
-    writer: Option<Writer>,
+    writer: Option<AppendSource>,
     none_since: Vec<(Vec<Filter>, Position)>,
     fence: Option<Fence>,
 }
 
-impl Append {
-    pub(super) fn parse(log: String, body: &[u8]) -> Result<Append, Refusal> {
+impl LogAppend {
+    pub(super) fn parse(log: String, body: &[u8]) -> Result<LogAppend, Refusal> {
         let body: AppendBody = json::parse(body)?;
         let (writer, conditions) = (body.source, body.none_since.unwrap_or_default());
         if body.events.is_empty() {
@@ -156,7 +156,7 @@ impl Append {
             none_since.push((json::filters(query)?, json::position(&after)?));
         }
         let fence = body.fence.map(|token| token.parse::<Fence>()).transpose()?;
-        Ok(Append { log, events, writer, none_since, fence })
+        Ok(LogAppend { log, events, writer, none_since, fence })
     }
 
     pub(super) async fn run(&self, db: &dyn Database, id: &WriteId) -> Result<String, Refusal> {
@@ -180,7 +180,7 @@ impl Append {
         let (mut statements, reasons): (Vec<_>, Vec<_>) = self.plan(log).into_iter().unzip();
         let results = statements.len();
         statements.extend([log.select_head(), Statement::new(LAST_TIME).bind(log.id())]);
-        if let Some(Writer { kind, id, expected_version: None }) = &self.writer {
+        if let Some(AppendSource { kind, id, expected_version: None }) = &self.writer {
             statements.push(log.select_version(kind, id));
         }
         let done = match db.write(id, Batch { statements, topics: vec![log.topic()] }).await {
@@ -261,7 +261,7 @@ impl Append {
                 let why = format!("a later event matches condition {}: read again", index + 1);
                 Refusal::new(409, CONDITION_FAILED, why)
             }
-            Reason::WrongVersion(Writer { kind, id, .. }) => {
+            Reason::WrongVersion(AppendSource { kind, id, .. }) => {
                 let row = db.read_one(log.select_version(kind, id)).await?;
                 let version = row.and_then(|row| row.first_integer()).unwrap_or(0).cast_unsigned();
                 let why = format!("{kind} {id} has version {version}: read again");
@@ -331,11 +331,11 @@ fn insert(log: &LogTable, event: &NewEvent, later: u64) -> Statement {
 
 fn answer(last: &Event) -> String {
     #[derive(serde::Serialize)]
-    struct Appended {
+    struct AppendResponse {
         position: String,
         version: Option<u64>,
     }
 
     let version = last.source.as_ref().and_then(|source| source.version);
-    json::to_text(&Appended { position: Position::of(last).to_string(), version })
+    json::to_text(&AppendResponse { position: Position::of(last).to_string(), version })
 }

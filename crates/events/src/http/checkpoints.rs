@@ -83,16 +83,16 @@ fn if_marked(position: Position) -> Option<Position> {
 }
 
 /// A checkpoint, and the log of its position if the client has named that log.
-pub(super) struct Place {
+pub(super) struct NamedCheckpoint {
     checkpoint: Checkpoint,
     kind: Kind,
     log: Option<String>,
 }
 
-impl Place {
-    pub(super) fn parse(name: String, options: Options<'_>) -> Result<Place, Refusal> {
+impl NamedCheckpoint {
+    pub(super) fn parse(name: String, options: Options<'_>) -> Result<NamedCheckpoint, Refusal> {
         let checkpoint = Checkpoint::new(name, options.one("part")?.unwrap_or_default());
-        Ok(Place { checkpoint, kind: options.kind()?, log: options.one("log")? })
+        Ok(NamedCheckpoint { checkpoint, kind: options.kind()?, log: options.one("log")? })
     }
 
     /// Checks that the tables exist. Returns the log's feed.
@@ -117,7 +117,7 @@ impl Place {
         let number = position.number();
         let log = match &self.log {
             Some(named) if number > 0 => (self.kind == Kind::Log).then(|| named.clone()),
-            _ => self.noted_log_if_dropped(&**db, position).await?,
+            _ => self.recorded_log_if_dropped(&**db, position).await?,
         };
         let Some(log) = log else { return Ok(()) };
         if dropped::last_number(&**db, &log).await? < number.max(1) {
@@ -132,7 +132,7 @@ impl Place {
     }
 
     /// Returns the name of the log that the save of `at` has named, if that log was dropped since.
-    async fn noted_log_if_dropped(
+    async fn recorded_log_if_dropped(
         &self,
         db: &dyn Database,
         at: Position,
@@ -149,7 +149,7 @@ impl Place {
     ///
     /// This is no part of the save's batch, which must stay that of 0.15: during an upgrade, a
     /// repeat with the same key can reach a leader of the other release.
-    async fn note_log(&self, db: &dyn Database, log_id: i64, at: Position) -> Result<(), DbError> {
+    async fn record_log(&self, db: &dyn Database, log_id: i64, at: Position) -> Result<(), DbError> {
         let differs = format!("{IS_NAMED} AND scanned_to <> ?3 AND position = ?4");
         let bind = |sql: String| self.checkpoint.bind(sql).bind(log_id).bind(at.number());
         let look = bind(format!("SELECT 1 FROM ev_checkpoint WHERE {differs}"));
@@ -201,8 +201,8 @@ impl Place {
     }
 }
 
-pub(super) struct Save {
-    named: Place,
+pub(super) struct SaveRequest {
+    named: NamedCheckpoint,
     from: Position,
     to: Position,
     state: Option<Bytes>,
@@ -210,8 +210,8 @@ pub(super) struct Save {
     effects: Vec<Statement>,
 }
 
-impl Save {
-    pub(super) fn parse(named: Place, body: &[u8]) -> Result<Save, Refusal> {
+impl SaveRequest {
+    pub(super) fn parse(named: NamedCheckpoint, body: &[u8]) -> Result<SaveRequest, Refusal> {
         let body: SaveBody = json::parse(body)?;
         let (from, to) = (json::position(&body.from)?, json::position(&body.to)?);
         let effects = body.sql.into_iter().flatten().map(StatementBody::into_statement);
@@ -223,11 +223,11 @@ impl Save {
         }
         let state = body.state.map(|state| Bytes::copy_from_slice(state.get().as_bytes()));
         let fence = body.fence.map(|token| token.parse::<Fence>()).transpose()?;
-        Ok(Save { named, from, to, state, fence, effects })
+        Ok(SaveRequest { named, from, to, state, fence, effects })
     }
 
     pub(super) async fn run(self, db: Arc<dyn Database>, id: &WriteId) -> Result<String, Refusal> {
-        let Save { named, from, to, state, fence, effects } = self;
+        let SaveRequest { named, from, to, state, fence, effects } = self;
         let feed = named.open(&db).await?;
         // A checkpoint may move back from a lost event, but not on into a new log. Staying in
         // place counts as going on: an idle consumer does that, and it would record the new log.
@@ -257,7 +257,7 @@ impl Save {
             Ok(_) => {
                 let log_id = feed.map_or(0, |feed| feed.log().id());
                 // The save is committed, so it must not fail. The next one records the log again.
-                if let Err(error) = named.note_log(&*db, log_id, to).await {
+                if let Err(error) = named.record_log(&*db, log_id, to).await {
                     tracing::debug!(%error, "the log of a checkpoint was not recorded");
                 }
                 return Ok(json::EMPTY.to_owned());

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::refusal::Refusal;
 use super::url::Options;
 use crate::checkpoint::{self, Progress};
-use crate::consumer::{self, Saved};
+use crate::consumer::{self, ConsumerState};
 use crate::db::{Database, DbError, Row, Statement};
 use crate::feed::{Kind, Position, SqlFeed};
 use crate::log::{self, dropped};
@@ -24,7 +24,7 @@ const CONDUCTOR: &str = "conductor:";
 /// Says whether a checkpoint has a lag, and why not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(into = "&str")]
-pub enum Status {
+pub enum LagStatus {
     /// Its log has its event.
     Ok,
     /// It was saved without its log, or its log is in another database.
@@ -35,20 +35,20 @@ pub enum Status {
     Dropped,
 }
 
-impl From<Status> for &'static str {
-    fn from(status: Status) -> &'static str {
+impl From<LagStatus> for &'static str {
+    fn from(status: LagStatus) -> &'static str {
         match status {
-            Status::Ok => "ok",
-            Status::UnknownLog => "unknown_log",
-            Status::Lost => "lost",
-            Status::Dropped => "dropped",
+            LagStatus::Ok => "ok",
+            LagStatus::UnknownLog => "unknown_log",
+            LagStatus::Lost => "lost",
+            LagStatus::Dropped => "dropped",
         }
     }
 }
 
 /// A checkpoint of the list.
 #[derive(Clone, Debug, Serialize)]
-pub struct Listed {
+pub struct CheckpointLag {
     /// Its name, as it is stored.
     pub name: String,
     /// Its part.
@@ -64,7 +64,7 @@ pub struct Listed {
     /// Events after its position.
     pub lag: Option<u64>,
     /// The reason if it has no lag.
-    pub status: Status,
+    pub status: LagStatus,
 }
 
 /// The name and the part after which a page begins. The default is the first page.
@@ -85,7 +85,7 @@ impl Cursor {
 #[derive(Debug, Default, Serialize)]
 pub struct Page {
     /// The checkpoints.
-    pub checkpoints: Vec<Listed>,
+    pub checkpoints: Vec<CheckpointLag>,
     /// Start of the next page, if there is one.
     pub next: Option<Cursor>,
 }
@@ -128,7 +128,7 @@ async fn read_stored(
     db: &dyn Database,
     from: Cursor,
     count: usize,
-) -> Result<Vec<Stored>, DbError> {
+) -> Result<Vec<StoredCheckpoint>, DbError> {
     let Cursor { mut after, mut after_part } = from;
     let mut comparison = ">";
     let mut all = Vec::new();
@@ -142,7 +142,7 @@ async fn read_stored(
         let left = (count - all.len()) as u64;
         let query = Statement::new(sql).bind(&after).bind(&after_part).bind(left);
         for row in db.read_all(query).await? {
-            let stored = Stored::from_row(row)?;
+            let stored = StoredCheckpoint::from_row(row)?;
             if let Some(end) = end_of_unlisted(&stored.name) {
                 after = end;
                 after_part.clear();
@@ -170,41 +170,41 @@ fn end_of_unlisted(name: &str) -> Option<String> {
 
 /// What a checkpoint says about its log.
 #[derive(PartialEq)]
-enum Link {
+enum LogReference {
     /// Id of a log of this database, or 0.
     Id(i64),
     /// `KIND:NAME` of a consumer's feed, which may be in any database.
     Feed(String),
 }
 
-struct Stored {
+struct StoredCheckpoint {
     name: String,
     part: String,
     position: Position,
-    link: Link,
+    link: LogReference,
 }
 
-impl Stored {
-    fn from_row(mut row: Row) -> Result<Stored, DbError> {
+impl StoredCheckpoint {
+    fn from_row(mut row: Row) -> Result<StoredCheckpoint, DbError> {
         let progress = Progress { position: row.take(0)?, state: row.take(1)? };
         let name: String = row.take(2)?;
         let (link, marked) = if name.starts_with(consumer::PREFIX) {
-            let Saved { feed, position } = Saved::of(&progress);
-            (Link::Feed(feed), position)
+            let ConsumerState { feed, position } = ConsumerState::of(&progress);
+            (LogReference::Feed(feed), position)
         } else if let Some(id) = name.strip_prefix(CONDUCTOR) {
-            (Link::Id(id.parse().unwrap_or(0)), Saved::of(&progress).position)
+            (LogReference::Id(id.parse().unwrap_or(0)), ConsumerState::of(&progress).position)
         } else {
-            (Link::Id(row.take(4)?), row.take::<Option<String>>(5)?.unwrap_or_default())
+            (LogReference::Id(row.take(4)?), row.take::<Option<String>>(5)?.unwrap_or_default())
         };
 
         // Other programs may move the number alone.
         let marked = marked.parse::<Position>().ok().filter(|it| it.number() == progress.position);
         let position = marked.unwrap_or(Position::unmarked(progress.position));
-        Ok(Stored { name, part: row.take(3)?, position, link })
+        Ok(StoredCheckpoint { name, part: row.take(3)?, position, link })
     }
 
-    async fn measure(&self, log: Option<&LinkedLog>) -> Result<Listed, log::Error> {
-        let unknown = Listed {
+    async fn measure(&self, log: Option<&LinkedLog>) -> Result<CheckpointLag, log::Error> {
+        let unknown = CheckpointLag {
             name: self.name.clone(),
             part: self.part.clone(),
             kind: None,
@@ -212,10 +212,10 @@ impl Stored {
             position: self.position.to_string(),
             head: None,
             lag: None,
-            status: Status::UnknownLog,
+            status: LagStatus::UnknownLog,
         };
         let Some(log) = log else { return Ok(unknown) };
-        let known = Listed {
+        let known = CheckpointLag {
             kind: Some(log.kind.to_string()),
             log: Some(log.name.clone()),
             ..unknown.clone()
@@ -224,25 +224,25 @@ impl Stored {
         let number = self.position.number();
         let is_dropped = number.max(1) <= log.last_dropped && (number > 0 || log.is_link_dropped);
         let Some(feed) = log.feed.as_ref().filter(|_| !is_dropped) else {
-            return Ok(Listed { status: Status::Dropped, ..known });
+            return Ok(CheckpointLag { status: LagStatus::Dropped, ..known });
         };
 
         // Only the event's fingerprint proves that a consumer reads this log, and not its namesake
         // elsewhere.
-        let needs_proof = matches!(self.link, Link::Feed(_));
+        let needs_proof = matches!(self.link, LogReference::Feed(_));
         match feed.head_after(self.position).await {
             Ok(_) if needs_proof && self.position.time_bits().is_none() => Ok(unknown),
             Ok(head) => {
                 let lag = head.number().saturating_sub(number.max(log.last_dropped));
-                Ok(Listed {
+                Ok(CheckpointLag {
                     head: Some(head.number()),
                     lag: Some(lag),
-                    status: Status::Ok,
+                    status: LagStatus::Ok,
                     ..known
                 })
             }
             Err(log::Error::BeyondHead { head, .. }) if !needs_proof => {
-                Ok(Listed { head: Some(head), status: Status::Lost, ..known })
+                Ok(CheckpointLag { head: Some(head), status: LagStatus::Lost, ..known })
             }
             Err(log::Error::BeyondHead { .. } | log::Error::Gone(_)) => Ok(unknown),
             Err(error) => Err(error),
@@ -261,14 +261,14 @@ struct LinkedLog {
 }
 
 impl LinkedLog {
-    async fn find(db: &Arc<dyn Database>, link: &Link) -> Result<Option<LinkedLog>, log::Error> {
+    async fn find(db: &Arc<dyn Database>, link: &LogReference) -> Result<Option<LinkedLog>, log::Error> {
         let mut is_link_dropped = false;
         let (kind, name) = match link {
-            Link::Feed(feed) => {
+            LogReference::Feed(feed) => {
                 let (kind, name) = feed.split_once(':').unwrap_or_default();
                 (kind.to_owned(), name.to_owned())
             }
-            Link::Id(id) => {
+            LogReference::Id(id) => {
                 let query = Statement::new("SELECT kind, name FROM ev_log WHERE id = ?1").bind(*id);
                 let Some(mut row) = db.read_one(query).await? else { return Ok(None) };
                 let kind: String = row.take(0)?;

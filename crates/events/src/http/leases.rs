@@ -19,18 +19,18 @@ struct LeaseBody {
 }
 
 #[derive(Serialize)]
-struct Taken {
+struct TakenLease {
     fence: String,
     number: u64,
 }
 
 #[derive(Serialize)]
-struct List {
-    leases: Vec<Listed>,
+struct LeaseList {
+    leases: Vec<ListedLease>,
 }
 
 #[derive(Serialize)]
-struct Listed {
+struct ListedLease {
     name: String,
     number: u64,
     expires_in_seconds: u128,
@@ -58,40 +58,40 @@ impl LeaseBody {
     }
 }
 
-pub(super) enum Change {
+pub(super) enum LeaseChange {
     Take(String, Duration),
     Renew(Fence, Duration),
     Release(Fence),
 }
 
-impl Change {
-    pub(super) fn take(name: String, body: &[u8]) -> Result<Change, Refusal> {
+impl LeaseChange {
+    pub(super) fn take(name: String, body: &[u8]) -> Result<LeaseChange, Refusal> {
         let body: LeaseBody = json::parse(body)?;
         if body.fence.is_some() {
             return Err(Refusal::bad("POST takes no fence: renew the lease with PUT"));
         }
-        Ok(Change::Take(name, body.ttl()?))
+        Ok(LeaseChange::Take(name, body.ttl()?))
     }
 
-    pub(super) fn renew(name: &str, body: &[u8]) -> Result<Change, Refusal> {
+    pub(super) fn renew(name: &str, body: &[u8]) -> Result<LeaseChange, Refusal> {
         let body: LeaseBody = json::parse(body)?;
-        Ok(Change::Renew(body.fence_of(name)?, body.ttl()?))
+        Ok(LeaseChange::Renew(body.fence_of(name)?, body.ttl()?))
     }
 
-    pub(super) fn release(name: &str, body: &[u8]) -> Result<Change, Refusal> {
+    pub(super) fn release(name: &str, body: &[u8]) -> Result<LeaseChange, Refusal> {
         let body: LeaseBody = json::parse(body)?;
         if body.ttl_seconds.is_some() {
             return Err(Refusal::bad("DELETE takes no ttl_seconds: renew the lease with PUT"));
         }
-        Ok(Change::Release(body.fence_of(name)?))
+        Ok(LeaseChange::Release(body.fence_of(name)?))
     }
 
     pub(super) async fn run(self, db: &dyn Database, id: &WriteId) -> Result<String, Refusal> {
         logs::require_tables(db).await?;
         let statement = match self {
-            Change::Take(name, ttl) => return take(db, id, &name, ttl).await,
-            Change::Renew(fence, ttl) => fence.renewal(db.dialect(), None, ttl),
-            Change::Release(fence) => fence.release(),
+            LeaseChange::Take(name, ttl) => return take(db, id, &name, ttl).await,
+            LeaseChange::Renew(fence, ttl) => fence.renewal(db.dialect(), None, ttl),
+            LeaseChange::Release(fence) => fence.release(),
         };
         match db.write(id, statement.into()).await {
             Ok(_) => Ok(json::EMPTY.to_owned()),
@@ -112,16 +112,16 @@ async fn take(
     let Some(fence) = lease::take(db, id, name, owner, None, ttl).await? else {
         return Err(Refusal::new(409, "LEASE_HELD", format!("the lease {name} has an owner")));
     };
-    Ok(json::to_text(&Taken { fence: fence.to_string(), number: fence.number() }))
+    Ok(json::to_text(&TakenLease { fence: fence.to_string(), number: fence.number() }))
 }
 
 pub(super) async fn list(db: &dyn Database) -> Result<String, Refusal> {
     logs::require_tables(db).await?;
-    let listed = |lease: LeaseInfo| Listed {
+    let listed = |lease: LeaseInfo| ListedLease {
         name: lease.name,
         number: lease.fence,
         expires_in_seconds: lease.expires_in.as_millis().div_ceil(1000),
     };
     let leases = lease::list(db).await?.into_iter().map(listed).collect();
-    Ok(json::to_text(&List { leases }))
+    Ok(json::to_text(&LeaseList { leases }))
 }

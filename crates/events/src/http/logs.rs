@@ -61,20 +61,20 @@ pub(super) async fn require_tables(db: &dyn Database) -> Result<(), Refusal> {
 
 pub(super) async fn list(db: &dyn Database) -> Result<String, Refusal> {
     #[derive(Serialize)]
-    struct Listed {
+    struct ListedLog {
         kind: String,
         name: String,
         head: u64,
     }
     #[derive(Serialize)]
-    struct Answer {
-        logs: Vec<Listed>,
+    struct LogList {
+        logs: Vec<ListedLog>,
     }
 
     let listed =
-        |log: LogInfo| Listed { kind: log.kind.to_string(), name: log.name, head: log.head };
+        |log: LogInfo| ListedLog { kind: log.kind.to_string(), name: log.name, head: log.head };
     let logs = feed::list(db).await?.into_iter().map(listed).collect();
-    Ok(json::to_text(&Answer { logs }))
+    Ok(json::to_text(&LogList { logs }))
 }
 
 /// Creates a log, and the tables if they are missing. Returns true if the log is new.

@@ -8,7 +8,7 @@ use crate::log::dropped;
 
 /// A position that its log no longer has.
 #[derive(Clone, Debug)]
-pub struct Lost {
+pub struct LostPosition {
     /// Kind of the log.
     pub kind: Kind,
     /// Name of the log.
@@ -16,10 +16,10 @@ pub struct Lost {
     /// The reader's position.
     pub position: Position,
     /// The node fills this in.
-    pub resume: Resume,
+    pub resume: ResumePoint,
 }
 
-impl Lost {
+impl LostPosition {
     /// Returns true if the position is that of a dropped log.
     pub async fn is_dropped(&self, db: &dyn Database) -> Result<bool, DbError> {
         let last_dropped = dropped::last_number(db, &self.log).await?;
@@ -29,7 +29,7 @@ impl Lost {
 
 /// Where a reader can continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Resume {
+pub enum ResumePoint {
     /// The reader has read exactly the present events up to this position.
     After(Position),
     /// The reader's log was dropped, so all present events are new to it.
@@ -40,30 +40,30 @@ pub enum Resume {
     Unknown,
 }
 
-impl Resume {
+impl ResumePoint {
     /// Returns the field `resume_after`.
     pub fn proven(self) -> Option<Position> {
         match self {
-            Resume::After(position) => Some(position),
-            Resume::Dropped => Some(Position::START),
-            Resume::RestoredHead(_) | Resume::Unknown => None,
+            ResumePoint::After(position) => Some(position),
+            ResumePoint::Dropped => Some(Position::START),
+            ResumePoint::RestoredHead(_) | ResumePoint::Unknown => None,
         }
     }
 
     /// Returns the field `restored_head`.
     pub(super) fn unproven(self) -> Option<Position> {
-        if let Resume::RestoredHead(head) = self { Some(head) } else { None }
+        if let ResumePoint::RestoredHead(head) = self { Some(head) } else { None }
     }
 
     pub(super) fn advice(self) -> String {
         match self {
-            Resume::After(position) => format!("It was restored: resume after position {position}"),
-            Resume::Dropped => "It was dropped: the new log begins after position 0".to_owned(),
-            Resume::RestoredHead(head) => format!(
+            ResumePoint::After(position) => format!("It was restored: resume after position {position}"),
+            ResumePoint::Dropped => "It was dropped: the new log begins after position 0".to_owned(),
+            ResumePoint::RestoredHead(head) => format!(
                 "It was restored up to position {head}. Resume there only if the backup is an \
                  earlier state of what this reader has read, and else after position 0"
             ),
-            Resume::Unknown => "Only position 0 is sure to skip no event".to_owned(),
+            ResumePoint::Unknown => "Only position 0 is sure to skip no event".to_owned(),
         }
     }
 }

@@ -35,14 +35,14 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use crate::db::{Database, WriteId};
 use crate::feed::Kind;
 use crate::limits::{self, NAME_BYTES_MAX};
-use append::Append;
-use checkpoints::{Place, Save};
-use leases::Change;
-use read::Read;
+use append::LogAppend;
+use checkpoints::{NamedCheckpoint, SaveRequest};
+use leases::LeaseChange;
+use read::LogRead;
 use url::Options;
 
 pub use json::event_json;
-pub use lost::{Lost, Resume};
+pub use lost::{LostPosition, ResumePoint};
 pub use read::{Follower, OLDEST_FIRST};
 pub use refusal::Refusal;
 pub use trail::Trail;
@@ -54,14 +54,14 @@ enum Request {
     ListLogs,
     CreateLog(String),
     DropLog { log: String, last_lost: u64 },
-    Append(Append),
-    Read(Read),
+    Append(LogAppend),
+    Read(LogRead),
     ListCheckpoints(lags::Cursor, usize),
-    LoadCheckpoint(Place),
-    SaveCheckpoint(Save),
-    RemoveCheckpoint(Place),
+    LoadCheckpoint(NamedCheckpoint),
+    SaveCheckpoint(SaveRequest),
+    RemoveCheckpoint(NamedCheckpoint),
     ListLeases,
-    ChangeLease(Change),
+    ChangeLease(LeaseChange),
 }
 
 /// Each constructor checks a request. `query` is the part of its URL after `?`.
@@ -73,7 +73,7 @@ impl Call {
 
     /// `GET logs/NAME`.
     pub fn read_log(log: &str, query: &str) -> Result<Call, Refusal> {
-        Ok(Call(Request::Read(Read::parse(checked(log)?, Options(query), None)?)))
+        Ok(Call(Request::Read(LogRead::parse(checked(log)?, Options(query), None)?)))
     }
 
     /// `PUT logs/NAME`.
@@ -89,7 +89,7 @@ impl Call {
 
     /// `POST logs/NAME`.
     pub fn append(log: &str, query: &str, body: &[u8]) -> Result<Call, Refusal> {
-        Ok(Call(Request::Append(Append::parse(writable_log(log, query)?, body)?)))
+        Ok(Call(Request::Append(LogAppend::parse(writable_log(log, query)?, body)?)))
     }
 
     /// `GET checkpoints`.
@@ -100,18 +100,18 @@ impl Call {
 
     /// `GET checkpoints/NAME`.
     pub fn load_checkpoint(name: &str, query: &str) -> Result<Call, Refusal> {
-        Ok(Call(Request::LoadCheckpoint(Place::parse(checked(name)?, Options(query))?)))
+        Ok(Call(Request::LoadCheckpoint(NamedCheckpoint::parse(checked(name)?, Options(query))?)))
     }
 
     /// `PUT checkpoints/NAME`.
     pub fn save_checkpoint(name: &str, query: &str, body: &[u8]) -> Result<Call, Refusal> {
-        let named = Place::parse(unreserved(name)?, Options(query))?;
-        Ok(Call(Request::SaveCheckpoint(Save::parse(named, body)?)))
+        let named = NamedCheckpoint::parse(unreserved(name)?, Options(query))?;
+        Ok(Call(Request::SaveCheckpoint(SaveRequest::parse(named, body)?)))
     }
 
     /// `DELETE checkpoints/NAME`.
     pub fn remove_checkpoint(name: &str, query: &str) -> Result<Call, Refusal> {
-        Ok(Call(Request::RemoveCheckpoint(Place::parse(unreserved(name)?, Options(query))?)))
+        Ok(Call(Request::RemoveCheckpoint(NamedCheckpoint::parse(unreserved(name)?, Options(query))?)))
     }
 
     /// `GET leases`.
@@ -121,17 +121,17 @@ impl Call {
 
     /// `POST leases/NAME`.
     pub fn take_lease(name: &str, body: &[u8]) -> Result<Call, Refusal> {
-        Ok(Call(Request::ChangeLease(Change::take(unreserved(name)?, body)?)))
+        Ok(Call(Request::ChangeLease(LeaseChange::take(unreserved(name)?, body)?)))
     }
 
     /// `PUT leases/NAME`.
     pub fn renew_lease(name: &str, body: &[u8]) -> Result<Call, Refusal> {
-        Ok(Call(Request::ChangeLease(Change::renew(&unreserved(name)?, body)?)))
+        Ok(Call(Request::ChangeLease(LeaseChange::renew(&unreserved(name)?, body)?)))
     }
 
     /// `DELETE leases/NAME`.
     pub fn release_lease(name: &str, body: &[u8]) -> Result<Call, Refusal> {
-        Ok(Call(Request::ChangeLease(Change::release(&unreserved(name)?, body)?)))
+        Ok(Call(Request::ChangeLease(LeaseChange::release(&unreserved(name)?, body)?)))
     }
 
     /// Carries the request out, and writes at most once with `id`. Returns the status and the JSON.
@@ -195,7 +195,7 @@ pub async fn append(
     body: &[u8],
     id: WriteId,
 ) -> Result<String, Refusal> {
-    Append::parse(log.to_owned(), body)?.run(&*db, &id).await
+    LogAppend::parse(log.to_owned(), body)?.run(&*db, &id).await
 }
 
 /// Begins to follow a log. `last_id` is the header `Last-Event-ID`.
@@ -205,7 +205,7 @@ pub async fn follow(
     query: &str,
     last_id: Option<&str>,
 ) -> Result<Follower, Refusal> {
-    Read::parse(checked(log)?, Options(query), last_id)?.follow(db).await
+    LogRead::parse(checked(log)?, Options(query), last_id)?.follow(db).await
 }
 
 /// Returns the path of a log's routes.

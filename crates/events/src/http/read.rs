@@ -24,7 +24,7 @@ const LIMIT: usize = 100;
 pub const OLDEST_FIRST: [&str; 7] =
     ["asc", "ascending", "forward", "forwards", "oldest", "position", "seq"];
 
-pub(super) struct Read {
+pub(super) struct LogRead {
     kind: Kind,
     log: String,
     /// The option `after` or `before`. `None` means the end of the log.
@@ -36,12 +36,12 @@ pub(super) struct Read {
     any_of: Vec<Filter>,
 }
 
-impl Read {
+impl LogRead {
     pub(super) fn parse(
         log: String,
         options: Options<'_>,
         last_id: Option<&str>,
-    ) -> Result<Read, Refusal> {
+    ) -> Result<LogRead, Refusal> {
         // Replacements of EventSource that cannot set a header send the option `lastEventId`.
         let (as_option, after) = (options.one("lastEventId")?, options.one("after")?);
         let last_id =
@@ -65,7 +65,7 @@ impl Read {
             known_dropped.map_err(|_| Refusal::bad("the option dropped must be a number"))?;
 
         let limit = options.limit()?.unwrap_or(LIMIT);
-        Ok(Read {
+        Ok(LogRead {
             kind: options.kind()?,
             log,
             start,
@@ -177,8 +177,8 @@ fn filters(options: Options<'_>) -> Result<Vec<Filter>, Refusal> {
 /// Writes the events of a log as server-sent events. The caller waits for commits.
 pub struct Follower {
     feed: SqlFeed,
-    request: Read,
-    /// See [`Read::check_dropped`].
+    request: LogRead,
+    /// See [`LogRead::check_dropped`].
     last_dropped: u64,
     /// The last id that was written.
     sent: Position,

@@ -1,6 +1,6 @@
 //! Errors, with their statuses and codes.
 
-use super::lost::{Lost, Resume};
+use super::lost::{LostPosition, ResumePoint};
 use crate::db::DbError;
 use crate::feed::{Kind, Position};
 use crate::log;
@@ -23,7 +23,7 @@ pub struct Refusal {
     /// The database's error, if that error is the whole reason. The node knows more about it.
     pub cause: Option<DbError>,
     /// The position that has caused status 410.
-    pub lost: Option<Box<Lost>>,
+    pub lost: Option<Box<LostPosition>>,
     /// One more field of the JSON.
     pub(super) detail: Option<(&'static str, u64)>,
     /// Statements of the failed batch before those of the client.
@@ -58,7 +58,7 @@ impl Refusal {
     pub(super) fn at(mut self, kind: Kind, log: &str, position: Position) -> Refusal {
         if self.code == REWOUND {
             let log = log.to_owned();
-            self.lost = Some(Box::new(Lost { kind, log, position, resume: Resume::Unknown }));
+            self.lost = Some(Box::new(LostPosition { kind, log, position, resume: ResumePoint::Unknown }));
         }
         self
     }

@@ -7,7 +7,7 @@ use super::event::{Condition, Filter, NewEvent};
 use super::plan::{Append, Plan};
 use super::read::{Cursor, Follower};
 use super::table::LogTable;
-use crate::combine::{Combiner, Target};
+use crate::combine::{Combiner, GroupCommitter};
 use crate::db::{Database, Fate, WriteId};
 use crate::feed::{Position, SqlFeed, follow};
 use crate::lease::Fence;
@@ -146,7 +146,7 @@ struct Appender {
     table: LogTable,
 }
 
-impl Target for Appender {
+impl GroupCommitter for Appender {
     /// An event, and whether it must have the next version of its source.
     type Item = (NewEvent, bool);
     type Output = u64;

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use parking_lot::RwLock;
 
 use super::error::Error;
-use super::key_value::{Change, Each, Storage, Stores, View};
+use super::key_value::{WriteView, PairVisitor, Storage, Stores, View};
 use super::store::{DataStore, Provider};
 
 /// Keeps data for as long as the provider or one of its stores exists. Clones share the data.
@@ -45,7 +45,7 @@ impl Storage for RwLock<Map> {
         work(&*RwLock::read(self))
     }
 
-    fn write<T>(&self, work: impl FnOnce(&mut dyn Change) -> Result<T, Error>) -> Result<T, Error> {
+    fn write<T>(&self, work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>) -> Result<T, Error> {
         let mut map = RwLock::write(self);
         let result = work(&mut *map);
         let undo = std::mem::take(&mut map.undo);
@@ -63,7 +63,7 @@ impl View for Map {
         Ok(self.pairs.get(key).cloned())
     }
 
-    fn scan(&self, from: &[u8], each: Each<'_>) -> Result<(), Error> {
+    fn scan(&self, from: &[u8], each: PairVisitor<'_>) -> Result<(), Error> {
         for (key, value) in self.pairs.range::<[u8], _>((Bound::Included(from), Bound::Unbounded)) {
             if !each(key, value)? {
                 break;
@@ -73,7 +73,7 @@ impl View for Map {
     }
 }
 
-impl Change for Map {
+impl WriteView for Map {
     fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
         let before = self.replace(key, value.map(<[u8]>::to_vec));
         self.undo.push((key.to_vec(), before));

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use redb::{DatabaseError, ReadableDatabase as _, ReadableTable, TableDefinition};
 
 use super::error::Error;
-use super::key_value::{Change, Each, Storage, Stores, View};
+use super::key_value::{WriteView, PairVisitor, Storage, Stores, View};
 use super::store::{DataStore, Provider};
 use crate::db::{DbError, Retries};
 
@@ -63,30 +63,30 @@ impl Storage for Arc<redb::Database> {
 
     fn read<T>(&self, work: impl FnOnce(&dyn View) -> Result<T, Error>) -> Result<T, Error> {
         match self.begin_read().map_err(failed)?.open_table(TABLE) {
-            Ok(table) => work(&Open(table)),
+            Ok(table) => work(&RedbTable(table)),
             // Only a write can create the table.
             Err(redb::TableError::TableDoesNotExist(_)) => self.write(|table| work(table)),
             Err(error) => Err(failed(error)),
         }
     }
 
-    fn write<T>(&self, work: impl FnOnce(&mut dyn Change) -> Result<T, Error>) -> Result<T, Error> {
+    fn write<T>(&self, work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>) -> Result<T, Error> {
         let transaction = self.begin_write().map_err(failed)?;
-        let value = work(&mut Open(transaction.open_table(TABLE).map_err(failed)?))?;
+        let value = work(&mut RedbTable(transaction.open_table(TABLE).map_err(failed)?))?;
         transaction.commit().map_err(|error| DbError::OutcomeUnknown(error.to_string()))?;
         Ok(value)
     }
 }
 
 /// The table in a transaction.
-struct Open<T>(T);
+struct RedbTable<T>(T);
 
-impl<T: ReadableTable<Raw, Raw>> View for Open<T> {
+impl<T: ReadableTable<Raw, Raw>> View for RedbTable<T> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         Ok(self.0.get(key).map_err(failed)?.map(|value| value.value().to_vec()))
     }
 
-    fn scan(&self, from: &[u8], each: Each<'_>) -> Result<(), Error> {
+    fn scan(&self, from: &[u8], each: PairVisitor<'_>) -> Result<(), Error> {
         for pair in self.0.range(from..).map_err(failed)? {
             let (key, value) = pair.map_err(failed)?;
             if !each(key.value(), value.value())? {
@@ -97,7 +97,7 @@ impl<T: ReadableTable<Raw, Raw>> View for Open<T> {
     }
 }
 
-impl Change for Open<redb::Table<'_, Raw, Raw>> {
+impl WriteView for RedbTable<redb::Table<'_, Raw, Raw>> {
     fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
         let before = match value {
             Some(value) => self.0.insert(key, value),

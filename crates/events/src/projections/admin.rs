@@ -7,7 +7,7 @@ use super::error::Error;
 use super::instances::Instance;
 pub use super::passed::Passed;
 use super::reactors::{self, Reactor};
-use super::registration::{self, Registration};
+use super::registration::{self, ProjectionRow};
 use crate::db::{Batch, Database, DbError, Row, Statement};
 use crate::log::LogTable;
 use crate::poison::{self, IS_NOT_PASSED, Poison, Poisons, State};
@@ -66,7 +66,7 @@ pub struct Failure {
 pub async fn list(db: &dyn Database) -> Result<Vec<Status>, Error> {
     schema::check(db).await?;
     let mut all = Vec::new();
-    for projection in Registration::all(db).await? {
+    for projection in ProjectionRow::all(db).await? {
         all.push(describe(db, projection).await?);
     }
     Ok(all)
@@ -163,14 +163,14 @@ fn resume(poisons: &Poisons, event: &Poison) -> Statement {
 }
 
 enum Consumer {
-    Projection(Registration),
+    Projection(ProjectionRow),
     Reactor(Reactor),
 }
 
 impl Consumer {
     async fn find(db: &dyn Database, name: &str) -> Result<Consumer, Error> {
         schema::check(db).await?;
-        if let Some(projection) = Registration::find(db, name).await? {
+        if let Some(projection) = ProjectionRow::find(db, name).await? {
             return Ok(Consumer::Projection(projection));
         }
         let reactor = reactors::all(db).await?.into_iter().find(|it| it.name == name);
@@ -309,7 +309,7 @@ async fn begin_generation(db: &dyn Database, name: &str, start: Start) -> Result
     Err(Error::Invalid(format!("the generations of the projection {name} keep changing")))
 }
 
-async fn plan_reset(db: &dyn Database, of: &Registration) -> Result<(u64, Vec<Statement>), Error> {
+async fn plan_reset(db: &dyn Database, of: &ProjectionRow) -> Result<(u64, Vec<Statement>), Error> {
     let new = of.active.max(of.building) + 1;
     let mut statements = vec![of.set_generations(new, 0)];
     if let Some(dropped) = of.dropped_log()
@@ -323,13 +323,13 @@ async fn plan_reset(db: &dyn Database, of: &Registration) -> Result<(u64, Vec<St
     Ok((new, statements))
 }
 
-fn plan_rebuild(of: &Registration) -> Result<(u64, Vec<Statement>), Error> {
+fn plan_rebuild(of: &ProjectionRow) -> Result<(u64, Vec<Statement>), Error> {
     of.check_not_dropped()?;
     let new = of.active + 1;
     Ok((new, vec![of.set_generations(of.active, new)]))
 }
 
-async fn load(db: &dyn Database, name: &str) -> Result<Registration, Error> {
+async fn load(db: &dyn Database, name: &str) -> Result<ProjectionRow, Error> {
     match Consumer::find(db, name).await? {
         Consumer::Projection(projection) => Ok(projection),
         Consumer::Reactor(_) => Err(Error::Invalid(format!(
@@ -338,26 +338,26 @@ async fn load(db: &dyn Database, name: &str) -> Result<Registration, Error> {
     }
 }
 
-async fn load_rebuildable(db: &dyn Database, name: &str) -> Result<Registration, Error> {
+async fn load_rebuildable(db: &dyn Database, name: &str) -> Result<ProjectionRow, Error> {
     let projection = load(db, name).await?;
     let why = "does not allow that, because its effects would happen twice: see can_rebuild";
     let refused = Error::Invalid(format!("the projection {name} {why}"));
     if projection.can_rebuild { Ok(projection) } else { Err(refused) }
 }
 
-async fn describe(db: &dyn Database, projection: Registration) -> Result<Status, Error> {
+async fn describe(db: &dyn Database, projection: ProjectionRow) -> Result<Status, Error> {
     let active = generation(db, &projection, projection.active).await?;
     let building = match projection.building {
         0 => None,
         number => Some(generation(db, &projection, number).await?),
     };
-    let Registration { name, stream, aggregate_type, head, .. } = projection;
+    let ProjectionRow { name, stream, aggregate_type, head, .. } = projection;
     Ok(Status { name, stream, aggregate_type, head, active, building })
 }
 
 async fn generation(
     db: &dyn Database,
-    of: &Registration,
+    of: &ProjectionRow,
     number: u64,
 ) -> Result<Generation, Error> {
     let sql =

@@ -77,7 +77,7 @@ pub(super) struct Presence {
 }
 
 /// The heartbeat counter of another projector, and for how long it has had that value.
-struct Silence {
+struct LastHeartbeat {
     beats: u64,
     length: Duration,
 }
@@ -150,7 +150,7 @@ impl Presence {
         }
     }
 
-    async fn tend(&self, heartbeats: &mut BTreeMap<String, Silence>) -> Result<(), DbError> {
+    async fn tend(&self, heartbeats: &mut BTreeMap<String, LastHeartbeat>) -> Result<(), DbError> {
         let all = self.look().await?;
         let others: Vec<_> = all.iter().filter(|other| other.types != self.types).collect();
         if others.is_empty() && all.iter().any(|row| row.id == self.id) {
@@ -171,7 +171,7 @@ impl Presence {
             if length >= other.ttl {
                 statements.push(self.remove(other));
             }
-            heartbeats.insert(other.id.clone(), Silence { beats: other.beats, length });
+            heartbeats.insert(other.id.clone(), LastHeartbeat { beats: other.beats, length });
         }
         self.write(statements).await
     }

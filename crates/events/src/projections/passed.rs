@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use super::instances::Types;
-use super::registration::Registration;
+use super::registration::ProjectionRow;
 use crate::checkpoint::{Checkpoint, IS_NAMED};
 use crate::db::{Database, DbError, Dialect, Statement};
 use crate::poison::State;
@@ -37,12 +37,12 @@ pub struct Passed {
 
 /// The tallies and marks of one generation.
 pub(super) struct Tallies<'a> {
-    pub(super) of: &'a Registration,
+    pub(super) of: &'a ProjectionRow,
     pub(super) generation: u64,
 }
 
 /// The events of a stream or an aggregate that one commit moves over.
-pub(super) struct Step<'a> {
+pub(super) struct CommitRange<'a> {
     pub(super) part: &'a str,
     /// Where the last projector that keeps tallies has left the checkpoint.
     pub(super) mark: u64,
@@ -147,7 +147,7 @@ impl Tallies<'_> {
     }
 
     /// Returns the statements for a commit of a build that handles `own`.
-    pub(super) fn count(&self, dialect: Dialect, own: &Types, step: &Step<'_>) -> Vec<Statement> {
+    pub(super) fn count(&self, dialect: Dialect, own: &Types, step: &CommitRange<'_>) -> Vec<Statement> {
         let mut statements = vec![self.add("position", step.part, step.from, step.to, own)];
         if step.mark < step.from {
             statements.push(self.add("scanned_to", step.part, step.mark, step.from, &Types::new()));

@@ -21,7 +21,7 @@ use crate::schema;
 pub(super) const SCANNED_AT_ONCE: u64 = 5000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Registration {
+pub(super) struct ProjectionRow {
     pub(super) name: String,
     pub(super) log_id: i64,
     pub(super) table: String,
@@ -51,7 +51,7 @@ pub(super) fn unknown(name: &str) -> Error {
     Error::Invalid(format!("there is no projection {name}"))
 }
 
-/// Returns a query for [`Registration::from_row`] that ends with `rest`.
+/// Returns a query for [`ProjectionRow::from_row`] that ends with `rest`.
 fn select(rest: &str) -> Statement {
     Statement::new(format!(
         "SELECT p.name, log_id, events, aggregate_type, can_rebuild, generation, building, oldest, \
@@ -60,23 +60,23 @@ fn select(rest: &str) -> Statement {
     ))
 }
 
-impl Registration {
-    pub(super) async fn all(db: &dyn Database) -> Result<Vec<Registration>, Error> {
+impl ProjectionRow {
+    pub(super) async fn all(db: &dyn Database) -> Result<Vec<ProjectionRow>, Error> {
         let query = select("ORDER BY p.name");
         db.read_all(query).await?.into_iter().map(Self::from_row).collect()
     }
 
-    pub(super) async fn find(db: &dyn Database, name: &str) -> Result<Option<Registration>, Error> {
+    pub(super) async fn find(db: &dyn Database, name: &str) -> Result<Option<ProjectionRow>, Error> {
         let query = select("WHERE p.name = ?1").bind(name);
-        db.read_one(query).await?.map(Registration::from_row).transpose()
+        db.read_one(query).await?.map(ProjectionRow::from_row).transpose()
     }
 
-    pub(super) async fn load(db: &dyn Database, name: &str) -> Result<Registration, Error> {
-        Registration::find(db, name).await?.ok_or_else(|| unknown(name))
+    pub(super) async fn load(db: &dyn Database, name: &str) -> Result<ProjectionRow, Error> {
+        ProjectionRow::find(db, name).await?.ok_or_else(|| unknown(name))
     }
 
-    fn from_row(mut row: Row) -> Result<Registration, Error> {
-        Ok(Registration {
+    fn from_row(mut row: Row) -> Result<ProjectionRow, Error> {
+        Ok(ProjectionRow {
             name: row.take(0)?,
             log_id: row.take(1)?,
             table: row.take(2)?,
@@ -153,7 +153,7 @@ impl Registration {
     }
 
     /// Returns the number up to which a generation has looked at all events, except for those of
-    /// aggregates that [`Registration::stopped`] finds.
+    /// aggregates that [`ProjectionRow::stopped`] finds.
     pub(super) async fn settled(&self, db: &dyn Database, generation: u64) -> Result<u64, DbError> {
         let sql = "SELECT scanned_to FROM ev_checkpoint WHERE name IN (?1, ?3) AND part = ?2 \
                    ORDER BY scanned_to DESC";
@@ -185,7 +185,7 @@ impl Registration {
         ]
     }
 
-    /// Splits the numbers after `settled` into ranges for [`Registration::behind`].
+    /// Splits the numbers after `settled` into ranges for [`ProjectionRow::behind`].
     pub(super) fn ranges(&self, settled: u64) -> Vec<RangeInclusive<u64>> {
         let settled = settled.max(self.last_dropped);
         let firsts = (settled.saturating_add(1)..=self.head).step_by(SCANNED_AT_ONCE as usize);
@@ -198,7 +198,7 @@ impl Registration {
         db: &dyn Database,
         generation: u64,
         range: RangeInclusive<u64>,
-    ) -> Result<Vec<Behind>, DbError> {
+    ) -> Result<Vec<LaggingAggregate>, DbError> {
         // The inner query keeps every engine on the primary key.
         let sql = format!(
             "SELECT source_id, MAX(seq), COUNT(*), COUNT(c.failed), COUNT(p.part) FROM (SELECT seq, \
@@ -213,7 +213,7 @@ impl Registration {
         let poisons = self.poisons(generation);
         let query = query.bind(&poisons.copy).bind(self.aggregate_type.clone());
         let rows = db.read_all(query.bind(poisons.name(State::Stopped))).await?;
-        rows.into_iter().map(Behind::from_row).collect()
+        rows.into_iter().map(LaggingAggregate::from_row).collect()
     }
 
     /// Returns the next aggregates after the id `after` that an event has stopped, with the count
@@ -224,7 +224,7 @@ impl Registration {
         generation: u64,
         settled: u64,
         after: &str,
-    ) -> Result<Vec<Behind>, DbError> {
+    ) -> Result<Vec<LaggingAggregate>, DbError> {
         let hint = db.dialect().index_hint(&schema::index_name(&self.table, "source"));
         let left = format!(
             "FROM {}{hint} WHERE log_id = ?1 AND source_type = ?2 AND source_id = p.part \
@@ -241,10 +241,10 @@ impl Registration {
         let poisons = self.poisons(generation);
         let query = query.bind(settled).bind(&poisons.copy).bind(poisons.name(State::Stopped));
         let rows = db.read_all(query.bind(after)).await?;
-        rows.into_iter().map(Behind::from_row).collect()
+        rows.into_iter().map(LaggingAggregate::from_row).collect()
     }
 
-    /// Returns the aggregates that [`Registration::behind`] does not find after `settled`, and that
+    /// Returns the aggregates that [`ProjectionRow::behind`] does not find after `settled`, and that
     /// have work: they were stopped, or an operator retries one of their parked events.
     pub(super) async fn resumed(
         &self,
@@ -261,7 +261,7 @@ impl Registration {
             let some = self.stopped(db, generation, settled, &after).await?;
             let Some(last) = some.last() else { return Ok(all) };
             after.clone_from(&last.notification.aggregate_id);
-            for Behind { notification, events, has_failed, stop } in some {
+            for LaggingAggregate { notification, events, has_failed, stop } in some {
                 if notification.no == 0 {
                     let row =
                         Checkpoint::new(poisons.name(State::Stopped), notification.aggregate_id);
@@ -316,18 +316,18 @@ impl Registration {
 }
 
 /// An aggregate with events that its projection has not looked at.
-pub(super) struct Behind {
+pub(super) struct LaggingAggregate {
     pub(super) notification: ProjectionNotification,
     pub(super) events: u64,
     pub(super) has_failed: bool,
-    /// Above 0 if an event has stopped it. [`Registration::stopped`] gives the event's number.
+    /// Above 0 if an event has stopped it. [`ProjectionRow::stopped`] gives the event's number.
     pub(super) stop: u64,
 }
 
-impl Behind {
-    fn from_row(mut row: Row) -> Result<Behind, DbError> {
+impl LaggingAggregate {
+    fn from_row(mut row: Row) -> Result<LaggingAggregate, DbError> {
         let notification = ProjectionNotification { aggregate_id: row.take(0)?, no: row.take(1)? };
         let has_failed = row.take::<u64>(3)? > 0;
-        Ok(Behind { notification, events: row.take(2)?, has_failed, stop: row.take(4)? })
+        Ok(LaggingAggregate { notification, events: row.take(2)?, has_failed, stop: row.take(4)? })
     }
 }

@@ -17,7 +17,7 @@ use quire_client::sql::{self, Verb};
 /// Table that holds the rows during a rebuild.
 const COPY: &str = "main._alter_column_copy";
 
-/// Query that takes [`Change::table`], and gives the text for [`Change::statements`].
+/// Query that takes [`ColumnAlteration::table`], and gives the text for [`ColumnAlteration::statements`].
 pub const DESCRIBE: &str = "SELECT json_object('name', s.name, 'create', s.sql, \
     'has_rowid', json(iif(l.wr, 'false', 'true')), \
     'temporary', (SELECT name FROM sqlite_temp_schema WHERE tbl_name = s.name COLLATE NOCASE), \
@@ -31,7 +31,7 @@ pub const DESCRIBE: &str = "SELECT json_object('name', s.name, 'create', s.sql, 
 
 /// The answer to [`DESCRIBE`].
 #[derive(Deserialize)]
-pub struct Table {
+pub struct TableSchema {
     name: String,
     pub create: String,
     has_rowid: bool,
@@ -51,7 +51,7 @@ struct Column {
 }
 
 /// libSQL's `ALTER TABLE table ALTER COLUMN column TO definition`.
-pub struct Change<'a> {
+pub struct ColumnAlteration<'a> {
     table: String,
     column: String,
     /// The new definition, which begins with the column's name.
@@ -97,9 +97,9 @@ pub fn definitions(create: &str) -> Vec<&str> {
     split_list(open.and_then(|open| create.get(offset(create, open) + 1..)).unwrap_or_default())
 }
 
-impl<'a> Change<'a> {
+impl<'a> ColumnAlteration<'a> {
     /// Returns `None` for any other statement, and for one with wrong syntax.
-    pub fn parse(sql: &'a str) -> Option<Change<'a>> {
+    pub fn parse(sql: &'a str) -> Option<ColumnAlteration<'a>> {
         if Verb::of(sql) != Verb::Alter {
             return None;
         }
@@ -115,7 +115,7 @@ impl<'a> Change<'a> {
         let tail = sql.get(offset(sql, rest.next()?)..)?;
         let definition = *split_list(tail).first()?;
         let is_all = sql::is_blank(tail.strip_prefix(definition)?);
-        is_all.then_some(Change { table, column, definition })
+        is_all.then_some(ColumnAlteration { table, column, definition })
     }
 
     /// Returns the table's CREATE statement with the new definition of the column.
@@ -149,7 +149,7 @@ impl<'a> Change<'a> {
     /// Returns the statements to run, in one transaction and with foreign keys off. `described` is
     /// the answer to [`DESCRIBE`] in that transaction.
     pub fn statements(&self, described: Option<&str>) -> Result<Vec<String>, DatabaseError> {
-        let table = Table::parse(&self.table, described)?;
+        let table = TableSchema::parse(&self.table, described)?;
         let create = self.changed(&table.create)?;
         let Some(changed) = table.column(&self.column) else {
             return Err(refused(&format!("no such column: {}", self.column)));
@@ -164,8 +164,8 @@ impl<'a> Change<'a> {
     }
 }
 
-impl Table {
-    pub fn parse(name: &str, described: Option<&str>) -> Result<Table, DatabaseError> {
+impl TableSchema {
+    pub fn parse(name: &str, described: Option<&str>) -> Result<TableSchema, DatabaseError> {
         let described = described.ok_or_else(|| refused(&format!("no such table: {name}")))?;
         serde_json::from_str(described).map_err(|error| refused(&error.to_string()))
     }
@@ -228,11 +228,11 @@ mod tests {
         let alter =
             "alter table main.`t(` alter column \"b\" to b text CHECK (b IN (1, 2)); -- end";
         assert_eq!(
-            Change::parse(alter).unwrap().changed(create).unwrap(),
+            ColumnAlteration::parse(alter).unwrap().changed(create).unwrap(),
             "CREATE TABLE \"t(\"(a DEFAULT ',b ', /* b, */ b text CHECK (b IN (1, 2)) -- old\n, c)"
         );
         for other in ["b SET NOT NULL", "b TO b, d", "b TO b) --", "b TO b; SELECT 1", "b TO"] {
-            assert!(Change::parse(&format!("ALTER TABLE t ALTER COLUMN {other}")).is_none());
+            assert!(ColumnAlteration::parse(&format!("ALTER TABLE t ALTER COLUMN {other}")).is_none());
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The transaction of a migration, which also takes libSQL's ALTER COLUMN.
 
-use super::{Change, DESCRIBE};
+use super::{ColumnAlteration, DESCRIBE};
 use crate::database::{Answer, Tx};
 use crate::error::DatabaseError;
 use crate::foreign_keys::ForeignKeys;
@@ -9,7 +9,7 @@ use quire_client::{Rows, Value, params};
 /// After an error, the owner of the transaction must roll it back.
 pub(crate) struct WithAlterColumn<'a>(pub(crate) &'a mut dyn Tx);
 
-async fn alter(tx: &mut dyn Tx, change: Change<'_>) -> Result<u64, DatabaseError> {
+async fn alter(tx: &mut dyn Tx, change: ColumnAlteration<'_>) -> Result<u64, DatabaseError> {
     let described: Vec<String> = tx.query(DESCRIBE, params![change.table()]).await?.to()?;
     let statements = change.statements(described.first().map(String::as_str))?;
 
@@ -29,7 +29,7 @@ async fn alter(tx: &mut dyn Tx, change: Change<'_>) -> Result<u64, DatabaseError
 
 impl Tx for WithAlterColumn<'_> {
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
-        match Change::parse(sql) {
+        match ColumnAlteration::parse(sql) {
             Some(change) => Box::pin(alter(self.0, change)),
             None => self.0.execute(sql, params),
         }

@@ -106,10 +106,10 @@ impl Database for Local {
     fn copy(&self) -> Answer<'_, Box<dyn Pieces>> {
         Box::pin(async {
             let Some(path) = self.path.clone() else {
-                return Ok(Box::new(Whole(None)) as Box<dyn Pieces>);
+                return Ok(Box::new(WholeFile(None)) as Box<dyn Pieces>);
             };
             let bytes = blocking(move || copy(&path)).await?;
-            Ok(Box::new(Whole(Some(bytes))) as Box<dyn Pieces>)
+            Ok(Box::new(WholeFile(Some(bytes))) as Box<dyn Pieces>)
         })
     }
 }
@@ -131,9 +131,9 @@ fn copy(path: &Path) -> Result<Bytes, DatabaseError> {
     Ok(Bytes::from(bytes?))
 }
 
-struct Whole(Option<Bytes>);
+struct WholeFile(Option<Bytes>);
 
-impl Pieces for Whole {
+impl Pieces for WholeFile {
     fn next(&mut self) -> Answer<'_, Option<Bytes>> {
         Box::pin(std::future::ready(Ok(self.0.take())))
     }

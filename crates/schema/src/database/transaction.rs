@@ -12,18 +12,18 @@ use super::{Database, Tx, end};
 use crate::{DatabaseErrorKind, Error, with_present_names};
 
 /// Shared cell that gets the transaction back when the closure drops its [`Work`].
-type Returned = Arc<Mutex<Option<Box<dyn Tx>>>>;
+type ReturnCell = Arc<Mutex<Option<Box<dyn Tx>>>>;
 
 /// Transaction that a closure of [`Cluster::transaction`](crate::Cluster::transaction) owns. That
 /// method commits or rolls back after the closure has dropped this value.
 pub struct Work {
     tx: Option<Box<dyn Tx>>,
-    returned: Returned,
+    returned: ReturnCell,
 }
 
 impl Work {
-    fn new(tx: Box<dyn Tx>) -> (Work, Returned) {
-        let returned = Returned::default();
+    fn new(tx: Box<dyn Tx>) -> (Work, ReturnCell) {
+        let returned = ReturnCell::default();
         (Work { tx: Some(tx), returned: Arc::clone(&returned) }, returned)
     }
 }

@@ -13,7 +13,7 @@ use quire_client::sql::{self, Verb};
 
 /// The names of all that a text may change: tables, views and indexes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Changed(BTreeSet<String>);
+pub(super) struct ChangedObjects(BTreeSet<String>);
 
 /// Returns one form for all spellings of a name. A quote within a quoted name is doubled.
 fn normalized(name: &str) -> String {
@@ -32,9 +32,9 @@ pub(super) fn may_break(statement: &str) -> bool {
     }
 }
 
-impl Changed {
-    pub(super) fn by(text: &str) -> Changed {
-        let mut changed = Changed::default();
+impl ChangedObjects {
+    pub(super) fn by(text: &str) -> ChangedObjects {
+        let mut changed = ChangedObjects::default();
         changed.add(text);
         changed
     }
@@ -160,7 +160,7 @@ mod tests {
             ("PRAGMA writable_schema = ON", "a\"b item link sale"),
             ("DELETE FROM page", "link"),
         ] {
-            let spared = Changed::by(text).spared_children(&mut *tx).await.unwrap();
+            let spared = ChangedObjects::by(text).spared_children(&mut *tx).await.unwrap();
             let all = ["a\"b", "item", "link", "sale"].into_iter();
             let found: Vec<&str> = all.filter(|child| !spared.contains(*child)).collect();
             assert_eq!(found.join(" "), checked, "{text}");

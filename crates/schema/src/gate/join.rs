@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::level::Level;
 use super::{
-    LEVEL_COLUMNS, LevelRow, Own, UNCLUSTERED, ensure_levels, level_of, numbers, publications,
+    LEVEL_COLUMNS, LevelRow, OwnNode, UNCLUSTERED, ensure_levels, level_of, numbers, publications,
     publish, write_detail,
 };
 use crate::database::Tx;
@@ -141,7 +141,7 @@ async fn insert(
 pub(crate) async fn complete_own_row(
     tx: &mut dyn Tx,
     registration: &Registration,
-    own: &Own,
+    own: &OwnNode,
 ) -> Result<(), Error> {
     // With this heartbeat other nodes see at once that the node is online.
     let sql = "UPDATE quire_nodes SET pending = 0, heartbeat = CURRENT_TIMESTAMP WHERE id = ?";

@@ -15,7 +15,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
 
 use crate::error::Error;
-use crate::schema::Applied;
+use crate::schema::AppliedUpdates;
 
 const INTERNAL: &str = "internal:";
 
@@ -184,7 +184,7 @@ impl Level {
     }
 
     /// Returns this level with the applied updates that its build lacks, but can live with.
-    pub(crate) fn usable_on(&self, applied: &Applied) -> Level {
+    pub(crate) fn usable_on(&self, applied: &AppliedUpdates) -> Level {
         let mut usable = self.clone();
         if let Some(detail) = &mut usable.detail {
             detail.modules = applied.usable_by(&detail.modules);

@@ -35,7 +35,7 @@ use join::Registration;
 use level::{Detail, Level};
 use quire_client::{Value, params};
 use quire_disk::Disk;
-use verdict::{Arrival, Facts};
+use verdict::{GateArrival, GateSnapshot};
 
 /// Address of an unclustered node: a node that uses its database alone. At most one row of
 /// `quire_nodes` has this address.
@@ -47,7 +47,7 @@ pub const PATCH_FILE: &str = "patch.global.sql";
 
 /// What the gate knows about this node.
 #[derive(Clone)]
-pub(super) struct Own {
+pub(super) struct OwnNode {
     pub(super) level: Level,
     /// Address where the node listens.
     pub(super) address: String,
@@ -62,7 +62,7 @@ pub(super) struct Own {
 
 /// What an attempt has found and done.
 #[derive(Clone, Default)]
-pub(super) struct Tried {
+pub(super) struct GateResult {
     /// Number of updates that the database had before the attempt.
     pub(super) initial: u64,
     /// True when `quire_nodes` is empty: a node crashed after migrating, before writing its row.
@@ -80,26 +80,26 @@ pub(super) struct Tried {
 }
 
 /// What the gate's callbacks share during one attempt.
-struct Attempt {
+struct GateAttempt {
     /// The schema with the application's callbacks.
     schema: Schema,
-    own: Arc<Own>,
+    own: Arc<OwnNode>,
     database: Arc<dyn Database>,
     disk: Arc<dyn Disk>,
     on_change: Box<dyn Fn() + Send + Sync>,
-    tried: Mutex<Tried>,
+    tried: Mutex<GateResult>,
 }
 
 /// Makes one attempt to pass the gate. No state of an earlier attempt is used. Calls `on_change`
 /// before the first change of the schema.
 pub(super) async fn attempt(
     mut schema: Schema,
-    own: &Arc<Own>,
+    own: &Arc<OwnNode>,
     database: &Arc<dyn Database>,
     disk: &Arc<dyn Disk>,
     on_change: impl Fn() + Send + Sync + 'static,
-) -> Result<Tried, Error> {
-    let attempt = Arc::new(Attempt {
+) -> Result<GateResult, Error> {
+    let attempt = Arc::new(GateAttempt {
         schema: schema.clone(),
         own: own.clone(),
         database: database.clone(),
@@ -133,13 +133,13 @@ pub(super) async fn attempt(
         tracing::warn!(%error, "the copy from before the migration has kept its temporary name");
     }
     match done {
-        Ok(initial) => Ok(Tried { initial, ..tried }),
-        Err(Error::GracefulAbort { behind }) => Ok(Tried { behind: Some(behind), ..tried }),
+        Ok(initial) => Ok(GateResult { initial, ..tried }),
+        Err(Error::GracefulAbort { behind }) => Ok(GateResult { behind: Some(behind), ..tried }),
         Err(error) => Err(error),
     }
 }
 
-impl Attempt {
+impl GateAttempt {
     async fn check(self: Arc<Self>, current: u64, tx: &mut dyn Tx) -> Result<(), Error> {
         // A new database has no nodes to compare with.
         if current > 0 {
@@ -153,16 +153,16 @@ impl Attempt {
     }
 
     /// `Ok` means that this node may migrate, and [`Error::GracefulAbort`] that it must wait.
-    async fn compare_levels(&self, arrival: Arrival, tx: &mut dyn Tx) -> Result<(), Error> {
+    async fn compare_levels(&self, arrival: GateArrival, tx: &mut dyn Tx) -> Result<(), Error> {
         let level = &self.own.level;
-        let facts = Facts {
+        let facts = GateSnapshot {
             rows: nodes::with_pending(tx).await.within("failed to fetch current nodes versions")?,
             applied: self.schema.applied(tx).await?,
             published: publications::in_database(tx, self.own.database_id).await?,
             arrival,
         };
         let awaited = facts.awaited(level, &self.schema);
-        if awaited.is_err() && matches!(facts.arrival, Arrival::Joins) {
+        if awaited.is_err() && matches!(facts.arrival, GateArrival::Joins) {
             // A new node is told both levels.
             facts.counted().try_for_each(|row| join::check_equal(&row.level, level))?;
         }
@@ -237,14 +237,14 @@ async fn keep_old_names(tx: &mut dyn Tx, cause: &str) -> Result<(), Error> {
 
 /// Writes this node's level into its row. Returns `None` when `quire_nodes` is empty and this node
 /// has no [`Registration`].
-async fn publish_own(own: &Own, tx: &mut dyn Tx) -> Result<Option<Arrival>, Error> {
+async fn publish_own(own: &OwnNode, tx: &mut dyn Tx) -> Result<Option<GateArrival>, Error> {
     let unclustered = unclustered(tx).await?;
     ensure_levels(tx).await?;
     if let Some(registration) = &own.registration {
         let before = stored_level(tx, registration).await?;
         register(tx, registration, own).await?;
         publications::record(tx, registration.id, own).await?;
-        return Ok(Some(before.map_or(Arrival::Joins, Arrival::Returns)));
+        return Ok(Some(before.map_or(GateArrival::Joins, GateArrival::Returns)));
     }
 
     if !unclustered && count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0 {
@@ -254,13 +254,13 @@ async fn publish_own(own: &Own, tx: &mut dyn Tx) -> Result<Option<Arrival>, Erro
     let published = publish(tx, "address", Value::from(address), &own.level).await;
     let id = published.within("failed to update node version info")?;
     publications::record(tx, id, own).await?;
-    Ok(Some(Arrival::Unregistered))
+    Ok(Some(GateArrival::Unregistered))
 }
 
 pub(super) async fn register(
     tx: &mut dyn Tx,
     registration: &Registration,
-    own: &Own,
+    own: &OwnNode,
 ) -> Result<(), Error> {
     if own.is_derived {
         derived::make_room(tx, registration).await?;
@@ -427,7 +427,7 @@ async fn is_clustered(tx: &mut dyn Tx) -> Result<bool, Error> {
 pub(super) async fn initial_row(
     database: &dyn Database,
     deadline: Deadline,
-    own: &Own,
+    own: &OwnNode,
 ) -> Result<(), Error> {
     let level = &own.level;
     run(database, deadline, |mut tx| async move {

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Own;
+use super::OwnNode;
 use crate::database::Tx;
 use crate::database::query::{execute, has_table, rows};
 use crate::error::{DatabaseErrorKind, Error};
@@ -22,7 +22,7 @@ const TABLE: &str = "CREATE TABLE quire_publications(\
      address TEXT NOT NULL)";
 
 /// Records that this node has published the level in the row `id`.
-pub(super) async fn record(tx: &mut dyn Tx, id: u64, own: &Own) -> Result<(), Error> {
+pub(super) async fn record(tx: &mut dyn Tx, id: u64, own: &OwnNode) -> Result<(), Error> {
     if !has_table(tx, "quire_publications").await? && !create(tx).await? {
         return Ok(());
     }

@@ -11,7 +11,7 @@ use super::rename_old_tables;
 use crate::builder::standard_module;
 use crate::database::{Database, Tx};
 use crate::error::Error;
-use crate::schema::{Module, Rehearsed, Schema};
+use crate::schema::{Module, RehearsalReport, Schema};
 use crate::tables;
 
 /// Runs the updates of `module` that `copy` lacks, and commits them there.
@@ -20,8 +20,8 @@ use crate::tables;
 ///
 /// The gate would fail in this way. But a [transient](Error::is_transient) error is the copy's, and
 /// says nothing about the updates.
-pub async fn rehearse(module: Module, copy: &dyn Database) -> Result<Rehearsed, Error> {
-    let done = Arc::new(Mutex::new(Rehearsed::default()));
+pub async fn rehearse(module: Module, copy: &dyn Database) -> Result<RehearsalReport, Error> {
+    let done = Arc::new(Mutex::new(RehearsalReport::default()));
     let mut schema = Schema::of([standard_module()?, module])?;
     schema.rehearsed = Some(done.clone());
     schema.hook(Arc::new(|_, tx: &mut dyn Tx| Box::pin(tables::drop_nodes_view(tx))));

@@ -13,21 +13,21 @@ use std::collections::BTreeSet;
 use super::level::Level;
 use crate::error::Error;
 use crate::nodes::NodeRow;
-use crate::schema::{Applied, Schema};
+use crate::schema::{AppliedUpdates, Schema};
 use quire_base::planted::{Bug, planted};
 
 /// What one transaction has read.
-pub(super) struct Facts {
-    pub(super) applied: Applied,
+pub(super) struct GateSnapshot {
+    pub(super) applied: AppliedUpdates,
     /// All rows, after this node has written its own.
     pub(super) rows: Vec<NodeRow>,
     /// Rows whose nodes know compatibility marks, and have published their levels in this database.
     pub(super) published: BTreeSet<u64>,
-    pub(super) arrival: Arrival,
+    pub(super) arrival: GateArrival,
 }
 
 /// How this node has come to the gate.
-pub(super) enum Arrival {
+pub(super) enum GateArrival {
     Unregistered,
     /// It has never passed the gate.
     Joins,
@@ -35,7 +35,7 @@ pub(super) enum Arrival {
     Returns(Level),
 }
 
-impl Facts {
+impl GateSnapshot {
     /// Returns the nodes that this node must wait for. Without any, it may migrate and open.
     pub(super) fn awaited(&self, own: &Level, schema: &Schema) -> Result<Vec<&NodeRow>, Error> {
         if planted(Bug::GateAlone) || self.allow_early_migration(own, schema) {
@@ -76,9 +76,9 @@ impl Facts {
     /// upgraded. The newer ones cannot migrate past its row.
     fn allow_old_build(&self, own: &Level, schema: &Schema) -> bool {
         let stays_or_goes_back = match &self.arrival {
-            Arrival::Unregistered => false,
-            Arrival::Joins => true,
-            Arrival::Returns(before) => {
+            GateArrival::Unregistered => false,
+            GateArrival::Joins => true,
+            GateArrival::Returns(before) => {
                 own.compare(&before.usable_on(&self.applied)).is_some_and(Ordering::is_le)
             }
         };

@@ -45,7 +45,7 @@ impl Cluster {
         let options = TransactionOptions { begin: Begin::Immediate, retries_max: RETRIES_MAX };
         let work = &Mutex::new(work);
         let checked = |mut tx: Transaction| async move {
-            let mut gate_tx = with_present_names(Box::new(Borrowed(&mut tx))).await?;
+            let mut gate_tx = with_present_names(Box::new(BorrowedTx(&mut tx))).await?;
             self.check_still_usable(&mut *gate_tx).await?;
             drop(gate_tx);
             let running = work.lock()(tx);
@@ -57,9 +57,9 @@ impl Cluster {
 }
 
 /// A transaction that the gate may use, but not end.
-struct Borrowed<'t>(&'t mut Transaction);
+struct BorrowedTx<'t>(&'t mut Transaction);
 
-impl Tx for Borrowed<'_> {
+impl Tx for BorrowedTx<'_> {
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
         Tx::execute(self.0, sql, params)
     }

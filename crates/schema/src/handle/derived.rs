@@ -10,7 +10,7 @@ use super::Cluster;
 use crate::database::transaction::run;
 use crate::database::{Database, retry::Deadline};
 use crate::error::{Context, Error};
-use crate::gate::Own;
+use crate::gate::OwnNode;
 use crate::gate::derived::{self, Claim};
 use crate::nodes::{self, OFFLINE_MIN};
 use crate::{Registration, Work};
@@ -18,7 +18,7 @@ use crate::{Registration, Work};
 /// Longest wait of `close` for the removal of the row. Otherwise the row goes by its age.
 const LEAVE_MAX: Duration = Duration::from_secs(5);
 
-pub(super) struct Derived {
+pub(super) struct DerivedIdentity {
     id: u64,
     _claim: Claim,
     registration: Option<Registration>,
@@ -34,7 +34,7 @@ impl Cluster {
     /// Sets the registration in `own`, and makes sure that no dead instance counts.
     pub(super) async fn identify(
         &self,
-        own: &mut Own,
+        own: &mut OwnNode,
         database: &dyn Database,
         deadline: &mut Deadline,
     ) -> Result<(), Error> {
@@ -47,7 +47,7 @@ impl Cluster {
 
         let claim = || {
             let claim = parts.files.claim(&own.dir);
-            Derived { id: claim.id(&own.address), _claim: claim, registration: None }
+            DerivedIdentity { id: claim.id(&own.address), _claim: claim, registration: None }
         };
         let derived_id = parts
             .registration

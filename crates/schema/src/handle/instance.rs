@@ -18,7 +18,7 @@ use crate::database::retry::{Deadline, Retries};
 use crate::database::transaction::run;
 use crate::database::{Database, Replicated, Tx};
 use crate::error::{DatabaseError, DatabaseErrorKind, Error};
-use crate::gate::{self, Own, join};
+use crate::gate::{self, OwnNode, join};
 use crate::nodes::{BACKGROUND_UPDATE, HEARTBEAT_EVERY};
 use crate::{Gate, Registration, Status, Work, with_present_names};
 use quire_client::wire::DatabaseVersion;
@@ -33,21 +33,21 @@ const UNUSABLE: &str = "the database was replaced or migrated, and this build ca
 const QUEUE_MS_MAX: u64 = 500;
 
 /// Returns a text that changes with the applied updates, and whether a node has a row.
-const LOOK: &str = "SELECT \
+const STATE_QUERY: &str = "SELECT \
     quote((SELECT version || ' ' || updated_at FROM quire_schema ORDER BY version DESC LIMIT 1)) \
     || quote((SELECT digest FROM quire_schema_digests ORDER BY rowid DESC LIMIT 1)), \
     (SELECT count(*) FROM quire_nodes WHERE id = ?)";
 
 #[derive(Default)]
-pub(super) struct Instance {
+pub(super) struct InstanceState {
     /// What this instance has published when its gate last opened.
-    opened: Option<Arc<Own>>,
-    /// Text of [`LOOK`] when the schema was last found usable.
+    opened: Option<Arc<OwnNode>>,
+    /// Text of [`STATE_QUERY`] when the schema was last found usable.
     usable: Option<String>,
     heartbeats: Option<AbortHandle>,
 }
 
-impl Drop for Instance {
+impl Drop for InstanceState {
     fn drop(&mut self) {
         if let Some(heartbeats) = &self.heartbeats {
             heartbeats.abort();
@@ -92,13 +92,13 @@ impl Cluster {
     }
 
     /// Returns the registration, unless the caller looks after the row by itself.
-    fn attended(&self) -> Option<Registration> {
+    fn managed_registration(&self) -> Option<Registration> {
         self.registration().filter(|_| !self.inner.parts.is_member)
     }
 
     /// Begins to look after the row that a check of the gate has written.
-    pub(super) fn attend(&self, own: &Arc<Own>, status: Status) {
-        if self.attended().is_none() {
+    pub(super) fn manage_row(&self, own: &Arc<OwnNode>, status: Status) {
+        if self.managed_registration().is_none() {
             return;
         }
         let mut instance = self.inner.instance.lock();
@@ -124,15 +124,15 @@ impl Cluster {
     /// False until the gate has opened. An unusable schema is an error, and closes the gate.
     async fn has_lost_row(&self, tx: &mut dyn Tx) -> Result<bool, Error> {
         let was_open = self.inner.instance.lock().opened.is_some();
-        let Some(registration) = self.attended().filter(|_| was_open) else { return Ok(false) };
+        let Some(registration) = self.managed_registration().filter(|_| was_open) else { return Ok(false) };
         let has_row =
-            self.look(tx, &registration).await.map_err(|error| self.note_unusable(error))?;
+            self.check_database(tx, &registration).await.map_err(|error| self.close_if_unusable(error))?;
         Ok(!has_row)
     }
 
     /// Checks the schema if it has changed. Returns whether this instance has its row.
-    async fn look(&self, tx: &mut dyn Tx, registration: &Registration) -> Result<bool, Error> {
-        let mut found = rows(tx, LOOK, params![registration.id.cast_signed()]).await?;
+    async fn check_database(&self, tx: &mut dyn Tx, registration: &Registration) -> Result<bool, Error> {
+        let mut found = rows(tx, STATE_QUERY, params![registration.id.cast_signed()]).await?;
         let (schema, own_rows): (String, u64) = found.pop().unwrap_or_default();
         if self.inner.instance.lock().usable.as_ref() != Some(&schema) {
             self.schema()?.check_usable(tx).await?;
@@ -141,7 +141,7 @@ impl Cluster {
         Ok(own_rows > 0)
     }
 
-    fn note_unusable(&self, error: Error) -> Error {
+    fn close_if_unusable(&self, error: Error) -> Error {
         if error.is_transient() || error.is_outcome_unknown() {
             return error;
         }
@@ -163,7 +163,7 @@ impl Cluster {
     }
 
     async fn beat(&self, database: &Replicated) -> Result<(), Error> {
-        let Some(registration) = self.attended() else { return Ok(()) };
+        let Some(registration) = self.managed_registration() else { return Ok(()) };
         // With this lock, an outdated read cannot close a gate that a check has just opened.
         let passing = self.inner.passing.write().await;
         let opened = self.inner.instance.lock().opened.clone();
@@ -181,21 +181,21 @@ impl Cluster {
         tx.rollback().await?;
 
         // A derived row is removed while its instance is paused or cut off.
-        let lacks_row = |own: &Arc<Own>| {
+        let lacks_row = |own: &Arc<OwnNode>| {
             own.database_id != database_id || own.is_derived && has_lost_row == Ok(true)
         };
         if let Some(own) = opened.filter(lacks_row).filter(|_| has_lost_row.is_ok()) {
-            return self.register_again(Own { database_id, ..(*own).clone() }, &registration).await;
+            return self.register_again(OwnNode { database_id, ..(*own).clone() }, &registration).await;
         }
         if has_lost_row == Ok(true) && database.existing_id().await? == Some(database_id) {
             self.close_gate(REMOVED.to_owned());
         }
         drop(passing);
-        Ok(write_politely(driver, &sql, registration.id).await?)
+        Ok(write_heartbeat(driver, &sql, registration.id).await?)
     }
 
     /// Writes this instance's row into a database that has lost it, or has replaced the old one.
-    async fn register_again(&self, own: Own, registration: &Registration) -> Result<(), Error> {
+    async fn register_again(&self, own: OwnNode, registration: &Registration) -> Result<(), Error> {
         let own = &Arc::new(own);
         let database = self.database()?;
         let registered = run(&*database, self.deadline(), |mut tx| async move {
@@ -203,7 +203,7 @@ impl Cluster {
             gate::register(&mut *tx, registration, own).await?;
             join::complete_own_row(&mut *tx, registration, own).await
         });
-        registered.await.map_err(|error| self.note_unusable(error))?;
+        registered.await.map_err(|error| self.close_if_unusable(error))?;
 
         tracing::warn!(
             "the database was replaced, or has lost this instance's row; its schema fits, so this instance goes on"
@@ -231,7 +231,7 @@ async fn keep_beating(inner: Weak<Inner>) {
 
 /// Runs the write of a heartbeat. A node before 0.17 ends an idle transaction even for a background
 /// write, and no heartbeat is worth that. So it queues only while the database is seen to commit.
-async fn write_politely(
+async fn write_heartbeat(
     driver: &quire_client::Database,
     sql: &str,
     id: u64,

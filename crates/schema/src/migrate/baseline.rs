@@ -5,7 +5,7 @@
 //! of them lists, and no file is recorded without running that they show to be missing. After the
 //! first run, a number alone keeps a file from running only if the history has gained it since.
 
-use super::takeover::{Advice, Files, Takeover};
+use super::takeover::{Advice, OrderedFiles, Takeover};
 use crate::as_written;
 use crate::error::Error;
 use crate::sections::{DownSection, Sections};
@@ -13,7 +13,7 @@ use crate::statement::{self, Use, is_listed};
 use quire_client::sql;
 
 /// What a run is about to do with the numbered files.
-pub(crate) struct Start {
+pub(crate) struct PlannedRun {
     /// Positions of the files that our own history lacks, in order.
     pub(crate) pending: Vec<usize>,
     /// True when our own history is empty.
@@ -24,7 +24,7 @@ pub(crate) struct Start {
     pub(crate) as_written: Vec<usize>,
 }
 
-impl Start {
+impl PlannedRun {
     fn recorded(&self) -> impl Iterator<Item = usize> {
         self.pending.iter().copied().filter(|index| Some(*index) <= self.baseline)
     }
@@ -69,7 +69,7 @@ impl Takeover {
     /// has none of them. Returns a warning if it lacks some.
     fn compare_tables(
         &self,
-        files: &Files<'_>,
+        files: &OrderedFiles<'_>,
         baseline: usize,
     ) -> Result<Option<String>, NoTables> {
         // A file in another language, or a placeholder, may stand for any name.
@@ -99,7 +99,7 @@ impl Takeover {
     }
 
     /// True when the run would repeat the work of another tool.
-    fn forbids(&self, start: &Start) -> bool {
+    fn forbids(&self, start: &PlannedRun) -> bool {
         if start.is_first_run {
             return start.to_run().any(|index| Some(index) <= self.last_certain());
         }
@@ -113,8 +113,8 @@ impl Takeover {
     /// Fails if another tool has applied the number of a pending file since Quire's first run.
     fn check_gained(
         &self,
-        files: &Files<'_>,
-        start: &Start,
+        files: &OrderedFiles<'_>,
+        start: &PlannedRun,
         advice: &Advice<'_>,
     ) -> Result<(), Error> {
         let is_gained = |index: &usize| self.gained.contains(index) && !self.differs(*index);
@@ -136,8 +136,8 @@ impl Takeover {
     /// Fails if a history contradicts the run. Returns a warning if one is ambiguous.
     pub(crate) fn judge(
         &self,
-        files: &Files<'_>,
-        start: &Start,
+        files: &OrderedFiles<'_>,
+        start: &PlannedRun,
         advice: &Advice<'_>,
     ) -> Result<Option<String>, Error> {
         let name = |index: usize| files.versions.path(index).escape_debug();
@@ -158,7 +158,7 @@ impl Takeover {
             self.check_gained(files, start, advice)?;
         }
 
-        let mut warning = start.to_run().next().and_then(|first| self.show_twin(files, first));
+        let mut warning = start.to_run().next().and_then(|first| self.show_duplicate(files, first));
 
         let edited = start.recorded().filter(|index| self.edited.contains(index));
         let edited: Vec<String> = edited.map(|index| name(index).to_string()).collect();

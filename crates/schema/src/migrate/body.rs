@@ -9,15 +9,15 @@ use crate::sections::{self, DownSection, Sections};
 use crate::statement::is_listed;
 use quire_client::sql::{self, Control, lexer};
 
-pub struct Body {
+pub struct MigrationBody {
     pub sql: String,
     pub has_down_section: bool,
 }
 
-impl Body {
+impl MigrationBody {
     /// Reads a text by its comments alone.
-    pub fn of(text: &str) -> Result<Body, Error> {
-        Body::of_file("FILE", text, DownSection::ByComments, false)
+    pub fn of(text: &str) -> Result<MigrationBody, Error> {
+        MigrationBody::of_file("FILE", text, DownSection::ByComments, false)
     }
 
     pub(super) fn of_file(
@@ -25,12 +25,12 @@ impl Body {
         text: &str,
         down: DownSection,
         is_as_written: bool,
-    ) -> Result<Body, Error> {
+    ) -> Result<MigrationBody, Error> {
         let text = without_bare_cr(text.trim_end_matches(quire_base::text::is_invisible));
         let sections = Sections::of(name, &text, down);
         sections.check(is_as_written)?;
         let sql = sections::blank(&sections.up, &transaction_bounds(&sections.up)?);
-        Ok(Body { sql, has_down_section: sections.has_down })
+        Ok(MigrationBody { sql, has_down_section: sections.has_down })
     }
 }
 

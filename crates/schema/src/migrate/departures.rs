@@ -5,7 +5,7 @@
 
 use super::entries;
 use super::folder::{File, Folder};
-use super::number::{self, Number};
+use super::number::{self, FileNumber};
 use crate::as_written;
 use crate::error::Error;
 use quire_client::sql::lexer;
@@ -48,7 +48,7 @@ fn lacking_file(folder: &Folder, done: Option<&File>) -> Option<String> {
 /// Flyway reads all directories below its folder.
 fn unread_file(folder: &Folder, done: Option<&File>) -> Option<String> {
     let is_due = |path: &&String| {
-        let number = Number::of(path).filter(|_| number::is_flyway(path));
+        let number = FileNumber::of(path).filter(|_| number::is_flyway(path));
         // Flyway would refuse two files with one version, so it does not read that directory.
         let is_own = folder.files.iter().all(|file| file.number != number);
         let is_for_others = path.split('/').any(entries::is_other_dialect);

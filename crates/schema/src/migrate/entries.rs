@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use super::number::{self, Number};
+use super::number::{self, FileNumber};
 use crate::error::Error;
-use crate::location::Location;
+use crate::location::SourcePath;
 use crate::schema::files::{has_sql_extension, names};
 use crate::statement::is_listed;
 
@@ -28,7 +28,7 @@ const PAIRED_UP: &str = "apply do forward forwards up upgrade";
 const OTHER_DIALECTS: &str = "cockroach mariadb mssql mysql oracle postgres postgresql sqlserver";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum FileKind {
     /// SQL that runs once.
     Up,
     /// Flyway's `R__name.sql`, which runs again whenever it has changed.
@@ -39,43 +39,43 @@ pub(crate) enum Kind {
 
 /// Tells the kinds of the files of one folder.
 #[derive(Default)]
-pub(crate) struct Kinds {
+pub(crate) struct FileKinds {
     /// True when a name ends with a direction, as in `1_a_up.sql`.
     has_directions: bool,
     /// True when the folder has a pair such as `1_a_up.sql` and `1_a_down.sql`.
     has_pairs: bool,
     /// Outer numbers of the entries whose names neither begin nor end with a word such as `undo`.
-    up_numbers: BTreeSet<Number>,
+    up_numbers: BTreeSet<FileNumber>,
     /// Number and words of each SQL file, without a last word such as `up`.
-    up_names: BTreeSet<(Option<Number>, Vec<String>)>,
+    up_names: BTreeSet<(Option<FileNumber>, Vec<String>)>,
 }
 
-impl Kinds {
-    pub(crate) fn of<'a>(paths: impl IntoIterator<Item = &'a str>) -> Kinds {
+impl FileKinds {
+    pub(crate) fn of<'a>(paths: impl IntoIterator<Item = &'a str>) -> FileKinds {
         let paths: Vec<&str> = paths.into_iter().collect();
-        let mut kinds = Kinds::default();
+        let mut kinds = FileKinds::default();
         for path in &paths {
             kinds.has_directions |= ends_with(path, "up");
             if has_sql_extension(number::file_name(path)) && !ends_with(path, PAIRED_DOWN) {
                 kinds.up_names.insert(name_without(path, PAIRED_UP));
             }
             if !ends_with(path, DOWN) && !begins_with_down(path) {
-                kinds.up_numbers.extend(Number::of(path).map(|number| number.outer()));
+                kinds.up_numbers.extend(FileNumber::of(path).map(|number| number.outer()));
             }
         }
         kinds.has_pairs = paths.iter().any(|path| kinds.is_paired(path) && !has_down_part(path));
         kinds
     }
 
-    pub(crate) fn kind(&self, path: &str) -> Kind {
+    pub(crate) fn kind(&self, path: &str) -> FileKind {
         if !has_sql_extension(number::file_name(path)) {
-            Kind::Other
+            FileKind::Other
         } else if is_repeatable(path) {
-            Kind::Repeatable
+            FileKind::Repeatable
         } else if self.is_down(path) {
-            Kind::Down
+            FileKind::Down
         } else {
-            Kind::Up
+            FileKind::Up
         }
     }
 
@@ -85,7 +85,7 @@ impl Kinds {
     }
 
     fn shares_number(&self, path: &str) -> bool {
-        Number::of(path).is_some_and(|number| self.up_numbers.contains(&number.outer()))
+        FileNumber::of(path).is_some_and(|number| self.up_numbers.contains(&number.outer()))
     }
 
     /// True when the name differs from that of an up file only by its direction.
@@ -95,7 +95,7 @@ impl Kinds {
 
     /// True for `1_drill_down.sql` if the folder's up file with that number has other words.
     pub(super) fn has_other_up_file(&self, path: &str) -> bool {
-        let number = Number::of(path);
+        let number = FileNumber::of(path);
         let has_description = !path.contains('/') && words(path).count() > 1;
         has_description
             && ends_with(path, DOWN)
@@ -105,14 +105,14 @@ impl Kinds {
 
     fn is_down(&self, path: &str) -> bool {
         let name = number::file_name(path);
-        let is_flyway_undo = name.strip_prefix('U').and_then(Number::of).is_some();
+        let is_flyway_undo = name.strip_prefix('U').and_then(FileNumber::of).is_some();
         if self.is_paired(path) || has_down_part(path) || is_flyway_undo && name.contains("__") {
             return true;
         }
 
         // With a number of its own, `2_thumbs_down.sql` or `2_revert.sql` is a migration.
         let has_own_number =
-            name == path && Number::of(path).is_some() && !self.shares_number(path);
+            name == path && FileNumber::of(path).is_some() && !self.shares_number(path);
         let is_one_word = words(path).count() == 1;
         if has_own_number && !self.has_pairs {
             return is_one_word && ends_with(path, "down");
@@ -172,19 +172,19 @@ fn ends_with(path: &str, list: &str) -> bool {
 }
 
 /// Returns the number and the words of a path, without its last word if that is in `list`.
-fn name_without(path: &str, list: &str) -> (Option<Number>, Vec<String>) {
+fn name_without(path: &str, list: &str) -> (Option<FileNumber>, Vec<String>) {
     let mut all: Vec<String> = words(path).map(str::to_lowercase).collect();
     all.pop_if(|last| is_listed(last, list));
-    (Number::of(path), all)
+    (FileNumber::of(path), all)
 }
 
 /// Lists a folder. A numbered directory, as Prisma and Diesel write it, stands for its content.
-pub(super) fn list(dir: &Location) -> Result<Vec<String>, Error> {
+pub(super) fn list(dir: &SourcePath) -> Result<Vec<String>, Error> {
     let mut paths = Vec::new();
     for name in names(dir)? {
         let path = dir.join(&name);
         let name = name.to_string_lossy();
-        let is_numbered = path.is_dir() && Number::of(&name).is_some();
+        let is_numbered = path.is_dir() && FileNumber::of(&name).is_some();
         let inner = if is_numbered { names(&path)? } else { Vec::new() };
 
         if inner.is_empty() {
@@ -197,7 +197,7 @@ pub(super) fn list(dir: &Location) -> Result<Vec<String>, Error> {
 }
 
 /// Returns the SQL files in the directory `path` of the folder `dir`, and in those below it.
-pub(super) fn sql_files_below(dir: &Location, path: &str) -> Result<Vec<String>, Error> {
+pub(super) fn sql_files_below(dir: &SourcePath, path: &str) -> Result<Vec<String>, Error> {
     if path.matches('/').count() >= DEPTH_MAX {
         let text = format!("{path} is more than {DEPTH_MAX} directories deep: pass --skip for it");
         return Err(Error::File(text));

@@ -5,21 +5,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::entries::{self, Kind, Kinds};
-use super::number::{self, Number};
+use super::entries::{self, FileKind, FileKinds};
+use super::number::{self, FileNumber};
 use super::order::{self, Journal};
 use super::settings;
-use super::versions::Versions;
+use super::versions::VersionIndex;
 use crate::as_written;
 use crate::error::Error;
-use crate::location::Location;
+use crate::location::SourcePath;
 use crate::placeholders::{self, Values};
 use crate::schema::Update;
 use crate::sections::{DownSection, overrides};
 
 /// Which entries of a folder count, in which order, and with which values.
 #[derive(Default)]
-pub struct Selection {
+pub struct FolderOptions {
     /// Patterns of the entries to leave out.
     pub skip: Vec<String>,
     /// Also reads the directories that have no number.
@@ -38,7 +38,7 @@ pub(super) struct File {
     /// Path within the folder.
     pub(super) name: String,
     /// `None` for a repeatable file.
-    pub(super) number: Option<Number>,
+    pub(super) number: Option<FileNumber>,
     /// `None` for a migration in another language, which a baseline can cover but we cannot run.
     pub(super) text: Option<String>,
     pub(super) down: DownSection,
@@ -74,11 +74,11 @@ pub struct Folder {
 }
 
 impl Folder {
-    pub fn read(dir: &Path, selection: &Selection) -> Result<Folder, Error> {
-        Folder::read_at(&Location::on_disk(dir), selection)
+    pub fn read(dir: &Path, selection: &FolderOptions) -> Result<Folder, Error> {
+        Folder::read_at(&SourcePath::on_disk(dir), selection)
     }
 
-    pub(crate) fn read_at(dir: &Location, selection: &Selection) -> Result<Folder, Error> {
+    pub(crate) fn read_at(dir: &SourcePath, selection: &FolderOptions) -> Result<Folder, Error> {
         let mut folder = Folder {
             journal: Journal::read(dir)?,
             placeholders: selection.placeholders.clone(),
@@ -94,7 +94,7 @@ impl Folder {
         folder.skipped.extend(beside);
 
         // A down file stays one when its up file is left out.
-        let kinds = Kinds::of(paths.iter().chain(&folder.skipped).map(String::as_str));
+        let kinds = FileKinds::of(paths.iter().chain(&folder.skipped).map(String::as_str));
         let downs = overrides::read(dir)?;
 
         let mut others = Vec::new();
@@ -107,17 +107,17 @@ impl Folder {
                 None => DownSection::ByComments,
             };
             let kind = match kinds.kind(&path) {
-                Kind::Down if downs.contains_key(&path) => Kind::Up,
+                FileKind::Down if downs.contains_key(&path) => FileKind::Up,
                 kind => kind,
             };
             match kind {
-                Kind::Up => {
-                    let number = Number::of(&path);
+                FileKind::Up => {
+                    let number = FileNumber::of(&path);
                     let number = number.ok_or_else(|| refused(&path, "begins with no number"))?;
                     folder.files.push(File::read(dir, path, Some(number), down)?);
                 }
-                Kind::Repeatable => folder.repeatables.push(File::read(dir, path, None, down)?),
-                Kind::Down if kinds.has_other_up_file(&path) => {
+                FileKind::Repeatable => folder.repeatables.push(File::read(dir, path, None, down)?),
+                FileKind::Down if kinds.has_other_up_file(&path) => {
                     folder.warnings.push(format!(
                         "{} does not run, and its up file has another name: if it migrates up, \
                          rename it; otherwise pass --skip for it",
@@ -194,8 +194,8 @@ impl Folder {
         self.files.iter().chain(&self.repeatables)
     }
 
-    pub(super) fn versions(&self) -> Versions<'_> {
-        Versions::of(self.files.iter().map(|file| file.name.as_str()).collect())
+    pub(super) fn versions(&self) -> VersionIndex<'_> {
+        VersionIndex::of(self.files.iter().map(|file| file.name.as_str()).collect())
     }
 
     /// Returns the position of the file that a name or a number means. Fails if the user may mean
@@ -205,7 +205,7 @@ impl Folder {
         let Some(found) = versions.find(typed) else {
             return Err(Error::other("no file has the number of --baseline"));
         };
-        match versions.rival(typed, found) {
+        match versions.other_match(typed, found) {
             None => Ok(found),
             Some(rival) => Err(Error::other(format!(
                 "--baseline may mean {} or {}: give the whole path within the folder",
@@ -217,7 +217,7 @@ impl Folder {
 
     /// Refuses a pattern that leaves out nothing, because the file that it means would run. Also
     /// refuses one that may leave out too much.
-    fn check_skipped(&self, dir: &Location, selection: &Selection) -> Result<(), Error> {
+    fn check_skipped(&self, dir: &SourcePath, selection: &FolderOptions) -> Result<(), Error> {
         if selection.skip.is_empty() {
             return Ok(());
         }
@@ -259,7 +259,7 @@ impl Folder {
     }
 
     /// Returns the paths that `selection` includes, and records the others as skipped.
-    fn select(&mut self, dir: &Location, selection: &Selection) -> Result<Vec<String>, Error> {
+    fn select(&mut self, dir: &SourcePath, selection: &FolderOptions) -> Result<Vec<String>, Error> {
         let is_left_out = |path: &str| selection.skip.iter().any(|it| entries::matches(it, path));
         let mut paths = Vec::new();
         for path in entries::list(dir)? {
@@ -296,10 +296,10 @@ impl Folder {
 
     /// Names a migration among the SQL files of a directory that is not read.
     fn warn_of_unread(&mut self, directory: &str, files: &[String]) {
-        let kinds = Kinds::of(files.iter().map(String::as_str));
+        let kinds = FileKinds::of(files.iter().map(String::as_str));
         let is_migration = |path: &&String| match kinds.kind(path) {
-            Kind::Up => Number::of(path).is_some(),
-            kind => kind == Kind::Repeatable,
+            FileKind::Up => FileNumber::of(path).is_some(),
+            kind => kind == FileKind::Repeatable,
         };
         if let Some(path) = files.iter().find(is_migration) {
             self.warnings.push(format!(
@@ -312,23 +312,23 @@ impl Folder {
     }
 
     /// Lists the entries that are no SQL to run. One with a number of its own is a migration.
-    fn add_others(&mut self, dir: &Location, mut others: Vec<(String, Kind)>) -> Result<(), Error> {
+    fn add_others(&mut self, dir: &SourcePath, mut others: Vec<(String, FileKind)>) -> Result<(), Error> {
         let numbers = self.files.iter().filter_map(|file| file.number.as_ref());
-        let mut taken: BTreeSet<Number> = numbers.map(Number::outer).collect();
+        let mut taken: BTreeSet<FileNumber> = numbers.map(FileNumber::outer).collect();
 
         // A down file may belong to a migration in another language, so those come first.
-        others.sort_by_key(|(_, kind)| *kind == Kind::Down);
+        others.sort_by_key(|(_, kind)| *kind == FileKind::Down);
         for (path, kind) in others {
             // In `down/1_a.sql`, the directory proves that it is a down file.
-            let is_numbered = path.split('/').next().and_then(Number::of).is_some();
-            let number = Number::of(&path).filter(|it| is_numbered && taken.insert(it.outer()));
+            let is_numbered = path.split('/').next().and_then(FileNumber::of).is_some();
+            let number = FileNumber::of(&path).filter(|it| is_numbered && taken.insert(it.outer()));
             if number.is_none() {
                 self.warn_of_own_number(&path);
                 match kind {
-                    Kind::Down => self.down_files.push(path),
+                    FileKind::Down => self.down_files.push(path),
                     _ => self.skipped.push(path),
                 }
-            } else if kind == Kind::Down {
+            } else if kind == FileKind::Down {
                 // It is refused when it is about to run. A database may have applied it before a
                 // later name made it look like a down file.
                 self.files.push(File::read(dir, path, number, DownSection::ByName)?);
@@ -341,9 +341,9 @@ impl Folder {
 
     /// Within a directory, a skipped file such as `02_drill_down.sql` may be a migration.
     fn warn_of_own_number(&mut self, path: &str) {
-        let number = Number::of(path);
+        let number = FileNumber::of(path);
         let is_alone = self.files.iter().all(|file| file.number != number);
-        if is_alone && path.contains('/') && Number::of(number::file_name(path)).is_some() {
+        if is_alone && path.contains('/') && FileNumber::of(number::file_name(path)).is_some() {
             let name = path.escape_debug();
             self.warnings.push(format!(
                 "{name} has a number of its own, but does not run: if it is SQL that migrates up, \
@@ -353,7 +353,7 @@ impl Folder {
         }
     }
 
-    fn has_no_files(&self, dir: &Location) -> Error {
+    fn has_no_files(&self, dir: &SourcePath) -> Error {
         let mut text =
             format!("{} has no numbered SQL file, such as 1_first.sql", dir.path().display());
         if let Some(warning) = self.warnings.first() {
@@ -365,9 +365,9 @@ impl Folder {
 
 impl File {
     fn read(
-        dir: &Location,
+        dir: &SourcePath,
         name: String,
-        number: Option<Number>,
+        number: Option<FileNumber>,
         down: DownSection,
     ) -> Result<File, Error> {
         let path = dir.join(&name);
@@ -382,7 +382,7 @@ impl File {
         Ok(File { text: Some(text), down, objection, ..File::without_text(name, number) })
     }
 
-    fn without_text(name: String, number: Option<Number>) -> File {
+    fn without_text(name: String, number: Option<FileNumber>) -> File {
         let down = DownSection::Absent;
         File { name, number, text: None, down, objection: None, is_as_written: false }
     }

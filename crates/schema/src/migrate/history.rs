@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::entries::is_repeatable;
 use super::folder::{File, Folder};
-use super::number::Number;
+use super::number::FileNumber;
 use crate::database::Tx;
 use crate::database::query::{has_table, rows};
 use crate::error::{Context, Error};
@@ -25,16 +25,16 @@ const TABLE: &str = "CREATE TABLE IF NOT EXISTS quire_migrations(\
     file TEXT PRIMARY KEY NOT NULL, digest TEXT NOT NULL, \
     applied_at INTEGER NOT NULL, format INTEGER NOT NULL)";
 
-pub(super) struct Applied {
+pub(super) struct AppliedFile {
     /// `None` for a repeatable file.
-    number: Option<Number>,
+    number: Option<FileNumber>,
     file: String,
     /// Empty for a migration in another language.
     digest: String,
     at: String,
 }
 
-impl Applied {
+impl AppliedFile {
     /// A recorded migration in another language may since have been translated to SQL.
     fn has_text_of(&self, folder: &Folder, file: &File) -> bool {
         self.digest.is_empty() || self.digest == digest_of(folder, file)
@@ -66,14 +66,14 @@ impl State {
 }
 
 /// File of the folder, of the history, or of both.
-pub struct Entry {
+pub struct FileStatus {
     pub file: String,
     pub state: State,
     /// Time in the form of RFC 3339.
     pub applied_at: Option<String>,
 }
 
-impl Entry {
+impl FileStatus {
     /// Fails if this file would make a new database differ from this one.
     pub fn check(&self, folder: &Folder) -> Result<(), Error> {
         let name = self.file.escape_debug();
@@ -109,7 +109,7 @@ impl Entry {
     }
 }
 
-pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<Applied>, Error> {
+pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<AppliedFile>, Error> {
     if has_table(tx, "quire_schema_modules").await? || old_names::are_used(tx).await? {
         return Err(Error::other(
             "a schema gate manages this database: add the files to the nodes' --schema directory",
@@ -125,7 +125,7 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<Applied>, Error> {
 
     let mut applied = Vec::new();
     for (file, digest, at, format) in stored {
-        let number = Number::of(&file).filter(|_| !is_repeatable(&file));
+        let number = FileNumber::of(&file).filter(|_| !is_repeatable(&file));
         let is_known = match format {
             FORMAT_SQL => number.is_some(),
             FORMAT_OTHER => is_repeatable(&file) || number.is_some() && digest.is_empty(),
@@ -135,7 +135,7 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<Applied>, Error> {
             let text = format!("{file:?} was applied by a later quire: use that version");
             return Err(Error::other(text));
         }
-        applied.push(Applied { number, file, digest, at });
+        applied.push(AppliedFile { number, file, digest, at });
     }
     Ok(applied)
 }
@@ -160,7 +160,7 @@ pub(super) async fn insert(tx: &mut dyn Tx, folder: &Folder, file: &File) -> Res
 
 /// Records the present text of each file that has changed since it ran. Returns their names.
 pub(super) async fn repair(tx: &mut dyn Tx, folder: &Folder) -> Result<Vec<String>, Error> {
-    let comparison = Comparison::of(folder, read(tx).await?);
+    let comparison = FolderComparison::of(folder, read(tx).await?);
     comparison.missing.iter().try_for_each(|entry| entry.check(folder))?;
 
     let mut repaired = Vec::new();
@@ -184,23 +184,23 @@ fn digest_of(folder: &Folder, file: &File) -> String {
 }
 
 /// A folder, compared with a history.
-pub(super) struct Comparison {
+pub(super) struct FolderComparison {
     /// One entry for each of [`Folder::all`].
-    pub(super) files: Vec<Entry>,
-    pub(super) missing: Vec<Entry>,
+    pub(super) files: Vec<FileStatus>,
+    pub(super) missing: Vec<FileStatus>,
 }
 
-impl Comparison {
-    pub(super) fn of(folder: &Folder, applied: Vec<Applied>) -> Comparison {
-        let mut by_name: BTreeMap<String, Applied> =
+impl FolderComparison {
+    pub(super) fn of(folder: &Folder, applied: Vec<AppliedFile>) -> FolderComparison {
+        let mut by_name: BTreeMap<String, AppliedFile> =
             applied.into_iter().map(|row| (row.file.clone(), row)).collect();
-        let mut rows: Vec<Option<Applied>> =
+        let mut rows: Vec<Option<AppliedFile>> =
             folder.all().map(|file| by_name.remove(&file.name)).collect();
 
         let mut missing = Vec::new();
         for row in by_name.into_values() {
             // The number alone may be that of another branch's file, or of the down file.
-            let is_renamed = |(file, own): (&File, &Option<Applied>)| {
+            let is_renamed = |(file, own): (&File, &Option<AppliedFile>)| {
                 let is_free = own.is_none() && file.down != DownSection::ByName;
                 is_free && file.number == row.number && row.has_text_of(folder, file)
             };
@@ -216,17 +216,17 @@ impl Comparison {
         // A file that is last by its plain number is in order for most tools, whatever its date.
         let highest = rows.iter().flatten().filter_map(|row| row.number.clone()).max();
         let is_late = |index, file: &File| Some(index) < last_applied && file.number <= highest;
-        let entry = |(index, (file, row)): (usize, (&File, Option<Applied>))| Entry {
+        let entry = |(index, (file, row)): (usize, (&File, Option<AppliedFile>))| FileStatus {
             file: file.name.clone(),
             state: state_of(folder, file, row.as_ref(), is_late(index, file)),
             applied_at: row.map(|row| row.at),
         };
-        let missing_entry = |row: Applied| Entry {
+        let missing_entry = |row: AppliedFile| FileStatus {
             file: row.file,
             state: State::Missing,
             applied_at: Some(row.at),
         };
-        Comparison {
+        FolderComparison {
             files: folder.all().zip(rows).enumerate().map(entry).collect(),
             missing: missing.into_iter().map(missing_entry).collect(),
         }
@@ -239,12 +239,12 @@ impl Comparison {
     }
 
     /// Returns all entries in order, each missing file before the first higher number.
-    pub(super) fn into_entries(self) -> Vec<Entry> {
+    pub(super) fn into_entries(self) -> Vec<FileStatus> {
         let mut entries = self.files;
         for entry in self.missing {
-            let number = Number::of(&entry.file);
+            let number = FileNumber::of(&entry.file);
             let index = entries.partition_point(|other| {
-                !is_repeatable(&other.file) && Number::of(&other.file) <= number
+                !is_repeatable(&other.file) && FileNumber::of(&other.file) <= number
             });
             entries.insert(index, entry);
         }
@@ -252,7 +252,7 @@ impl Comparison {
     }
 }
 
-fn state_of(folder: &Folder, file: &File, row: Option<&Applied>, precedes_applied: bool) -> State {
+fn state_of(folder: &Folder, file: &File, row: Option<&AppliedFile>, precedes_applied: bool) -> State {
     match row {
         Some(row) if row.has_text_of(folder, file) => State::Applied,
         Some(_) if file.number.is_none() => State::Pending,

@@ -8,9 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::number::Number;
-use super::other_tools::{History, Outcome, Row};
-use super::takeover::Files;
+use super::number::FileNumber;
+use super::other_tools::{ToolHistory, RowOutcome, Row};
+use super::takeover::OrderedFiles;
 use crate::database::Tx;
 use crate::database::query::{has_table, rows};
 use crate::error::{Context, Error};
@@ -21,20 +21,20 @@ const FORMAT: u64 = 1;
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS quire_inherited(\
     history TEXT PRIMARY KEY NOT NULL, versions TEXT NOT NULL, format INTEGER NOT NULL)";
 
-type Versions = BTreeSet<String>;
+type VersionSet = BTreeSet<String>;
 
 #[derive(Default)]
-pub(super) struct Inherited {
-    stored: BTreeMap<String, Versions>,
+pub(super) struct Inheritance {
+    stored: BTreeMap<String, VersionSet>,
     /// What each history holds now.
-    present: BTreeMap<String, Versions>,
+    present: BTreeMap<String, VersionSet>,
     /// Time of Quire's first run, in seconds since 1970. `None` during that run.
     since: Option<i64>,
 }
 
-impl Inherited {
-    pub(super) async fn read(tx: &mut dyn Tx, since: Option<i64>) -> Result<Inherited, Error> {
-        let mut inherited = Inherited { since, ..Inherited::default() };
+impl Inheritance {
+    pub(super) async fn read(tx: &mut dyn Tx, since: Option<i64>) -> Result<Inheritance, Error> {
+        let mut inherited = Inheritance { since, ..Inheritance::default() };
         if since.is_none() || !has_table(tx, "quire_inherited").await? {
             return Ok(inherited);
         }
@@ -53,9 +53,9 @@ impl Inherited {
     /// file.
     pub(super) fn compare(
         &mut self,
-        history: &History,
+        history: &ToolHistory,
         indexes: &[Option<usize>],
-        files: &Files<'_>,
+        files: &OrderedFiles<'_>,
     ) -> Vec<usize> {
         let versions = history.rows.iter().map(|row| row.version.clone());
         self.present.insert(history.table.clone(), versions.collect());
@@ -67,17 +67,17 @@ impl Inherited {
             // A history that goes beyond our files is that of files which were merged.
             None => indexes.last() != Some(&None) && row.applied_at.is_none_or(|at| at >= since),
         };
-        let highest = stored.into_iter().flatten().filter_map(|it| Number::of(it)).max();
+        let highest = stored.into_iter().flatten().filter_map(|it| FileNumber::of(it)).max();
 
         let mut gained = Vec::new();
         for (row, index) in history.rows.iter().zip(indexes).filter(|(row, _)| is_gained(row)) {
             match row.outcome {
-                Outcome::Applied => gained.extend(*index),
+                RowOutcome::Applied => gained.extend(*index),
                 // The one row of such a history stands for all lower numbers.
-                Outcome::AppliedUpTo | Outcome::Failed if history.rows.len() == 1 => {
-                    let last = Number::of(&row.version);
+                RowOutcome::AppliedUpTo | RowOutcome::Failed if history.rows.len() == 1 => {
+                    let last = FileNumber::of(&row.version);
                     gained.extend((0..files.texts.len()).filter(|index| {
-                        let number = Number::of(files.versions.path(*index));
+                        let number = FileNumber::of(files.versions.path(*index));
                         highest < number && number <= last
                     }));
                 }

@@ -46,17 +46,17 @@ use crate::database::retry::{Deadline, RealSleeper, Retries};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, DatabaseError, Error};
 use crate::foreign_keys::{self, ForeignKeys};
-use crate::placeholders::{self, Need};
+use crate::placeholders::{self, ValueNeed};
 use crate::schema::{BOOKKEEPING_MAX, Schema, Script, allow_long_change, temporary};
 use folder::File;
-use history::Comparison;
-use plan::{Others, Pending, Plan};
+use history::FolderComparison;
+use plan::{OtherTools, PendingFile, RunPlan};
 use quire_base::Fate;
 
-pub use body::Body;
-pub use folder::{Folder, Selection};
-pub use history::{Entry, State};
-pub use number::Number;
+pub use body::MigrationBody;
+pub use folder::{Folder, FolderOptions};
+pub use history::{FileStatus, State};
+pub use number::FileNumber;
 
 /// Settings of one run.
 pub struct Migration<'a> {
@@ -82,12 +82,12 @@ pub struct Migration<'a> {
 
 /// What a run has done.
 #[derive(Default)]
-pub struct Report {
-    pub steps: Vec<Step>,
+pub struct MigrationReport {
+    pub steps: Vec<MigrationStep>,
     pub warnings: Vec<String>,
 }
 
-impl Report {
+impl MigrationReport {
     /// Gives all files with the same warning one line.
     fn warn(&mut self, file: &str, warning: &str) {
         let (file, end) = (file.escape_debug(), format!(": {warning}"));
@@ -99,12 +99,12 @@ impl Report {
 }
 
 /// File that a run has recorded.
-pub struct Step {
+pub struct MigrationStep {
     pub file: String,
-    pub action: Action,
+    pub action: StepAction,
 }
 
-pub enum Action {
+pub enum StepAction {
     Ran,
     RanUpSection,
     /// The file has no statement.
@@ -115,15 +115,15 @@ pub enum Action {
     Repaired,
 }
 
-pub struct Status {
-    pub entries: Vec<Entry>,
+pub struct MigrationStatus {
+    pub entries: Vec<FileStatus>,
     /// What another tool has done to files that are pending for us.
     pub warning: Option<String>,
     /// True if the database has all files of the folder and more, and the folder allows that.
     pub is_newer: bool,
 }
 
-impl Status {
+impl MigrationStatus {
     /// Fails where a migration would refuse the folder.
     pub fn check(&self, folder: &Folder) -> Result<(), Error> {
         self.entries.iter().filter(|_| !self.is_newer).try_for_each(|entry| entry.check(folder))
@@ -134,29 +134,29 @@ impl Status {
 pub async fn status(
     folder: &Folder,
     database: Option<quire_client::Database>,
-) -> Result<Status, Error> {
+) -> Result<MigrationStatus, Error> {
     let Some(database) = database else {
-        let entries = Comparison::of(folder, Vec::new()).into_entries();
-        return Ok(Status { entries, warning: None, is_newer: false });
+        let entries = FolderComparison::of(folder, Vec::new()).into_entries();
+        return Ok(MigrationStatus { entries, warning: None, is_newer: false });
     };
     let mut tx = database.begin().await.map_err(DatabaseError::from)?;
     let status = read_status(&mut tx, folder).await;
     end(Box::new(tx), status).await
 }
 
-async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<Status, Error> {
+async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<MigrationStatus, Error> {
     let applied = history::read(tx).await?;
     let is_first_run = applied.is_empty();
-    let comparison = Comparison::of(folder, applied);
-    let others = Others::read(tx, folder, &comparison).await?;
+    let comparison = FolderComparison::of(folder, applied);
+    let others = OtherTools::read(tx, folder, &comparison).await?;
     let warning = others.judge(None, is_first_run).unwrap_or_else(|error| Some(error.to_string()));
     let is_newer = folder.allows_newer && comparison.is_ahead_of(folder);
-    Ok(Status { entries: comparison.into_entries(), warning, is_newer })
+    Ok(MigrationStatus { entries: comparison.into_entries(), warning, is_newer })
 }
 
 impl Migration<'_> {
     /// Applies all pending files or none.
-    pub async fn run(&self, database: &dyn Database) -> Result<Report, Error> {
+    pub async fn run(&self, database: &dyn Database) -> Result<MigrationReport, Error> {
         let mut deadline = Deadline::after(self.timeout);
         let mut retries = Retries::default();
         let mut outcome = "no file was applied";
@@ -178,7 +178,7 @@ impl Migration<'_> {
         &self,
         database: &dyn Database,
         deadline: &mut Deadline,
-    ) -> Result<Report, Error> {
+    ) -> Result<MigrationReport, Error> {
         let mut tx = Schema::begin(database).await?;
         let begun = Instant::now();
         let mut done = self.apply(&mut *tx).await;
@@ -193,24 +193,24 @@ impl Migration<'_> {
         done
     }
 
-    async fn apply(&self, tx: &mut dyn Tx) -> Result<Report, Error> {
+    async fn apply(&self, tx: &mut dyn Tx) -> Result<MigrationReport, Error> {
         if self.is_repair {
             let repaired = history::repair(tx, self.folder).await?.into_iter();
-            let steps = repaired.map(|file| Step { file, action: Action::Repaired }).collect();
-            return Ok(Report { steps, warnings: Vec::new() });
+            let steps = repaired.map(|file| MigrationStep { file, action: StepAction::Repaired }).collect();
+            return Ok(MigrationReport { steps, warnings: Vec::new() });
         }
 
-        let Plan { pending, lacks_history, warnings } = Plan::make(tx, self).await?;
-        let mut report = Report { steps: Vec::new(), warnings };
+        let RunPlan { pending, lacks_history, warnings } = RunPlan::make(tx, self).await?;
+        let mut report = MigrationReport { steps: Vec::new(), warnings };
 
         // Files that have left a foreign key broken. A later file may repair it.
         let mut unsound = Vec::new();
         let mut may_hide_damage = false;
-        for Pending { file, is_baseline } in pending {
+        for PendingFile { file, is_baseline } in pending {
             allow_long_change(tx).await?;
             history::insert(tx, self.folder, file).await?;
             if is_baseline {
-                report.steps.push(Step { file: file.name.clone(), action: Action::Recorded });
+                report.steps.push(MigrationStep { file: file.name.clone(), action: StepAction::Recorded });
                 continue;
             }
             let ran = self.run_file(tx, file, &mut report).await;
@@ -243,12 +243,12 @@ impl Migration<'_> {
         &self,
         tx: &mut dyn Tx,
         file: &File,
-        report: &mut Report,
+        report: &mut MigrationReport,
     ) -> Result<ForeignKeys, Error> {
         let name = &file.name;
         let text = file.text.as_deref().unwrap_or_default();
-        let Body { sql, has_down_section } =
-            Body::of_file(name, text, file.down, file.is_as_written).within(name)?;
+        let MigrationBody { sql, has_down_section } =
+            MigrationBody::of_file(name, text, file.down, file.is_as_written).within(name)?;
         let unfilled = self.check_placeholders(file, &sql).within(name)?;
 
         let mut tx = WithAlterColumn(tx);
@@ -260,11 +260,11 @@ impl Migration<'_> {
             report.warn(name, &warning);
         }
         let action = match (quire_client::sql::is_blank(&sql), has_down_section) {
-            (_, true) => Action::RanUpSection,
-            (true, false) => Action::RanNothing,
-            (false, false) => Action::Ran,
+            (_, true) => StepAction::RanUpSection,
+            (true, false) => StepAction::RanNothing,
+            (false, false) => StepAction::Ran,
         };
-        report.steps.push(Step { file: name.clone(), action });
+        report.steps.push(MigrationStep { file: name.clone(), action });
         Ok(ran.keys)
     }
 
@@ -291,7 +291,7 @@ impl Migration<'_> {
             !values.is_empty() || file.number.is_none() || number::is_flyway(&file.name);
 
         for found in placeholders::find(sql) {
-            if found.need == Need::Never || values.contains_key(found.name) {
+            if found.need == ValueNeed::Never || values.contains_key(found.name) {
                 continue;
             }
             let cause = format!(
@@ -299,7 +299,7 @@ impl Migration<'_> {
                 found.text.escape_debug(),
                 found.name.escape_debug()
             );
-            if found.need == Need::Always || expects_values {
+            if found.need == ValueNeed::Always || expects_values {
                 let advice = as_written::advice(&file.name);
                 return Err(Error::other(format!("{cause}; {advice}")));
             }

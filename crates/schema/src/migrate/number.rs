@@ -9,45 +9,45 @@ const TIME_DIGITS: usize = 9;
 
 /// A whole number of any length.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Part {
+struct NumberPart {
     length: usize,
     /// Without zeros at the start.
     digits: String,
 }
 
-impl Part {
-    fn of(digits: &str) -> Part {
+impl NumberPart {
+    fn of(digits: &str) -> NumberPart {
         let digits = digits.trim_start_matches('0');
-        Part { length: digits.len(), digits: digits.to_owned() }
+        NumberPart { length: digits.len(), digits: digits.to_owned() }
     }
 }
 
 /// Identity of a file. A version such as `V1.2` and a date have several parts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Number {
-    parts: Vec<Part>,
+pub struct FileNumber {
+    parts: Vec<NumberPart>,
     /// Number of a file within a numbered directory, as in `1.4/02_b.sql`.
-    inner: Vec<Part>,
+    inner: Vec<NumberPart>,
 }
 
-impl Number {
+impl FileNumber {
     /// Reads the number of a path within the folder.
-    pub fn of(path: &str) -> Option<Number> {
+    pub fn of(path: &str) -> Option<FileNumber> {
         let mut numbered = numbered_components(path).map(|name| parse(&digit_groups(name)));
         let parts = numbered.next()?;
         let inner = numbered.flatten().collect();
-        Some(Number { parts, inner })
+        Some(FileNumber { parts, inner })
     }
 
     /// Returns the number that all files of a numbered directory share.
-    pub(super) fn outer(&self) -> Number {
-        Number { parts: self.parts.clone(), inner: Vec::new() }
+    pub(super) fn outer(&self) -> FileNumber {
+        FileNumber { parts: self.parts.clone(), inner: Vec::new() }
     }
 
     /// Returns the number without the zeros at its end, because Flyway takes 1.0 for 1.
-    pub(super) fn trimmed(&self) -> Number {
+    pub(super) fn trimmed(&self) -> FileNumber {
         let mut number = self.clone();
-        while number.parts.len() > 1 && number.parts.last() == Some(&Part::of("0")) {
+        while number.parts.len() > 1 && number.parts.last() == Some(&NumberPart::of("0")) {
             number.parts.pop();
         }
         number
@@ -69,7 +69,7 @@ pub(super) fn spelled(path: &str) -> String {
     let name = numbered_components(path).next().unwrap_or_default();
     let groups = digit_groups(name);
     match groups.as_slice() {
-        [only] => format!("{:0>1}", Part::of(only).digits),
+        [only] => format!("{:0>1}", NumberPart::of(only).digits),
         [first, ..] if is_year_or_day(first) => groups.join("-"),
         _ => groups.join("."),
     }
@@ -88,8 +88,8 @@ fn numbered_components(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|name| !digit_groups(name).is_empty())
 }
 
-fn parse(groups: &[&str]) -> Vec<Part> {
-    groups.iter().map(|digits| Part::of(digits)).collect()
+fn parse(groups: &[&str]) -> Vec<NumberPart> {
+    groups.iter().map(|digits| NumberPart::of(digits)).collect()
 }
 
 fn is_year_or_day(digits: &str) -> bool {

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::entries;
-use super::folder::{File, Folder, Selection};
-use super::number::{self, Date, Number};
+use super::folder::{File, Folder, FolderOptions};
+use super::number::{self, Date, FileNumber};
 use crate::as_written;
 use crate::error::Error;
-use crate::location::Location;
+use crate::location::SourcePath;
 use crate::statement::is_listed;
 
 const JOURNAL: &str = "meta/_journal.json";
@@ -44,7 +44,7 @@ struct StoredEntry {
 }
 
 impl Journal {
-    pub(super) fn read(dir: &Location) -> Result<Journal, Error> {
+    pub(super) fn read(dir: &SourcePath) -> Result<Journal, Error> {
         let path = dir.join(JOURNAL);
         let mut journal = Journal::default();
         if !path.exists() {
@@ -85,10 +85,10 @@ impl Journal {
     }
 }
 
-pub(super) fn sort(folder: &mut Folder, selection: &Selection) {
+pub(super) fn sort(folder: &mut Folder, selection: &FolderOptions) {
     let Folder { files, repeatables, journal, .. } = folder;
     // Files with one number keep the order of their names, but `9/V1__a` precedes `10/V1__a`.
-    let directory = |file: &File| file.name.split('/').next().and_then(Number::of);
+    let directory = |file: &File| file.name.split('/').next().and_then(FileNumber::of);
     files.sort_by_cached_key(|file| (file.number.clone(), directory(file)));
     if !selection.is_numeric {
         folder.is_reordered = sort_some(files, |file| Date::of(&file.name));
@@ -102,7 +102,7 @@ pub(super) fn sort(folder: &mut Folder, selection: &Selection) {
 }
 
 /// Returns the files that drizzle's journal lists, and that the folder lacks.
-pub(super) fn lacking(folder: &Folder, selection: &Selection) -> Vec<String> {
+pub(super) fn lacking(folder: &Folder, selection: &FolderOptions) -> Vec<String> {
     let present: BTreeSet<&str> = folder.files.iter().map(|file| file.name.as_str()).collect();
     let is_left_out = |name: &str| selection.skip.iter().any(|it| entries::matches(it, name));
     let lacking =

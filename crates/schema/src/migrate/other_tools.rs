@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::proof::Proof;
+use super::proof::Evidence;
 use crate::database::Tx;
 use crate::database::query::rows;
 use crate::error::{Context, Error};
@@ -15,7 +15,7 @@ use quire_client::sql::lexer;
 
 /// What a row says about the versions that it names.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum RowOutcome {
     Applied,
     /// This version and all before it are applied.
     AppliedUpTo,
@@ -30,7 +30,7 @@ pub(super) enum Outcome {
 pub(super) struct Row {
     /// A number or a file's name. For drizzle, the time at which the file was created.
     pub(super) version: String,
-    pub(super) outcome: Outcome,
+    pub(super) outcome: RowOutcome,
     /// The tool's checksum of the file, where we need it.
     pub(super) checksum: String,
     /// Seconds since 1970, if the tool stores a time and no checksum.
@@ -39,7 +39,7 @@ pub(super) struct Row {
 
 /// How a history names a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Key {
+pub(super) enum HistoryKey {
     Version,
     /// By a checksum, and by the time in drizzle's journal.
     Drizzle,
@@ -47,73 +47,73 @@ pub(super) enum Key {
     Guess,
 }
 
-pub(super) struct History {
+pub(super) struct ToolHistory {
     pub(super) tool: &'static str,
     pub(super) table: String,
-    pub(super) key: Key,
-    pub(super) proof: Proof,
+    pub(super) key: HistoryKey,
+    pub(super) proof: Evidence,
     /// Rows that are in force, from the oldest version to the newest.
     pub(super) rows: Vec<Row>,
 }
 
 /// What a table must be called, where its columns alone are too common.
-enum Name {
+enum TablePattern {
     Any,
     Contains(&'static str),
     Is(&'static str),
 }
 
-impl Name {
+impl TablePattern {
     fn fits(&self, table: &str) -> bool {
         match self {
-            Name::Any => true,
-            Name::Contains(part) => table.to_ascii_lowercase().contains(part),
-            Name::Is(name) => table.eq_ignore_ascii_case(name),
+            TablePattern::Any => true,
+            TablePattern::Contains(part) => table.to_ascii_lowercase().contains(part),
+            TablePattern::Is(name) => table.eq_ignore_ascii_case(name),
         }
     }
 }
 
-struct Shape {
+struct HistoryLayout {
     tool: &'static str,
-    name: Name,
+    name: TablePattern,
     columns: &'static str,
-    key: Key,
-    proof: Proof,
+    key: HistoryKey,
+    proof: Evidence,
     /// Returns version, outcome and checksum, from the table `{}`.
     query: &'static str,
 }
 
 /// The first shape that fits a table counts.
-const SHAPES: [Shape; 17] = [
-    Shape {
+const SHAPES: [HistoryLayout; 17] = [
+    HistoryLayout {
         tool: "quire migrate",
-        name: Name::Contains("quire_migrations"),
+        name: TablePattern::Contains("quire_migrations"),
         columns: "file digest format",
-        key: Key::Version,
-        proof: Proof::Quire,
+        key: HistoryKey::Version,
+        proof: Evidence::Quire,
         query: "SELECT file, 'applied', digest FROM {} WHERE '/' || file NOT GLOB '*/R__*' \
                 ORDER BY rowid",
     },
-    Shape { tool: "micrate", name: Name::Contains("micrate"), ..GOOSE },
+    HistoryLayout { tool: "micrate", name: TablePattern::Contains("micrate"), ..GOOSE },
     GOOSE,
     // The one row is the present version. It is dirty from the start of a file to its end.
-    Shape {
+    HistoryLayout {
         tool: "golang-migrate",
-        name: Name::Contains("migrat"),
+        name: TablePattern::Contains("migrat"),
         columns: "version dirty",
-        key: Key::Version,
-        proof: Proof::Nothing,
+        key: HistoryKey::Version,
+        proof: Evidence::Nothing,
         query: "SELECT version, iif(dirty IN (0, 'false', 'f'), 'up to', 'failed'), '' FROM {} \
                 ORDER BY version",
     },
     // A later row of the type UNDO takes a version back, and BASELINE stands for all up to its
     // version. A repeatable file has no version.
-    Shape {
+    HistoryLayout {
         tool: "Flyway",
-        name: Name::Any,
+        name: TablePattern::Any,
         columns: "installed_rank version type script checksum success",
-        key: Key::Version,
-        proof: Proof::Flyway,
+        key: HistoryKey::Version,
+        proof: Evidence::Flyway,
         query: "SELECT coalesce(version, script), \
                 CASE WHEN type = 'DELETE' THEN 'forgotten' \
                 WHEN success IN (0, 'false') THEN 'failed' \
@@ -124,116 +124,116 @@ const SHAPES: [Shape; 17] = [
                 AND type <> 'SCHEMA' \
                 AND (type NOT LIKE 'UNDO%' OR success IN (0, 'false')) ORDER BY installed_rank",
     },
-    Shape {
+    HistoryLayout {
         tool: "sqlx",
-        name: Name::Any,
+        name: TablePattern::Any,
         columns: "version description installed_on success checksum",
-        key: Key::Version,
-        proof: Proof::Sqlx,
+        key: HistoryKey::Version,
+        proof: Evidence::Sqlx,
         query: "SELECT version, iif(success IN (0, 'false'), 'failed', 'applied'), \
                 lower(hex(checksum)) FROM {} ORDER BY version",
     },
-    Shape {
+    HistoryLayout {
         tool: "Diesel",
-        name: Name::Contains("migrat"),
+        name: TablePattern::Contains("migrat"),
         columns: "version run_on",
-        key: Key::Version,
-        proof: Proof::Nothing,
+        key: HistoryKey::Version,
+        proof: Evidence::Nothing,
         query: "SELECT version, 'applied', '' FROM {} ORDER BY version",
     },
     // `prisma migrate resolve` marks a failed row as rolled back, and may add a finished one.
-    Shape {
+    HistoryLayout {
         tool: "Prisma",
-        name: Name::Any,
+        name: TablePattern::Any,
         columns: "migration_name finished_at rolled_back_at checksum",
-        key: Key::Version,
-        proof: Proof::Prisma,
+        key: HistoryKey::Version,
+        proof: Evidence::Prisma,
         query: "SELECT migration_name, iif(finished_at IS NULL, 'failed', 'applied'), checksum \
                 FROM {} WHERE rolled_back_at IS NULL ORDER BY migration_name",
     },
     // A project's own script may keep that table without the checksums.
-    Shape {
+    HistoryLayout {
         tool: "Prisma",
-        name: Name::Any,
+        name: TablePattern::Any,
         columns: "migration_name finished_at rolled_back_at",
-        key: Key::Version,
-        proof: Proof::Name,
+        key: HistoryKey::Version,
+        proof: Evidence::Name,
         query: "SELECT migration_name, iif(finished_at IS NULL, 'failed', 'applied'), '' FROM {} \
                 WHERE rolled_back_at IS NULL ORDER BY migration_name",
     },
-    Shape {
+    HistoryLayout {
         tool: "drizzle",
-        name: Name::Contains("migrat"),
+        name: TablePattern::Contains("migrat"),
         columns: "id hash created_at",
-        key: Key::Drizzle,
-        proof: Proof::Drizzle,
+        key: HistoryKey::Drizzle,
+        proof: Evidence::Drizzle,
         query: "SELECT created_at, 'applied', hash FROM {} ORDER BY created_at",
     },
-    Shape {
+    HistoryLayout {
         tool: "sql-migrate",
-        name: Name::Contains("gorp_migrations"),
+        name: TablePattern::Contains("gorp_migrations"),
         columns: "id applied_at",
-        key: Key::Version,
-        proof: Proof::Name,
+        key: HistoryKey::Version,
+        proof: Evidence::Name,
         query: "SELECT id, 'applied', '' FROM {} ORDER BY CAST(id AS INTEGER), id",
     },
     // The type 1 is a baseline, and 4 marks a file that the user has completed by hand.
-    Shape {
+    HistoryLayout {
         tool: "Atlas",
-        name: Name::Any,
+        name: TablePattern::Any,
         columns: "version type applied total operator_version",
-        key: Key::Version,
-        proof: Proof::Nothing,
+        key: HistoryKey::Version,
+        proof: Evidence::Nothing,
         query: "SELECT version, CASE WHEN type = 1 THEN 'up to' \
                 WHEN applied < total AND NOT type & 4 THEN 'failed' ELSE 'applied' END, '' FROM {} \
                 WHERE version NOT GLOB '.*' ORDER BY CAST(version AS INTEGER), version",
     },
     // A row is one changeset, with the path of its changelog. That need not be a file of SQL.
-    Shape {
+    HistoryLayout {
         tool: "Liquibase",
-        name: Name::Any,
+        name: TablePattern::Any,
         columns: "id author filename orderexecuted",
-        key: Key::Guess,
-        proof: Proof::Liquibase,
+        key: HistoryKey::Guess,
+        proof: Evidence::Liquibase,
         query: "SELECT filename, 'applied', group_concat(author || ':' || id, char(10)) FROM {} \
                 GROUP BY filename ORDER BY min(orderexecuted)",
     },
     // Rails and many programs of their own have this table too. Under another name, such a column
     // often counts the migrations of a library.
-    Shape {
+    HistoryLayout {
         tool: "dbmate",
-        name: Name::Is("schema_migrations"),
+        name: TablePattern::Is("schema_migrations"),
         columns: "version",
-        key: Key::Version,
-        proof: Proof::Nothing,
+        key: HistoryKey::Version,
+        proof: Evidence::Nothing,
         query: "SELECT version, 'applied', '' FROM {} ORDER BY CAST(version AS INTEGER), version",
     },
     // These may be large tables of the application, with any values. So only their start is read.
-    Shape {
+    HistoryLayout {
         tool: "another tool",
-        name: Name::Contains("migrat"),
+        name: TablePattern::Contains("migrat"),
         columns: "name",
-        key: Key::Guess,
-        proof: Proof::Nothing,
+        key: HistoryKey::Guess,
+        proof: Evidence::Nothing,
         query: "SELECT name, 'applied', '' FROM (SELECT name FROM {} LIMIT 10000) \
                 WHERE typeof(name) = 'text' ORDER BY CAST(name AS INTEGER), name",
     },
-    Shape {
+    HistoryLayout {
         tool: "another tool",
-        name: Name::Contains("migrations"),
+        name: TablePattern::Contains("migrations"),
         columns: "version",
-        key: Key::Guess,
-        proof: Proof::Nothing,
+        key: HistoryKey::Guess,
+        proof: Evidence::Nothing,
         query: "SELECT version, 'applied', '' FROM (SELECT version FROM {} LIMIT 10000) \
                 WHERE typeof(version) = 'text' AND version GLOB '*[A-Za-z]*' \
                 ORDER BY CAST(version AS INTEGER), version",
     },
-    Shape {
+    HistoryLayout {
         tool: "another tool",
-        name: Name::Contains("migrat"),
+        name: TablePattern::Contains("migrat"),
         columns: "id",
-        key: Key::Guess,
-        proof: Proof::Nothing,
+        key: HistoryKey::Guess,
+        proof: Evidence::Nothing,
         query: "SELECT id, 'applied', '' FROM (SELECT id FROM {} LIMIT 10000) \
                 WHERE typeof(id) = 'text' ORDER BY CAST(id AS INTEGER), id",
     },
@@ -241,12 +241,12 @@ const SHAPES: [Shape; 17] = [
 
 /// The newest row of a version counts: older releases record a rollback as one more row. Version 0
 /// only marks the table's creation.
-const GOOSE: Shape = Shape {
+const GOOSE: HistoryLayout = HistoryLayout {
     tool: "goose",
-    name: Name::Any,
+    name: TablePattern::Any,
     columns: "id version_id is_applied",
-    key: Key::Version,
-    proof: Proof::Nothing,
+    key: HistoryKey::Version,
+    proof: Evidence::Nothing,
     query: "SELECT version_id, 'applied', '' FROM {} \
             WHERE id IN (SELECT max(id) FROM {} GROUP BY version_id) \
             AND is_applied NOT IN (0, 'false', 'f') AND version_id <> 0 ORDER BY version_id",
@@ -260,7 +260,7 @@ const TIMES: [[&str; 2]; 3] =
 const ROWS_MAX: usize = 100_000;
 
 /// Returns each history in the database, also an empty one.
-pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<History>, Error> {
+pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<ToolHistory>, Error> {
     // The columns of a virtual table cannot be read without its module.
     let sql = "SELECT t.name, lower(c.name) FROM (SELECT name FROM sqlite_master \
                WHERE type = 'table' AND rootpage > 0 AND name NOT GLOB '_quire_*' LIMIT -1) t, \
@@ -272,7 +272,7 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<History>, Error> {
 
     let mut histories = Vec::new();
     for (table, columns) in tables {
-        let fits = |shape: &&Shape| {
+        let fits = |shape: &&HistoryLayout| {
             shape.name.fits(&table)
                 && shape.columns.split(' ').all(|wanted| columns.iter().any(|it| it == wanted))
         };
@@ -286,7 +286,7 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<History>, Error> {
                 row.applied_at = times.get(&row.version).copied().flatten();
             }
         }
-        histories.push(History {
+        histories.push(ToolHistory {
             tool: shape.tool,
             table,
             key: shape.key,
@@ -297,7 +297,7 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<History>, Error> {
     Ok(histories)
 }
 
-async fn read_rows(tx: &mut dyn Tx, shape: &Shape, table: &str) -> Result<Vec<Row>, Error> {
+async fn read_rows(tx: &mut dyn Tx, shape: &HistoryLayout, table: &str) -> Result<Vec<Row>, Error> {
     // The tools store numbers as integers, texts or blobs.
     let sql = format!(
         "WITH quire_history(version, outcome, checksum) AS ({} LIMIT {ROWS_MAX}) \
@@ -309,11 +309,11 @@ async fn read_rows(tx: &mut dyn Tx, shape: &Shape, table: &str) -> Result<Vec<Ro
 
     let row = |(version, outcome, checksum): (String, String, String)| {
         let outcome = match outcome.as_str() {
-            "applied" => Outcome::Applied,
-            "up to" => Outcome::AppliedUpTo,
-            "repeated" => Outcome::Repeated,
-            "forgotten" => Outcome::Forgotten,
-            _ => Outcome::Failed,
+            "applied" => RowOutcome::Applied,
+            "up to" => RowOutcome::AppliedUpTo,
+            "repeated" => RowOutcome::Repeated,
+            "forgotten" => RowOutcome::Forgotten,
+            _ => RowOutcome::Failed,
         };
         Row { version, outcome, checksum, applied_at: None }
     };

@@ -3,48 +3,48 @@
 //! *Invariant*: a file that a database has applied is only compared, and never judged again.
 
 use super::Migration;
-use super::baseline::Start;
+use super::baseline::PlannedRun;
 use super::departures;
 use super::folder::{File, Folder};
-use super::history::{self, Comparison, State};
-use super::number::{self, Number};
+use super::history::{self, FolderComparison, State};
+use super::number::{self, FileNumber};
 use super::order;
-use super::takeover::{Advice, Files, Takeover};
-use super::untracked::{self, Untracked};
+use super::takeover::{Advice, OrderedFiles, Takeover};
+use super::untracked::{self, UntrackedFile};
 use crate::database::Tx;
 use crate::error::Error;
 use crate::sections::Sections;
 
-pub(super) struct Plan<'a> {
-    pub(super) pending: Vec<Pending<'a>>,
+pub(super) struct RunPlan<'a> {
+    pub(super) pending: Vec<PendingFile<'a>>,
     /// True when the database has tables, and nothing says which files have made them.
     pub(super) lacks_history: bool,
     pub(super) warnings: Vec<String>,
 }
 
-pub(super) struct Pending<'a> {
+pub(super) struct PendingFile<'a> {
     pub(super) file: &'a File,
     /// The database already contains the file, so it is only recorded.
     pub(super) is_baseline: bool,
 }
 
-impl<'a> Plan<'a> {
-    pub(super) async fn make(tx: &mut dyn Tx, run: &Migration<'a>) -> Result<Plan<'a>, Error> {
+impl<'a> RunPlan<'a> {
+    pub(super) async fn make(tx: &mut dyn Tx, run: &Migration<'a>) -> Result<RunPlan<'a>, Error> {
         let folder = run.folder;
         let applied = history::read(tx).await?;
         let is_first_run = applied.is_empty();
-        let comparison = Comparison::of(folder, applied);
+        let comparison = FolderComparison::of(folder, applied);
         if comparison.is_ahead_of(folder) {
-            return Plan::for_newer_database(folder, &comparison);
+            return RunPlan::for_newer_database(folder, &comparison);
         }
-        let mut others = Others::read(tx, folder, &comparison).await?;
+        let mut others = OtherTools::read(tx, folder, &comparison).await?;
 
         // An empty database gets all files, so that one command line serves old and new ones.
         let has_content = !is_first_run || others.takeover.has_content();
         let baseline = run.baseline.filter(|_| has_content);
 
         // A file in another language is checked below, because the baseline may cover it.
-        let is_settled = |entry: &&history::Entry| !matches!(entry.state, State::NotSql);
+        let is_settled = |entry: &&history::FileStatus| !matches!(entry.state, State::NotSql);
         for entry in comparison.missing.iter().chain(comparison.files.iter().filter(is_settled)) {
             entry.check(folder)?;
         }
@@ -80,7 +80,7 @@ impl<'a> Plan<'a> {
                     return Err(Error::other(format!("{} {objection}", file.name.escape_debug())));
                 }
             }
-            pending.push(Pending { file, is_baseline });
+            pending.push(PendingFile { file, is_baseline });
         }
 
         order::check_shared_numbers(folder, &judged)?;
@@ -106,11 +106,11 @@ impl<'a> Plan<'a> {
         others.takeover.remember(tx, run.ignores_history).await?;
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));
         warnings.extend(warn_of_directories(&pending));
-        Ok(Plan { pending, lacks_history, warnings })
+        Ok(RunPlan { pending, lacks_history, warnings })
     }
 
     /// Runs nothing: the folder's repeatable files would replace those of the newer release.
-    fn for_newer_database(folder: &Folder, comparison: &Comparison) -> Result<Plan<'a>, Error> {
+    fn for_newer_database(folder: &Folder, comparison: &FolderComparison) -> Result<RunPlan<'a>, Error> {
         if !folder.allows_newer {
             comparison.missing.iter().try_for_each(|entry| entry.check(folder)).map_err(
                 |error| {
@@ -120,37 +120,37 @@ impl<'a> Plan<'a> {
                 },
             )?;
         }
-        Ok(Plan { pending: Vec::new(), lacks_history: false, warnings: Vec::new() })
+        Ok(RunPlan { pending: Vec::new(), lacks_history: false, warnings: Vec::new() })
     }
 }
 
 /// The histories of other tools, compared with a folder.
-pub(super) struct Others<'a> {
+pub(super) struct OtherTools<'a> {
     folder: &'a Folder,
-    files: Files<'a>,
+    files: OrderedFiles<'a>,
     takeover: Takeover,
     /// Positions of the numbered files that our own history lacks.
     pending: Vec<usize>,
 }
 
-impl<'a> Others<'a> {
+impl<'a> OtherTools<'a> {
     pub(super) async fn read(
         tx: &mut dyn Tx,
         folder: &'a Folder,
-        comparison: &Comparison,
-    ) -> Result<Others<'a>, Error> {
+        comparison: &FolderComparison,
+    ) -> Result<OtherTools<'a>, Error> {
         let texts = folder.files.iter().map(|file| file.text.as_deref()).collect();
-        let files = Files { versions: folder.versions(), texts, journal: &folder.journal };
+        let files = OrderedFiles { versions: folder.versions(), texts, journal: &folder.journal };
         let since = history::first_run(tx).await?;
         let takeover = Takeover::read(tx, &files, "quire_migrations", since).await?;
         let is_pending = |index: &usize| comparison.files[*index].applied_at.is_none();
         let pending = (0..folder.files.len()).filter(is_pending).collect();
-        Ok(Others { folder, files, takeover, pending })
+        Ok(OtherTools { folder, files, takeover, pending })
     }
 
     /// A baseline stays in a script. It must not cover a file that a branch has brought since, with
     /// a lower or a used number, unless the other tool has applied that very file.
-    fn leave_out_latecomers(&mut self, comparison: &Comparison) {
+    fn leave_out_latecomers(&mut self, comparison: &FolderComparison) {
         let files = &self.folder.files;
         self.pending.retain(|&index| {
             let is_number_used = files.iter().zip(&comparison.files).any(|(other, entry)| {
@@ -196,7 +196,7 @@ impl<'a> Others<'a> {
         };
         let is_as_written = |index: &usize| self.folder.files[*index].is_as_written;
         let as_written = self.pending.iter().copied().filter(is_as_written).collect();
-        let start = Start { pending: self.pending.clone(), is_first_run, baseline, as_written };
+        let start = PlannedRun { pending: self.pending.clone(), is_first_run, baseline, as_written };
         let judged = self.takeover.judge(&self.files, &start, &advice);
         let hint =
             "if the dates of different widths were applied as plain numbers, pass --numeric-order";
@@ -207,20 +207,20 @@ impl<'a> Others<'a> {
     }
 }
 
-async fn check_untracked(tx: &mut dyn Tx, pending: &[Pending<'_>]) -> Result<(), Error> {
+async fn check_untracked(tx: &mut dyn Tx, pending: &[PendingFile<'_>]) -> Result<(), Error> {
     let files = pending.iter().map(|it| it.file);
     let up =
         |file: &File| Sections::of(&file.name, file.text.as_deref().unwrap_or(""), file.down).up;
     let ups: Vec<String> = files.clone().map(up).collect();
-    let files: Vec<Untracked<'_>> = files
+    let files: Vec<UntrackedFile<'_>> = files
         .zip(&ups)
-        .map(|(file, sql)| Untracked { name: &file.name, sql, is_as_written: file.is_as_written })
+        .map(|(file, sql)| UntrackedFile { name: &file.name, sql, is_as_written: file.is_as_written })
         .collect();
     untracked::check(tx, &files, "--baseline").await
 }
 
 /// Names two files that most other tools would run in the opposite order.
-fn warn_of_order(pending: &[Pending<'_>]) -> Option<String> {
+fn warn_of_order(pending: &[PendingFile<'_>]) -> Option<String> {
     let runs = pending.iter().filter(|it| !it.is_baseline && it.file.number.is_some());
     let files: Vec<&File> = runs.map(|it| it.file).collect();
     let pair = files.windows(2).find(|pair| pair[0].number > pair[1].number)?;
@@ -233,10 +233,10 @@ fn warn_of_order(pending: &[Pending<'_>]) -> Option<String> {
 }
 
 /// Names two files of Flyway that run against the order of their numbered directories.
-fn warn_of_directories(pending: &[Pending<'_>]) -> Option<String> {
+fn warn_of_directories(pending: &[PendingFile<'_>]) -> Option<String> {
     let mut runs = Vec::new();
-    for Pending { file, is_baseline } in pending {
-        let directory = file.name.split_once('/').and_then(|(directory, _)| Number::of(directory));
+    for PendingFile { file, is_baseline } in pending {
+        let directory = file.name.split_once('/').and_then(|(directory, _)| FileNumber::of(directory));
         if let Some(directory) = directory.filter(|_| !is_baseline && number::is_flyway(&file.name))
         {
             runs.push((directory, file.name.escape_debug()));

@@ -8,7 +8,7 @@ use crate::statement::is_listed;
 
 /// What a history stores about a file, besides its number.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Proof {
+pub(super) enum Evidence {
     Nothing,
     /// The version is the file's name.
     Name,
@@ -21,16 +21,16 @@ pub(super) enum Proof {
     Liquibase,
 }
 
-impl Proof {
+impl Evidence {
     /// True when `row` shows that the tool has applied something else than the file `path`.
     pub(super) fn refutes(self, row: &Row, path: &str, text: &str) -> bool {
         match self {
-            Proof::Nothing | Proof::Drizzle | Proof::Liquibase => false,
-            Proof::Name | Proof::Prisma => description(&row.version) != description(path),
+            Evidence::Nothing | Evidence::Drizzle | Evidence::Liquibase => false,
+            Evidence::Name | Evidence::Prisma => description(&row.version) != description(path),
             _ if row.checksum.is_empty() => false,
-            Proof::Flyway => row.checksum != flyway_checksum(text),
-            Proof::Quire => row.checksum != digest::of_tidy(text),
-            Proof::Sqlx => !has_checksum::<Sha384>(text, &row.checksum),
+            Evidence::Flyway => row.checksum != flyway_checksum(text),
+            Evidence::Quire => row.checksum != digest::of_tidy(text),
+            Evidence::Sqlx => !has_checksum::<Sha384>(text, &row.checksum),
         }
     }
 
@@ -39,11 +39,11 @@ impl Proof {
         let words = description(path);
         let has_name = !words.is_empty() && description(&row.version) == words;
         match self {
-            Proof::Nothing | Proof::Name => has_name,
-            Proof::Prisma => has_name || has_checksum::<Sha256>(text, &row.checksum),
+            Evidence::Nothing | Evidence::Name => has_name,
+            Evidence::Prisma => has_name || has_checksum::<Sha256>(text, &row.checksum),
             // Its rows have no number. They find their file by the journal or by the checksum.
-            Proof::Drizzle | Proof::Liquibase => true,
-            Proof::Flyway | Proof::Sqlx | Proof::Quire => {
+            Evidence::Drizzle | Evidence::Liquibase => true,
+            Evidence::Flyway | Evidence::Sqlx | Evidence::Quire => {
                 !row.checksum.is_empty() && !self.refutes(row, path, text)
             }
         }
@@ -53,10 +53,10 @@ impl Proof {
     /// out, because they already serve to find the file of a row.
     pub(super) fn checksum(self, text: &str) -> Option<String> {
         match self {
-            Proof::Flyway => Some(flyway_checksum(text)),
-            Proof::Sqlx => Some(hex::encode(Sha384::digest(text.as_bytes()))),
-            Proof::Quire => Some(digest::of_tidy(text)),
-            Proof::Nothing | Proof::Name | Proof::Prisma | Proof::Drizzle | Proof::Liquibase => {
+            Evidence::Flyway => Some(flyway_checksum(text)),
+            Evidence::Sqlx => Some(hex::encode(Sha384::digest(text.as_bytes()))),
+            Evidence::Quire => Some(digest::of_tidy(text)),
+            Evidence::Nothing | Evidence::Name | Evidence::Prisma | Evidence::Drizzle | Evidence::Liquibase => {
                 None
             }
         }
@@ -74,7 +74,7 @@ impl Proof {
             let mut ran = row.checksum.lines();
             ran.any(|it| it.split(' ').next() == Some(name))
         };
-        self == Proof::Liquibase && text.lines().filter_map(changeset).any(|name| !has_run(&name))
+        self == Evidence::Liquibase && text.lines().filter_map(changeset).any(|name| !has_run(&name))
     }
 
     /// True when the file has changed since Prisma or drizzle applied it. Both let a project do
@@ -82,7 +82,7 @@ impl Proof {
     pub(super) fn shows_edit(self, row: &Row, text: &str) -> bool {
         // Early releases of Prisma left out some zeros of the checksum.
         let is_sha256 = row.checksum.len() == 64;
-        matches!(self, Proof::Prisma | Proof::Drizzle)
+        matches!(self, Evidence::Prisma | Evidence::Drizzle)
             && is_sha256
             && !has_checksum::<Sha256>(text, &row.checksum)
     }

@@ -5,7 +5,7 @@
 
 use crate::as_written;
 use crate::error::Error;
-use crate::location::Location;
+use crate::location::SourcePath;
 
 /// Settings that describe what we do anyway, in lower case and without blanks.
 const HARMLESS: [&str; 5] = [
@@ -21,7 +21,7 @@ pub(super) fn is_settings(path: &str) -> bool {
 }
 
 /// Returns the reason why the file `name` must not simply run, if its settings give one.
-pub(super) fn objection(dir: &Location, name: &str) -> Result<Option<String>, Error> {
+pub(super) fn objection(dir: &SourcePath, name: &str) -> Result<Option<String>, Error> {
     let path = dir.join(format!("{name}.conf"));
     if !path.is_file() {
         return Ok(None);

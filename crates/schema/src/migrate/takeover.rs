@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
-use super::inherited::Inherited;
+use super::inherited::Inheritance;
 use super::order::Journal;
-use super::other_tools::{self, History, Key, Outcome, Row};
-use super::proof::{Proof, flyway_checksum};
-use super::versions::Versions;
+use super::other_tools::{self, ToolHistory, HistoryKey, RowOutcome, Row};
+use super::proof::{Evidence, flyway_checksum};
+use super::versions::VersionIndex;
 use crate::database::Tx;
 use crate::error::Error;
 use crate::statement::is_listed;
@@ -20,8 +20,8 @@ const EVENT_TABLES: &str = "ev_log ev_event ev_tag ev_lease ev_checkpoint ev_pro
     ev_request ev_instance ev_queue ev_schema";
 
 /// The files that are about to run, in their order.
-pub(crate) struct Files<'a> {
-    pub(crate) versions: Versions<'a>,
+pub(crate) struct OrderedFiles<'a> {
+    pub(crate) versions: VersionIndex<'a>,
     /// SQL of each file, if it has any.
     pub(crate) texts: Vec<Option<&'a str>>,
     pub(crate) journal: &'a Journal,
@@ -60,14 +60,14 @@ pub(crate) struct Takeover {
     pub(super) edited: BTreeSet<usize>,
     /// Positions of the files whose SQL has run as a version that no longer has a file, with that
     /// version. Such a file may have been renumbered, or it may repeat the SQL on purpose.
-    twins: BTreeMap<usize, String>,
+    duplicates: BTreeMap<usize, String>,
     /// A version that has failed, with the position of its file.
     failed: Option<(String, Option<usize>)>,
     /// The newest version of a history, if no file has it. Or else its version 0.
     unknown: Option<String>,
     /// Flyway's checksum of each applied repeatable file.
     repeated: BTreeMap<String, String>,
-    inherited: Inherited,
+    inherited: Inheritance,
     /// Positions of the files whose numbers a history has gained since Quire's first run.
     pub(super) gained: BTreeSet<usize>,
 }
@@ -76,11 +76,11 @@ impl Takeover {
     /// Reads the histories, except for the table `own`. `since` is the time of Quire's first run.
     pub(crate) async fn read(
         tx: &mut dyn Tx,
-        files: &Files<'_>,
+        files: &OrderedFiles<'_>,
         own: &str,
         since: Option<i64>,
     ) -> Result<Takeover, Error> {
-        let inherited = Inherited::read(tx, since).await?;
+        let inherited = Inheritance::read(tx, since).await?;
         let mut takeover = Takeover { inherited, ..Takeover::default() };
         for history in other_tools::read(tx).await? {
             if history.table != own {
@@ -96,15 +96,15 @@ impl Takeover {
         Ok(takeover)
     }
 
-    fn add(&mut self, history: &History, files: &Files<'_>) {
+    fn add(&mut self, history: &ToolHistory, files: &OrderedFiles<'_>) {
         let indexes = files.indexes(history);
         // Such a table is a history only if it names one of the files.
-        if history.key == Key::Guess && indexes.iter().all(Option::is_none) {
+        if history.key == HistoryKey::Guess && indexes.iter().all(Option::is_none) {
             return;
         }
         self.tables.push(history.table.clone());
         // Any other history has names or checksums, which tell its files from ours.
-        if history.key == Key::Version && history.proof == Proof::Nothing {
+        if history.key == HistoryKey::Version && history.proof == Evidence::Nothing {
             self.gained.extend(self.inherited.compare(history, &indexes, files));
         }
         if !history.rows.is_empty() {
@@ -112,40 +112,40 @@ impl Takeover {
             self.sources.push(format!("{} (table {table})", history.tool));
         }
 
-        self.twins.extend(files.twins(history, &indexes));
+        self.duplicates.extend(files.duplicates(history, &indexes));
         let is_earlier =
-            history.key == Key::Version && history.rows.iter().all(|row| files.follow(row));
-        self.may_have_files |= !history.rows.is_empty() && !is_earlier || !self.twins.is_empty();
+            history.key == HistoryKey::Version && history.rows.iter().all(|row| files.follow(row));
+        self.may_have_files |= !history.rows.is_empty() && !is_earlier || !self.duplicates.is_empty();
 
         let mut applied = BTreeSet::new();
         // An unknown version before a known one is no trouble: projects remove their oldest files.
         let mut unknown = None;
         for (row, index) in history.rows.iter().zip(indexes) {
             match (row.outcome, index) {
-                (Outcome::Failed, _) => self.failed = Some((row.version.clone(), index)),
+                (RowOutcome::Failed, _) => self.failed = Some((row.version.clone(), index)),
                 (_, Some(at)) if history.proof.lacks_part(row, files.texts[at].unwrap_or("")) => {
                     self.failed = Some((row.version.clone(), index));
                     self.identified.insert(at);
                     self.listed.insert(at);
                 }
-                (Outcome::Forgotten, _) => {}
-                (Outcome::Repeated, _) => {
+                (RowOutcome::Forgotten, _) => {}
+                (RowOutcome::Repeated, _) => {
                     self.repeated.insert(row.version.clone(), row.checksum.clone());
                 }
                 // Flyway's own baseline, for one, need not be the version of a file.
-                (Outcome::AppliedUpTo, None) => match files.versions.below(&row.version) {
+                (RowOutcome::AppliedUpTo, None) => match files.versions.below(&row.version) {
                     Some(indexes) => applied.extend(indexes),
                     None => unknown = Some(row.version.clone()),
                 },
-                (Outcome::Applied, None) => unknown = Some(row.version.clone()),
+                (RowOutcome::Applied, None) => unknown = Some(row.version.clone()),
                 (outcome, Some(index)) => {
                     applied.insert(index);
-                    if outcome == Outcome::AppliedUpTo {
+                    if outcome == RowOutcome::AppliedUpTo {
                         applied.extend(files.versions.up_to(index));
                     }
                     unknown = None;
 
-                    let text = files.texts[index].filter(|_| outcome == Outcome::Applied);
+                    let text = files.texts[index].filter(|_| outcome == RowOutcome::Applied);
                     let Some(text) = text else { continue };
                     let path = files.versions.path(index);
                     if history.proof.refutes(row, path, text) {
@@ -164,7 +164,7 @@ impl Takeover {
         }
 
         self.unknown = self.unknown.take().or(unknown).or_else(|| files.lacking_zero(history));
-        if history.key == Key::Drizzle {
+        if history.key == HistoryKey::Drizzle {
             // drizzle never applies a file outside its journal, so such a file is no hole.
             let earlier = 0..applied.last().copied().unwrap_or(0);
             applied
@@ -197,7 +197,7 @@ impl Takeover {
     }
 
     /// Says for each table with which file it ends.
-    pub(super) fn show_ends(&self, files: &Files<'_>) -> String {
+    pub(super) fn show_ends(&self, files: &OrderedFiles<'_>) -> String {
         let show = |(table, applied): &(String, BTreeSet<usize>)| {
             let last = applied.last().map_or("no file", |index| files.versions.path(*index));
             format!("{} ends with {}", table.escape_debug(), last.escape_debug())
@@ -255,8 +255,8 @@ impl Takeover {
     }
 
     /// Names the first file from the position `first` on that seems pending, but may have run.
-    pub(super) fn show_twin(&self, files: &Files<'_>, first: usize) -> Option<String> {
-        let (index, version) = self.twins.range(first..).find(|it| !self.is_applied(*it.0))?;
+    pub(super) fn show_duplicate(&self, files: &OrderedFiles<'_>, first: usize) -> Option<String> {
+        let (index, version) = self.duplicates.range(first..).find(|it| !self.is_applied(*it.0))?;
         let name = files.versions.path(*index).escape_debug();
         Some(format!("the SQL of {name} has already run as version {version:?}"))
     }
@@ -267,14 +267,14 @@ impl Takeover {
 
     /// Says which baseline the history implies, or why it implies none. The files before the
     /// position `first` are in our own history.
-    pub(super) fn explain(&self, files: &Files<'_>, first: usize, advice: &Advice<'_>) -> String {
+    pub(super) fn explain(&self, files: &OrderedFiles<'_>, first: usize, advice: &Advice<'_>) -> String {
         let name = |index: usize| files.versions.path(index).escape_debug();
         let baseline = advice.baseline;
         let last = self.last_applied();
         let hole = (first..last.unwrap_or(0)).find(|index| !self.is_applied(*index));
 
         let different = self.different.range(first..).next();
-        let twin = self.show_twin(files, first);
+        let twin = self.show_duplicate(files, first);
 
         let finding = match (&self.failed, &self.unknown, hole, last, different) {
             _ if self.is_ambiguous() => format!(
@@ -338,25 +338,25 @@ impl Takeover {
     }
 }
 
-impl Files<'_> {
+impl OrderedFiles<'_> {
     /// True when all files come after this applied version. A version 0 may be our file 1.
     fn follow(&self, row: &Row) -> bool {
-        matches!(row.outcome, Outcome::Applied | Outcome::AppliedUpTo)
+        matches!(row.outcome, RowOutcome::Applied | RowOutcome::AppliedUpTo)
             && self.versions.find("1") != Some(0)
             && self.versions.below(&row.version).is_some_and(|lower| lower.is_empty())
     }
 
     /// Returns the position of the file of each row.
-    fn indexes(&self, history: &History) -> Vec<Option<usize>> {
+    fn indexes(&self, history: &ToolHistory) -> Vec<Option<usize>> {
         let rows = history.rows.iter();
         match history.key {
-            Key::Version if history.proof == Proof::Prisma => {
+            HistoryKey::Version if history.proof == Evidence::Prisma => {
                 let by_hash = self.hashes();
                 rows.map(|row| self.prisma_index(row, &by_hash)).collect()
             }
-            Key::Version => rows.map(|row| self.versions.find(&row.version)).collect(),
-            Key::Guess => rows.map(|row| self.versions.find_path(&row.version)).collect(),
-            Key::Drizzle => {
+            HistoryKey::Version => rows.map(|row| self.versions.find(&row.version)).collect(),
+            HistoryKey::Guess => rows.map(|row| self.versions.find_path(&row.version)).collect(),
+            HistoryKey::Drizzle => {
                 let mut by_hash = self.hashes();
                 rows.map(|row| self.drizzle_index(row, &mut by_hash)).collect()
             }
@@ -364,10 +364,10 @@ impl Files<'_> {
     }
 
     /// Returns the files with the checksum of a row that has lost its file, and that row's version.
-    fn twins(&self, history: &History, indexes: &[Option<usize>]) -> Vec<(usize, String)> {
+    fn duplicates(&self, history: &ToolHistory, indexes: &[Option<usize>]) -> Vec<(usize, String)> {
         let mut lost = BTreeMap::new();
         for (row, index) in history.rows.iter().zip(indexes) {
-            if let (Outcome::Forgotten, _) | (Outcome::Applied, None) = (row.outcome, index) {
+            if let (RowOutcome::Forgotten, _) | (RowOutcome::Applied, None) = (row.outcome, index) {
                 lost.insert(&row.checksum, &row.version);
             }
         }
@@ -380,10 +380,10 @@ impl Files<'_> {
 
     /// Returns an applied version 0 if the files begin with 1, as those of a gate must. Each file
     /// may then have a higher number than it has in the history.
-    fn lacking_zero(&self, history: &History) -> Option<String> {
+    fn lacking_zero(&self, history: &ToolHistory) -> Option<String> {
         let is_zero =
-            |row: &&Row| row.outcome == Outcome::Applied && row.version.parse() == Ok(0_u64);
-        let zero = history.rows.iter().find(is_zero).filter(|_| history.key == Key::Version)?;
+            |row: &&Row| row.outcome == RowOutcome::Applied && row.version.parse() == Ok(0_u64);
+        let zero = history.rows.iter().find(is_zero).filter(|_| history.key == HistoryKey::Version)?;
         (self.versions.find("1") == Some(0)).then(|| zero.version.clone())
     }
 
@@ -399,7 +399,7 @@ impl Files<'_> {
 
     /// A merge may give an applied migration a later time. It keeps its words and its checksum.
     fn prisma_index(&self, row: &Row, by_hash: &BTreeMap<String, Vec<usize>>) -> Option<usize> {
-        let has_words = |index: &usize| !Proof::Name.refutes(row, self.versions.path(*index), "");
+        let has_words = |index: &usize| !Evidence::Name.refutes(row, self.versions.path(*index), "");
         let renumbered = || by_hash.get(&row.checksum)?.iter().copied().rfind(has_words);
         self.versions.find(&row.version).or_else(renumbered)
     }

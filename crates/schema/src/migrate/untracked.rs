@@ -13,7 +13,7 @@ use crate::{as_written, tables};
 use quire_client::sql::{self, Verb};
 
 /// A file that is about to run.
-pub(crate) struct Untracked<'a> {
+pub(crate) struct UntrackedFile<'a> {
     pub(crate) name: &'a str,
     /// Its up section.
     pub(crate) sql: &'a str,
@@ -23,7 +23,7 @@ pub(crate) struct Untracked<'a> {
 /// Fails if one of `files` may do harm a second time. `baseline` names the option for a baseline.
 pub(crate) async fn check(
     tx: &mut dyn Tx,
-    files: &[Untracked<'_>],
+    files: &[UntrackedFile<'_>],
     baseline: &str,
 ) -> Result<(), Error> {
     let present = tables::of_application(tx).await?;

@@ -4,20 +4,20 @@
 
 use std::collections::BTreeMap;
 
-use super::number::{self, Number};
+use super::number::{self, FileNumber};
 use super::proof::description;
 
 /// The files of a folder or a module, in the order in which they run.
-pub(crate) struct Versions<'a> {
+pub(crate) struct VersionIndex<'a> {
     paths: Vec<&'a str>,
     by_name: BTreeMap<&'a str, usize>,
-    by_number: BTreeMap<Number, usize>,
+    by_number: BTreeMap<FileNumber, usize>,
     /// Numbers as other tools read them. `None` if several files have that number.
-    by_alias: BTreeMap<Number, Option<usize>>,
+    by_alias: BTreeMap<FileNumber, Option<usize>>,
 }
 
-impl<'a> Versions<'a> {
-    pub(crate) fn of(paths: Vec<&'a str>) -> Versions<'a> {
+impl<'a> VersionIndex<'a> {
+    pub(crate) fn of(paths: Vec<&'a str>) -> VersionIndex<'a> {
         let mut by_name = BTreeMap::new();
         let mut by_number = BTreeMap::new();
         let mut by_alias = BTreeMap::new();
@@ -29,7 +29,7 @@ impl<'a> Versions<'a> {
             if let Some((directory, _)) = path.split_once('/').filter(|_| !is_flyway) {
                 by_name.insert(directory, index);
             }
-            let Some(number) = Number::of(path) else { continue };
+            let Some(number) = FileNumber::of(path) else { continue };
             by_number.insert(number.outer(), index);
 
             // goose and dbmate read only the first digits. Diesel drops the dashes of a date.
@@ -38,7 +38,7 @@ impl<'a> Versions<'a> {
             let aliases = if is_flyway {
                 [Some(number.trimmed()), None]
             } else {
-                [Number::of(digits), Number::of(&diesel)]
+                [FileNumber::of(digits), FileNumber::of(&diesel)]
             };
             for alias in aliases.into_iter().flatten() {
                 let known = by_alias.entry(alias).or_insert(Some(index));
@@ -46,7 +46,7 @@ impl<'a> Versions<'a> {
             }
             by_number.insert(number, index);
         }
-        Versions { paths, by_name, by_number, by_alias }
+        VersionIndex { paths, by_name, by_number, by_alias }
     }
 
     pub(crate) fn path(&self, index: usize) -> &'a str {
@@ -57,7 +57,7 @@ impl<'a> Versions<'a> {
         self.by_name.get(name).copied()
     }
 
-    /// Like [`Versions::find_name`], for a path that may begin above the folder.
+    /// Like [`VersionIndex::find_name`], for a path that may begin above the folder.
     pub(super) fn find_path(&self, path: &str) -> Option<usize> {
         let mut ends = std::iter::successors(Some(path), |it| Some(it.split_once('/')?.1));
         ends.find_map(|end| self.find_name(end))
@@ -68,7 +68,7 @@ impl<'a> Versions<'a> {
         if let Some(index) = self.find_name(version) {
             return Some(index);
         }
-        let number = Number::of(version)?;
+        let number = FileNumber::of(version)?;
         match self.by_number.get(&number) {
             Some(index) => Some(*index),
             None => *self.by_alias.get(&number.trimmed())?,
@@ -77,7 +77,7 @@ impl<'a> Versions<'a> {
 
     /// Returns another file than `found` that a typed version may mean: one within a directory
     /// that has this name or these very digits, or one with these words under another number.
-    pub(super) fn rival(&self, typed: &str, found: usize) -> Option<&'a str> {
+    pub(super) fn other_match(&self, typed: &str, found: usize) -> Option<&'a str> {
         if self.find_name(typed).is_some() {
             return None;
         }
@@ -96,17 +96,17 @@ impl<'a> Versions<'a> {
     /// Returns the files with a lower number than a version that no file has. `None` if no file
     /// has a higher one.
     pub(super) fn below(&self, version: &str) -> Option<Vec<usize>> {
-        let number = Number::of(version)?;
+        let number = FileNumber::of(version)?;
         self.by_number.range(&number..).next()?;
-        let is_lower = |index: &usize| Number::of(self.path(*index)).is_some_and(|it| it < number);
+        let is_lower = |index: &usize| FileNumber::of(self.path(*index)).is_some_and(|it| it < number);
         Some((0..self.paths.len()).filter(is_lower).collect())
     }
 
     /// Returns the files up to the one at `last` in the order of plain numbers, which other tools
     /// use. With dates of different widths, they need not be the first files.
     pub(super) fn up_to(&self, last: usize) -> Vec<usize> {
-        let limit = Number::of(self.path(last));
-        let is_included = |index: &usize| match (Number::of(self.path(*index)), &limit) {
+        let limit = FileNumber::of(self.path(last));
+        let is_included = |index: &usize| match (FileNumber::of(self.path(*index)), &limit) {
             (Some(number), Some(limit)) if number != *limit => number < *limit,
             _ => *index <= last,
         };
@@ -116,7 +116,7 @@ impl<'a> Versions<'a> {
     /// Returns the value of `--baseline` that means this file.
     pub(crate) fn baseline(&self, index: usize) -> String {
         let spelled = number::spelled(self.path(index));
-        let is_clear = self.find(&spelled) == Some(index) && self.rival(&spelled, index).is_none();
+        let is_clear = self.find(&spelled) == Some(index) && self.other_match(&spelled, index).is_none();
         if is_clear { spelled } else { self.path(index).to_owned() }
     }
 }

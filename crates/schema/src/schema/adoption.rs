@@ -7,11 +7,11 @@ use super::{Module, OWN_MODULE, Schema, Update, bookkeeping};
 use crate::database::Tx;
 use crate::database::query::rows;
 use crate::error::Error;
-use crate::migrate::baseline::Start;
+use crate::migrate::baseline::PlannedRun;
 use crate::migrate::order::Journal;
-use crate::migrate::takeover::{Advice, Files, Takeover};
-use crate::migrate::untracked::{self, Untracked};
-use crate::migrate::versions::Versions;
+use crate::migrate::takeover::{Advice, OrderedFiles, Takeover};
+use crate::migrate::untracked::{self, UntrackedFile};
+use crate::migrate::versions::VersionIndex;
 use quire_client::params;
 
 /// Name of the module of `quire-events`, which no other tool has applied.
@@ -19,7 +19,7 @@ const EVENTS_MODULE: &str = "events";
 
 /// Says for which modules the baseline counts.
 #[derive(Clone, Copy)]
-pub(super) enum Baseline<'a> {
+pub(super) enum BaselineScope<'a> {
     /// The database is empty, and gets all updates.
     Unused,
     /// It counts for a module without a recorded update.
@@ -28,12 +28,12 @@ pub(super) enum Baseline<'a> {
     AlsoLater(&'a str),
 }
 
-impl Baseline<'_> {
+impl BaselineScope<'_> {
     /// Returns how many updates of `module` do not run, if `applied` of them are recorded.
     pub(super) fn of(self, module: &Module, applied: u64) -> u64 {
         match self {
-            Baseline::AlsoLater(name) if name == module.name() => module.baseline,
-            Baseline::AtFirst | Baseline::AlsoLater(_) if applied == 0 => module.baseline,
+            BaselineScope::AlsoLater(name) if name == module.name() => module.baseline,
+            BaselineScope::AtFirst | BaselineScope::AlsoLater(_) if applied == 0 => module.baseline,
             _ => 0,
         }
     }
@@ -42,18 +42,18 @@ impl Baseline<'_> {
 impl Schema {
     /// Compares the missing updates with the histories of other tools, in a database that has
     /// tables and the version `initial`. Fails if an update could run twice, or never.
-    pub(super) async fn adopt(&self, tx: &mut dyn Tx, initial: u64) -> Result<Baseline<'_>, Error> {
-        let Some(module) = self.adopting_module() else { return Ok(Baseline::AtFirst) };
+    pub(super) async fn adopt(&self, tx: &mut dyn Tx, initial: u64) -> Result<BaselineScope<'_>, Error> {
+        let Some(module) = self.adopting_module() else { return Ok(BaselineScope::AtFirst) };
         let versions =
-            bookkeeping::Versions::read(tx, &self.modules, initial, initial == 0).await?;
+            bookkeeping::ModuleVersions::read(tx, &self.modules, initial, initial == 0).await?;
         let applied = versions.of(module.name());
         if applied == module.len() {
-            return Ok(Baseline::AtFirst);
+            return Ok(BaselineScope::AtFirst);
         }
 
         let updates = module.updates();
-        let files = Files {
-            versions: Versions::of(updates.iter().map(Update::name).collect()),
+        let files = OrderedFiles {
+            versions: VersionIndex::of(updates.iter().map(Update::name).collect()),
             texts: updates.iter().map(Update::text).collect(),
             journal: &Journal::default(),
         };
@@ -61,12 +61,12 @@ impl Schema {
         let since: Option<i64> = rows(tx, first_run, params![]).await?.pop().flatten();
         let takeover = Takeover::read(tx, &files, "", since.filter(|_| applied > 0)).await?;
         if !takeover.has_content() {
-            return Ok(Baseline::Unused);
+            return Ok(BaselineScope::Unused);
         }
         let ignores_history = self.modules.iter().any(|module| module.ignores_history);
         takeover.remember(tx, ignores_history).await?;
         if ignores_history {
-            return Ok(Baseline::AlsoLater(module.name()));
+            return Ok(BaselineScope::AlsoLater(module.name()));
         }
 
         // Once the gate has recorded an update, a raised baseline needs another tool's history.
@@ -80,15 +80,15 @@ impl Schema {
             ignore_history: &format!("put an empty file named {IGNORE_HISTORY} beside the updates"),
         };
         let as_written = pending.iter().copied().filter(|at| updates[*at].is_as_written).collect();
-        let start = Start { pending, is_first_run, baseline, as_written };
+        let start = PlannedRun { pending, is_first_run, baseline, as_written };
         if let Some(warning) = takeover.judge(&files, &start, &advice)? {
             tracing::warn!(module = module.name(), "{warning}");
         }
         if initial == 0 && baseline.is_none() && !takeover.has_history() {
-            let files: Vec<Untracked<'_>> = updates.iter().filter_map(untracked).collect();
+            let files: Vec<UntrackedFile<'_>> = updates.iter().filter_map(untracked).collect();
             untracked::check(tx, &files, "--schema-baseline").await?;
         }
-        Ok(Baseline::AlsoLater(module.name()))
+        Ok(BaselineScope::AlsoLater(module.name()))
     }
 
     /// Returns the module that another tool may have applied: that with a baseline, or the first.
@@ -107,7 +107,7 @@ fn position(count: u64) -> usize {
     usize::try_from(count).unwrap_or(usize::MAX)
 }
 
-fn untracked(update: &Update) -> Option<Untracked<'_>> {
+fn untracked(update: &Update) -> Option<UntrackedFile<'_>> {
     let (name, is_as_written) = (update.name(), update.is_as_written);
-    Some(Untracked { name, sql: update.up_section()?, is_as_written })
+    Some(UntrackedFile { name, sql: update.up_section()?, is_as_written })
 }

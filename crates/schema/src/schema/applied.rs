@@ -19,18 +19,18 @@ use quire_client::params;
 pub(super) const MARK: &str = ":compatible";
 
 /// Number of updates in each module.
-type Counts = BTreeMap<String, u64>;
+type UpdateCounts = BTreeMap<String, u64>;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Applied {
-    pub(super) counts: Counts,
+pub(crate) struct AppliedUpdates {
+    pub(super) counts: UpdateCounts,
     /// Module and number of each marked update.
     marks: BTreeSet<(String, u64)>,
 }
 
-impl Applied {
+impl AppliedUpdates {
     /// Reads what the database records.
-    pub(crate) async fn read(tx: &mut dyn Tx) -> Result<Applied, Error> {
+    pub(crate) async fn read(tx: &mut dyn Tx) -> Result<AppliedUpdates, Error> {
         let sql = "SELECT module, version FROM quire_schema_modules";
         let counts = rows::<(String, u64)>(tx, sql, params![]).await?.into_iter().collect();
 
@@ -42,16 +42,16 @@ impl Applied {
                 marks.extend(name.strip_suffix(MARK).map(|module| (module.to_owned(), number)));
             }
         }
-        Ok(Applied { counts, marks })
+        Ok(AppliedUpdates { counts, marks })
     }
 
     /// True when each applied update that a build lacks is marked.
-    pub(crate) fn is_fitted_by(&self, build: &Counts) -> bool {
+    pub(crate) fn is_fitted_by(&self, build: &UpdateCounts) -> bool {
         self.first_unfitted(build).is_none()
     }
 
     /// Returns a module with an applied update that a build lacks, and that has no mark.
-    pub(super) fn first_unfitted(&self, build: &Counts) -> Option<&str> {
+    pub(super) fn first_unfitted(&self, build: &UpdateCounts) -> Option<&str> {
         self.counts.keys().map(String::as_str).find(|module| {
             let mut lacked = count(build, module)..self.count(module);
             lacked.any(|before| !self.marks.contains(&((*module).to_owned(), before + 1)))
@@ -59,12 +59,12 @@ impl Applied {
     }
 
     /// True when each update of a build is applied.
-    pub(crate) fn contains(&self, build: &Counts) -> bool {
+    pub(crate) fn contains(&self, build: &UpdateCounts) -> bool {
         build.iter().all(|(module, updates)| *updates <= self.count(module))
     }
 
     /// Returns the updates that a build can use: its own, and if it fits, all applied ones.
-    pub(crate) fn usable_by(&self, build: &Counts) -> Counts {
+    pub(crate) fn usable_by(&self, build: &UpdateCounts) -> UpdateCounts {
         let mut usable = build.clone();
         if self.is_fitted_by(build) {
             for (module, applied) in &self.counts {
@@ -75,7 +75,7 @@ impl Applied {
     }
 
     /// Returns the state after a migration to `schema`.
-    pub(crate) fn after(&self, schema: &Schema) -> Applied {
+    pub(crate) fn after(&self, schema: &Schema) -> AppliedUpdates {
         let mut after = self.clone();
         for module in &schema.modules {
             let name = module.name();
@@ -107,14 +107,14 @@ impl Applied {
     }
 }
 
-fn count(counts: &Counts, module: &str) -> u64 {
+fn count(counts: &UpdateCounts, module: &str) -> u64 {
     counts.get(module).copied().unwrap_or(0)
 }
 
 impl Schema {
     /// Reads the applied updates. If the database records no modules, all are the first module's.
-    pub(crate) async fn applied(&self, tx: &mut dyn Tx) -> Result<Applied, Error> {
-        let mut applied = Applied::read(tx).await?;
+    pub(crate) async fn applied(&self, tx: &mut dyn Tx) -> Result<AppliedUpdates, Error> {
+        let mut applied = AppliedUpdates::read(tx).await?;
         if applied.counts.is_empty()
             && let Some(first) = self.modules.first()
         {

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use super::applied::{Applied, MARK};
+use super::applied::{AppliedUpdates, MARK};
 use super::digest;
 use super::update::Module;
 use crate::database::Tx;
@@ -128,7 +128,7 @@ fn exact_digest(text: &str) -> String {
 
 /// Returns the compatibility marks for the updates that a database with `applied` lacks. A function
 /// has an empty digest.
-pub(super) fn new_marks(applied: &Applied, modules: &[Module]) -> Vec<DigestRow> {
+pub(super) fn new_marks(applied: &AppliedUpdates, modules: &[Module]) -> Vec<DigestRow> {
     let mut marks = Vec::new();
     for module in modules {
         for (version, update) in applied.missing_compatible(module) {
@@ -147,13 +147,13 @@ pub(super) async fn insert_digests(tx: &mut dyn Tx, digests: Vec<DigestRow>) -> 
     Ok(())
 }
 
-pub(super) struct Versions {
+pub(super) struct ModuleVersions {
     versions: BTreeMap<String, u64>,
     /// Versions as they were read from `quire_schema_modules`.
     stored: BTreeMap<String, u64>,
 }
 
-impl Versions {
+impl ModuleVersions {
     /// Reads the version of each module. `current` is the version of the database. `fresh` is true
     /// if the database had version 0 before this transaction.
     ///
@@ -167,8 +167,8 @@ impl Versions {
         modules: &[Module],
         current: u64,
         fresh: bool,
-    ) -> Result<Versions, Error> {
-        let mut applied = Applied::read(tx).await?;
+    ) -> Result<ModuleVersions, Error> {
+        let mut applied = AppliedUpdates::read(tx).await?;
         let stored = applied.counts.clone();
         if stored.is_empty() {
             let mut left = current;
@@ -194,7 +194,7 @@ impl Versions {
                  another program wrote to one of them"
             )));
         }
-        Ok(Versions { versions, stored })
+        Ok(ModuleVersions { versions, stored })
     }
 
     pub(super) fn of(&self, module: &str) -> u64 {

@@ -10,8 +10,8 @@ use std::path::Path;
 
 use super::update::Module;
 use crate::error::{Context, Error};
-use crate::location::Location;
-use crate::migrate::{Folder, Selection};
+use crate::location::SourcePath;
+use crate::migrate::{Folder, FolderOptions};
 use crate::sections::overrides;
 use crate::statement::is_listed;
 use crate::{Extensions, as_written};
@@ -39,7 +39,7 @@ pub(super) fn parse_name(file: &str) -> Result<u64, Error> {
 }
 
 /// Returns the sorted names in a directory, without hidden files and editors' leftovers.
-pub(crate) fn names(dir: &Location) -> Result<Vec<OsString>, Error> {
+pub(crate) fn names(dir: &SourcePath) -> Result<Vec<OsString>, Error> {
     let mut names = Vec::new();
     for name in dir.list().map_err(|error| dir.failed(&error))? {
         let text = name.to_string_lossy();
@@ -64,12 +64,12 @@ pub(crate) fn has_sql_extension(name: &str) -> bool {
 ///
 /// The directory cannot be read.
 pub fn stray_files(dir: &Path) -> Result<Vec<String>, Error> {
-    let dir = Location::on_disk(dir);
+    let dir = SourcePath::on_disk(dir);
     if has_directory_for_each_update(&dir)? { Ok(Vec::new()) } else { stray_files_at(&dir) }
 }
 
 /// True for Diesel's `2026-11-02-101500_ledger/up.sql`, without any SQL file at the top.
-fn has_directory_for_each_update(dir: &Location) -> Result<bool, Error> {
+fn has_directory_for_each_update(dir: &SourcePath) -> Result<bool, Error> {
     let is_sql = |name: &OsString| name.to_string_lossy().ends_with(".sql");
     let is_update = |name: &OsString| {
         name.to_string_lossy().starts_with(|c: char| c.is_ascii_digit())
@@ -79,7 +79,7 @@ fn has_directory_for_each_update(dir: &Location) -> Result<bool, Error> {
     Ok(!top.iter().any(is_sql) && top.iter().any(is_update))
 }
 
-fn stray_files_at(dir: &Location) -> Result<Vec<String>, Error> {
+fn stray_files_at(dir: &SourcePath) -> Result<Vec<String>, Error> {
     let is_stray = |name: &OsString| {
         let text = name.to_string_lossy();
         let words = text.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -94,7 +94,7 @@ fn stray_files_at(dir: &Location) -> Result<Vec<String>, Error> {
 
 /// True for `0003_c.SQL`, `0003_c.sql.txt` and `0003_c/up.sql` after two updates. An ending such as
 /// `.sql.off` keeps a file out on purpose.
-fn is_further_update(dir: &Location, stray: &str, updates: u64) -> bool {
+fn is_further_update(dir: &SourcePath, stray: &str, updates: u64) -> bool {
     let is_sql = |name: &str| name.trim().to_lowercase().trim_end_matches(".txt").ends_with(".sql");
     let inner = names(&dir.join(stray)).unwrap_or_default();
     let number = stray.split(|c: char| !c.is_ascii_digit()).next().and_then(|it| it.parse().ok());
@@ -118,12 +118,12 @@ impl Module {
     ///
     /// The directory or a file cannot be read, or an error of [`Module::files`].
     pub fn read(name: &str, dir: &Path) -> Result<Module, Error> {
-        Module::read_at(name, &Location::on_disk(dir))
+        Module::read_at(name, &SourcePath::on_disk(dir))
     }
 
-    pub(crate) fn read_at(name: &str, dir: &Location) -> Result<Module, Error> {
+    pub(crate) fn read_at(name: &str, dir: &SourcePath) -> Result<Module, Error> {
         let mut module = if has_directory_for_each_update(dir)? {
-            let updates = Folder::read_at(dir, &Selection::default())?.updates()?;
+            let updates = Folder::read_at(dir, &FolderOptions::default())?.updates()?;
             Module::numbered(name, (1..).zip(updates))?
         } else {
             Module::read_files(name, dir)?
@@ -139,7 +139,7 @@ impl Module {
         Ok(module)
     }
 
-    fn read_files(name: &str, dir: &Location) -> Result<Module, Error> {
+    fn read_files(name: &str, dir: &SourcePath) -> Result<Module, Error> {
         let mut files = Vec::new();
         for file in names(dir)? {
             let Some(file) = file.to_str().filter(|file| file.ends_with(".sql")) else { continue };
@@ -188,10 +188,10 @@ pub const EXTENSIONS: &str = "extensions";
 ///
 /// The file cannot be read, a line is not a valid name, or a name is there twice.
 pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
-    read_extensions_at(&Location::on_disk(path))
+    read_extensions_at(&SourcePath::on_disk(path))
 }
 
-fn read_extensions_at(file: &Location) -> Result<Extensions, Error> {
+fn read_extensions_at(file: &SourcePath) -> Result<Extensions, Error> {
     let mut extensions = Extensions::new();
     for (line, name) in file.read_items()?.unwrap_or_default() {
         extensions.register([name]).within(format!("{}: line {line}", file.path().display()))?;

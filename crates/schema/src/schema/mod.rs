@@ -55,8 +55,8 @@ use super::sections::overrides;
 use super::tables;
 use quire_disk::Disk;
 
-use adoption::Baseline;
-pub(crate) use applied::Applied;
+use adoption::BaselineScope;
+pub(crate) use applied::AppliedUpdates;
 pub use files::stray_files;
 use patch::PatchFile;
 pub(crate) use script::Script;
@@ -120,19 +120,19 @@ pub struct Schema {
     patch: Option<PatchFile>,
     is_strict: bool,
     /// Set in a rehearsal.
-    pub(crate) rehearsed: Option<Arc<Mutex<Rehearsed>>>,
+    pub(crate) rehearsed: Option<Arc<Mutex<RehearsalReport>>>,
 }
 
 /// What a [rehearsal](crate::rehearse) has run without an error.
 #[derive(Clone, Debug, Default)]
-pub struct Rehearsed {
+pub struct RehearsalReport {
     /// Name and duration of each update.
     pub updates: Vec<(String, Duration)>,
     /// The update in Rust before which the rehearsal has ended.
     pub ended_before: Option<String>,
 }
 
-impl Rehearsed {
+impl RehearsalReport {
     /// Returns the duration of all updates.
     pub fn took(&self) -> Duration {
         self.updates.iter().map(|(_, took)| *took).sum()
@@ -332,12 +332,12 @@ impl Schema {
             // A waiting node of 0.17 leaves this trigger, which fails each migration.
             tx.execute("DROP TRIGGER IF EXISTS quire_down_section", Vec::new()).await?;
         }
-        let mut baseline = Baseline::Unused;
+        let mut baseline = BaselineScope::Unused;
         if lacks_updates && tables::has_application(tx).await? {
             baseline = self.adopt(tx, initial).await?;
         }
 
-        let has_tables = !matches!(baseline, Baseline::Unused);
+        let has_tables = !matches!(baseline, BaselineScope::Unused);
         let has_baseline = has_tables && self.modules.iter().any(|module| module.baseline > 0);
         let mut current = initial;
         if let Some(fresh) = &self.fresh
@@ -360,7 +360,7 @@ impl Schema {
             return Err(Error::MoreRecent { current, expected: self.len() });
         }
         let fresh = initial == 0;
-        let versions = bookkeeping::Versions::read(tx, &self.modules, current, fresh).await?;
+        let versions = bookkeeping::ModuleVersions::read(tx, &self.modules, current, fresh).await?;
         match self.update(tx, current, versions, baseline).await {
             Err(error) if fresh && has_tables && !has_baseline && !error.is_transient() => {
                 return Err(error.context(
@@ -403,8 +403,8 @@ impl Schema {
         &self,
         tx: &mut dyn Tx,
         mut current: u64,
-        mut versions: bookkeeping::Versions,
-        baseline: Baseline<'_>,
+        mut versions: bookkeeping::ModuleVersions,
+        baseline: BaselineScope<'_>,
     ) -> Result<(), Error> {
         let mut ran = Vec::new();
         let mut skipped_down = None;

@@ -67,7 +67,7 @@ impl Refill {
 
 /// A child table whose rows a rebuild has kept, and into which the file inserts afterwards. The
 /// file may have saved those rows in a way that its text does not show.
-pub(super) struct Spared {
+pub(super) struct SparedChild {
     pub(super) child: String,
     /// Number of the last statement that inserts into it.
     pub(super) due: usize,

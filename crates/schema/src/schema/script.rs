@@ -14,8 +14,8 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::rebuild::Rebuilds;
-use super::refill::{Refill, Spared};
-use super::temporary::Temporary;
+use super::refill::{Refill, SparedChild};
+use super::temporary::TempObjects;
 use crate::database::{Answer, Tx};
 use crate::error::{Context, DatabaseError, DatabaseErrorKind, Error};
 use crate::foreign_keys::{self, ForeignKeys, foreign_keys_switch};
@@ -76,7 +76,7 @@ pub(crate) struct Script<'a> {
     refills: Vec<Refill>,
     /// Number of the tables that `refills` has had.
     copies: usize,
-    spared: Vec<Spared>,
+    spared: Vec<SparedChild>,
     keys: ForeignKeys,
     /// True when the file cannot switch foreign keys on, as in another tool's transaction.
     keeps_keys_off: bool,
@@ -85,7 +85,7 @@ pub(crate) struct Script<'a> {
 }
 
 /// What a file of `quire migrate` leaves to its caller.
-pub(crate) struct Ran {
+pub(crate) struct ScriptResult {
     /// State before the file, to check the foreign keys against.
     pub(crate) keys: ForeignKeys,
     pub(crate) warnings: Vec<String>,
@@ -141,7 +141,7 @@ impl<'a> Script<'a> {
         mut self,
         text: &str,
         has_foreign_keys: bool,
-    ) -> Result<Ran, Error> {
+    ) -> Result<ScriptResult, Error> {
         self.is_migration = true;
         self.keys.limit_to(text);
 
@@ -163,7 +163,7 @@ impl<'a> Script<'a> {
         let restored = self.restore().await;
         done?;
         restored.within(self.file)?;
-        Ok(Ran { keys: self.keys, warnings: self.warnings })
+        Ok(ScriptResult { keys: self.keys, warnings: self.warnings })
     }
 
     /// Restores the connection's settings, so that the next update does not depend on this one.
@@ -218,7 +218,7 @@ impl<'a> Script<'a> {
 
         let mut temporary = None;
         if self.is_released && !self.is_as_written {
-            temporary = Temporary::before(self.tx, text).await.within(self.file)?;
+            temporary = TempObjects::before(self.tx, text).await.within(self.file)?;
         }
         self.run_pieces(text).await?;
         if let Some(temporary) = temporary {
@@ -272,7 +272,7 @@ impl<'a> Script<'a> {
             let is_refilled = children.iter().any(|child| rebuilds.may_refill(number, child));
             if !children.is_empty() && !is_refilled {
                 tracing::info!(file = self.file, table, "a table is rebuilt: its child rows stay");
-                self.note_spared(table, number, rebuilds).await?;
+                self.record_spared(table, number, rebuilds).await?;
                 self.keys.set(self.tx, false).await?;
                 self.run_statement(text, params![]).await?;
                 return self.keys.restore(self.tx).await;

@@ -10,32 +10,32 @@ use quire_client::params;
 use quire_client::sql::{self, lexer};
 
 /// The temporary objects of a connection, each with its type and name.
-pub(super) struct Temporary(Vec<(String, String)>);
+pub(super) struct TempObjects(Vec<(String, String)>);
 
-impl Temporary {
+impl TempObjects {
     /// Lists the objects that exist before `text` runs. `None` if the text cannot create any.
     pub(super) async fn before(
         tx: &mut dyn Tx,
         text: &str,
-    ) -> Result<Option<Temporary>, DatabaseError> {
+    ) -> Result<Option<TempObjects>, DatabaseError> {
         if !lexer::tokens(text).any(|token| is_listed(&lexer::unquote(token), "TEMP TEMPORARY")) {
             return Ok(None);
         }
-        Temporary::list(tx).await.map(Some)
+        TempObjects::list(tx).await.map(Some)
     }
 
     /// Lists the objects in an order in which they can be dropped: virtual tables before the tables
     /// that hold their data, and children before the parents that were created earlier.
-    async fn list(tx: &mut dyn Tx) -> Result<Temporary, DatabaseError> {
+    async fn list(tx: &mut dyn Tx) -> Result<TempObjects, DatabaseError> {
         let query = "SELECT type, name FROM sqlite_temp_master \
                      WHERE type <> 'index' AND name NOT GLOB 'sqlite_*' \
                      AND name NOT GLOB '_quire_*' ORDER BY rootpage > 0, rowid DESC";
-        Ok(Temporary(tx.query(query, params![]).await?.to()?))
+        Ok(TempObjects(tx.query(query, params![]).await?.to()?))
     }
 
     /// Drops the objects that have been created since.
     pub(super) async fn drop_later(&self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
-        for object in Temporary::list(tx).await?.0 {
+        for object in TempObjects::list(tx).await?.0 {
             if !self.0.contains(&object) {
                 let (kind, name) = object;
                 let drop = format!("DROP {kind} IF EXISTS temp.{}", lexer::quoted(&name));

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use super::files::parse_name;
 use super::script::Script;
 use crate::migrate::body::transaction_bounds;
-use crate::migrate::entries::{Kind, Kinds};
+use crate::migrate::entries::{FileKind, FileKinds};
 use crate::sections::{DownSection, Sections, blank};
 use crate::{Error, Extensions, Tx};
 
@@ -182,12 +182,12 @@ impl Module {
         files: impl IntoIterator<Item = (N, T)>,
     ) -> Result<Module, Error> {
         let files: Vec<(N, T)> = files.into_iter().collect();
-        let kinds = Kinds::of(files.iter().map(|(file, _)| file.as_ref()));
+        let kinds = FileKinds::of(files.iter().map(|(file, _)| file.as_ref()));
 
         let mut numbered = Vec::new();
         for (file, text) in &files {
             let file = file.as_ref();
-            let is_down = kinds.kind(file) == Kind::Down;
+            let is_down = kinds.kind(file) == FileKind::Down;
             let down = if is_down { DownSection::ByName } else { DownSection::ByComments };
             numbered
                 .push((parse_name(file)?, Update::with_down_section(file, text.as_ref(), down)));

@@ -82,7 +82,7 @@ impl Marker {
 
 /// What the markers of a file say. Positions are in bytes.
 #[derive(Default)]
-pub(super) struct Marked {
+pub(super) struct MarkerScan {
     /// Down sections, each from the end of its marker.
     pub(super) down: Vec<Range<usize>>,
     /// Markers that end a statement which has no semicolon.
@@ -96,7 +96,7 @@ pub(super) struct Marked {
     crowded_breakpoint: Option<usize>,
 }
 
-impl Marked {
+impl MarkerScan {
     pub(super) fn has_sections(&self) -> bool {
         self.first_up.is_some() || !self.down.is_empty()
     }
@@ -129,8 +129,8 @@ impl Marked {
     }
 }
 
-pub(super) fn find(text: &str) -> Marked {
-    let mut marked = Marked::default();
+pub(super) fn find(text: &str) -> MarkerScan {
+    let mut marked = MarkerScan::default();
     let mut rest = text;
     while let Some(start) = read_up_section(text, rest, &mut marked) {
         let end = start + down_section_bytes(&text[start..]);
@@ -144,7 +144,7 @@ pub(super) fn find(text: &str) -> Marked {
 }
 
 /// Records the markers in `rest`, the end of `text`, until a down section. Returns its position.
-fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize> {
+fn read_up_section(text: &str, rest: &str, marked: &mut MarkerScan) -> Option<usize> {
     let mut is_in_statement = false;
     for token in lexer::with_comments(rest) {
         if !is_comment(token) {

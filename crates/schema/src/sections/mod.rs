@@ -39,7 +39,7 @@ pub(crate) enum DownSection {
 
 /// Reason to think that the down section is not where it was found, if it was found at all.
 #[derive(Clone, Debug)]
-pub(crate) struct Ambiguity {
+pub(crate) struct SectionAmbiguity {
     /// The cause, and the way to settle it.
     pub(crate) text: String,
     /// False if the cause is a line of the file `down-sections`, which can be corrected.
@@ -53,7 +53,7 @@ pub(crate) struct Sections {
     pub(crate) up: String,
     /// True when SQL was left out.
     pub(crate) has_down: bool,
-    pub(crate) ambiguity: Option<Ambiguity>,
+    pub(crate) ambiguity: Option<SectionAmbiguity>,
 }
 
 impl Sections {
@@ -96,24 +96,24 @@ impl Sections {
             return sections;
         };
         let text = format!("its down section cannot begin in line {line}: {cause}");
-        Sections { ambiguity: Some(Ambiguity { text, is_in_file: false }), ..sections }
+        Sections { ambiguity: Some(SectionAmbiguity { text, is_in_file: false }), ..sections }
     }
 
     fn by_comments(name: &str, text: &str) -> Sections {
         let marked = markers::find(text);
         let headings = Headings::of(text);
         let mut sections = Sections::without(text, &marked.down);
-        let stray = |start| Ambiguity::of_stray(name, text, start);
+        let stray = |start| SectionAmbiguity::of_stray(name, text, start);
 
         // In a file with a tool's markers, the tool decides. Other comments skip nothing.
         if let Some(up) = marked.up_in_down_section(text) {
-            sections.ambiguity = Some(Ambiguity::of_second_up(text, up));
+            sections.ambiguity = Some(SectionAmbiguity::of_second_up(text, up));
         } else if marked.has_sections() {
             let start = marked.misspelled.or_else(|| headings.bare_down());
             sections.ambiguity = start.filter(|_| marked.down.is_empty()).map(stray);
         } else if let Some(down) = headings.down() {
             if let Some(up) = headings.up_after(down) {
-                sections.ambiguity = Some(Ambiguity::of_second_up(text, up));
+                sections.ambiguity = Some(SectionAmbiguity::of_second_up(text, up));
             } else {
                 sections = Sections::until(text, down);
             }
@@ -121,10 +121,10 @@ impl Sections {
             sections.ambiguity = marked.misspelled.or_else(|| headings.stray()).map(stray);
         }
         if let Some(start) = marked.ignored(text) {
-            sections.ambiguity = Some(Ambiguity::of_ignored_sql(name, text, start));
+            sections.ambiguity = Some(SectionAmbiguity::of_ignored_sql(name, text, start));
         }
         if let Some(start) = marked.hidden(text) {
-            sections.ambiguity = Some(Ambiguity::of_hidden_marker(name, text, start));
+            sections.ambiguity = Some(SectionAmbiguity::of_hidden_marker(name, text, start));
         }
 
         // The tools end a statement at these comments, even without a semicolon.
@@ -144,7 +144,7 @@ impl Sections {
              in its place; if it migrates up, write `{name} none` into the file {} beside it",
             overrides::FILE
         );
-        let ambiguity = Some(Ambiguity { text: cause, is_in_file: true });
+        let ambiguity = Some(SectionAmbiguity { text: cause, is_in_file: true });
         Sections { ambiguity, ..Sections::without(text, &[]) }
     }
 
@@ -158,8 +158,8 @@ impl Sections {
     }
 }
 
-impl Ambiguity {
-    fn of_stray(name: &str, file: &str, start: usize) -> Ambiguity {
+impl SectionAmbiguity {
+    fn of_stray(name: &str, file: &str, start: usize) -> SectionAmbiguity {
         let line = line_at(file, start);
         let text = format!(
             "line {line} may begin a down section: write `-- migrate:down` if it does, and \
@@ -168,28 +168,28 @@ impl Ambiguity {
              {} beside it",
             overrides::FILE
         );
-        Ambiguity { text, is_in_file: true }
+        SectionAmbiguity { text, is_in_file: true }
     }
 
-    fn of_second_up(file: &str, start: usize) -> Ambiguity {
+    fn of_second_up(file: &str, start: usize) -> SectionAmbiguity {
         let text = format!(
             "line {} begins an up section inside a down section: split the file, or begin each \
              section with the line `-- migrate:up` or `-- migrate:down`",
             line_at(file, start)
         );
-        Ambiguity { text, is_in_file: true }
+        SectionAmbiguity { text, is_in_file: true }
     }
 
-    fn of_ignored_sql(name: &str, file: &str, start: usize) -> Ambiguity {
+    fn of_ignored_sql(name: &str, file: &str, start: usize) -> SectionAmbiguity {
         let text = format!(
             "sql-migrate ignores the SQL in line {}, above its marker: remove it or move it below; {}",
             line_at(file, start),
             crate::as_written::advice(name)
         );
-        Ambiguity { text, is_in_file: true }
+        SectionAmbiguity { text, is_in_file: true }
     }
 
-    fn of_hidden_marker(name: &str, file: &str, start: usize) -> Ambiguity {
+    fn of_hidden_marker(name: &str, file: &str, start: usize) -> SectionAmbiguity {
         let text = format!(
             "line {} may be a marker or a mere comment: write the marker alone; for a released \
              file, write `{name}` into the file {} beside it, followed by the first line of its \
@@ -197,7 +197,7 @@ impl Ambiguity {
             line_at(file, start),
             overrides::FILE
         );
-        Ambiguity { text, is_in_file: true }
+        SectionAmbiguity { text, is_in_file: true }
     }
 }
 

@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 
 use super::DownSection;
 use crate::error::Error;
-use crate::location::Location;
+use crate::location::SourcePath;
 
 pub(crate) const FILE: &str = "down-sections";
 
 /// Returns the down section of each listed file. A folder without the file lists none.
-pub(crate) fn read(dir: &Location) -> Result<BTreeMap<String, DownSection>, Error> {
+pub(crate) fn read(dir: &SourcePath) -> Result<BTreeMap<String, DownSection>, Error> {
     let path = dir.join(FILE);
     let Some(lines) = path.read_items()? else { return check_name(dir) };
 
@@ -39,7 +39,7 @@ pub(crate) fn read(dir: &Location) -> Result<BTreeMap<String, DownSection>, Erro
 }
 
 /// Refuses a name such as `down_sections` or `Down-Sections.txt`, which would be ignored.
-fn check_name(dir: &Location) -> Result<BTreeMap<String, DownSection>, Error> {
+fn check_name(dir: &SourcePath) -> Result<BTreeMap<String, DownSection>, Error> {
     // The reader of the migrations reports a folder that cannot be listed.
     for entry in dir.list().unwrap_or_default() {
         let name = entry.to_string_lossy().to_ascii_lowercase();

@@ -10,14 +10,14 @@
 use std::io;
 
 use super::entry::LogError;
-use super::recover::Recovered;
+use super::recover::RecoveredLog;
 use quire_disk::{self, Disk};
 
 pub(super) const PATH: &str = "log.end";
 
 /// Writes `log.end`. If that fails, the log still works. The file's old content stays valid, but
 /// the loss of a newer segment is then not detected.
-pub(super) fn note(disk: &dyn Disk, segment: u64, bytes: u64) {
+pub(super) fn write(disk: &dyn Disk, segment: u64, bytes: u64) {
     let mut content = [segment.to_le_bytes(), bytes.to_le_bytes()].concat();
     content.extend(crc32c::crc32c(&content).to_le_bytes());
     if let Err(error) = quire_disk::replace(disk, PATH, &content) {
@@ -28,7 +28,7 @@ pub(super) fn note(disk: &dyn Disk, segment: u64, bytes: u64) {
 /// Fails when the newest segment is older or shorter than `log.end` says. Also fails when `log.end`
 /// names the newest segment, and that segment ends in damage that no interrupted write explains.
 /// Without a valid `log.end`, any end is accepted.
-pub(super) fn check(disk: &dyn Disk, recovered: &Recovered) -> Result<(), LogError> {
+pub(super) fn check(disk: &dyn Disk, recovered: &RecoveredLog) -> Result<(), LogError> {
     let Some((segment, bytes)) = read(disk)? else { return Ok(()) };
     let found = match recovered.newest {
         // A newer segment is valid: the node stopped before it updated `log.end`, or the update

@@ -40,7 +40,7 @@ pub struct Vote {
 }
 
 /// Callback of a call that changes the log. Runs once, when the change is durable or has failed.
-pub type Done = Box<dyn FnOnce(std::io::Result<()>) + Send>;
+pub type LogCallback = Box<dyn FnOnce(std::io::Result<()>) + Send>;
 
 /// Content of a log without its entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -9,45 +9,45 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-use super::entry::{Done, Entry, LogId, LogState, Vote, index_of};
-use super::index::{Index, Location};
+use super::entry::{LogCallback, Entry, LogId, LogState, Vote, index_of};
+use super::index::{Index, RecordLocation};
 use super::record::{COUNT_END, PAYLOAD_BYTES_MAX, Record, record_bytes};
 use quire_disk::DiskFile;
 
 /// Memory of a cached entry in addition to its payload.
 const CACHED_ENTRY_BYTES: usize = 96;
 
-pub(super) enum Request {
+pub(super) enum LogRequest {
     Append(Vec<Entry>),
     Vote(Vote),
     TruncateAfter(Option<LogId>),
     Purge(LogId),
 }
 
-pub(super) struct Call {
-    pub ask: Request,
-    pub done: Done,
+pub(super) struct QueuedCall {
+    pub request: LogRequest,
+    pub done: LogCallback,
     pub number: u64,
 }
 
 /// Reason why the log takes no more calls.
 #[derive(Clone)]
-pub(super) struct Ended {
+pub(super) struct CloseReason {
     kind: io::ErrorKind,
     text: String,
 }
 
-impl Ended {
-    pub(super) fn failed(error: &io::Error) -> Ended {
+impl CloseReason {
+    pub(super) fn failed(error: &io::Error) -> CloseReason {
         let text = format!(
             "the Raft log is closed, because a write to it failed: {error}. Check the disk, then \
              restart this node"
         );
-        Ended { kind: error.kind(), text }
+        CloseReason { kind: error.kind(), text }
     }
 
-    fn stopped() -> Ended {
-        Ended { kind: io::ErrorKind::BrokenPipe, text: "the Raft log is stopped".to_owned() }
+    fn stopped() -> CloseReason {
+        CloseReason { kind: io::ErrorKind::BrokenPipe, text: "the Raft log is stopped".to_owned() }
     }
 
     pub(super) fn error(&self) -> io::Error {
@@ -64,18 +64,18 @@ struct Cached {
 /// Result of [`Front::find`]: the disk positions of the entries that are not cached, and the cached
 /// entries that follow them.
 #[derive(Default)]
-pub(super) struct Found {
-    pub places: Vec<(u64, Location, Arc<dyn DiskFile>)>,
+pub(super) struct EntryLookup {
+    pub locations: Vec<(u64, RecordLocation, Arc<dyn DiskFile>)>,
     pub cached: Vec<Entry>,
 }
 
 #[derive(Default)]
 pub(super) struct Front {
     pub state: LogState,
-    pub queue: Vec<Call>,
+    pub queue: Vec<QueuedCall>,
     /// True when `state.committed` has changed since the lane last took it for writing.
     pub committed_is_new: bool,
-    pub failed: Option<Ended>,
+    pub failed: Option<CloseReason>,
     pub stopped: bool,
     /// In a simulation: number of the last call that the lane may take.
     pub held_after: Option<u64>,
@@ -100,22 +100,22 @@ impl Front {
         Front { state, index, segments, cache_bytes_max, ..Front::default() }
     }
 
-    pub(super) fn ended(&self) -> Option<Ended> {
-        self.failed.clone().or_else(|| self.stopped.then(Ended::stopped))
+    pub(super) fn ended(&self) -> Option<CloseReason> {
+        self.failed.clone().or_else(|| self.stopped.then(CloseReason::stopped))
     }
 
     /// Checks a call and queues it. Returns `done` and the reason if the call is invalid, or if the
     /// log has failed or stopped.
-    pub(super) fn call(&mut self, ask: Request, done: Done) -> Result<(), (Done, io::Error)> {
+    pub(super) fn call(&mut self, request: LogRequest, done: LogCallback) -> Result<(), (LogCallback, io::Error)> {
         if let Some(ended) = self.ended() {
             return Err((done, ended.error()));
         }
-        if let Err(refusal) = self.check(&ask) {
+        if let Err(refusal) = self.check(&request) {
             return Err((done, io::Error::new(io::ErrorKind::InvalidInput, refusal)));
         }
         self.calls += 1;
-        match &ask {
-            Request::Append(entries) => {
+        match &request {
+            LogRequest::Append(entries) => {
                 self.cache.reserve(entries.len());
                 for entry in entries {
                     self.cache_bytes += cached_bytes(entry);
@@ -125,8 +125,8 @@ impl Front {
                     self.state.last = Some(last.id);
                 }
             }
-            Request::Vote(vote) => self.state.vote = Some(*vote),
-            Request::TruncateAfter(last_kept) => {
+            LogRequest::Vote(vote) => self.state.vote = Some(*vote),
+            LogRequest::TruncateAfter(last_kept) => {
                 self.state.apply(&Record::TruncateAfter(*last_kept));
                 let keep = index_of(*last_kept);
                 let is_dropped = |cached: &mut Cached| Some(cached.entry.id.index) > keep;
@@ -134,7 +134,7 @@ impl Front {
                     self.cache_bytes -= cached_bytes(&dropped.entry);
                 }
             }
-            Request::Purge(upto) => {
+            LogRequest::Purge(upto) => {
                 self.state.apply(&Record::Purge(*upto));
                 let is_dropped = |cached: &mut Cached| cached.entry.id.index <= upto.index;
                 while let Some(dropped) = self.cache.pop_front_if(is_dropped) {
@@ -142,13 +142,13 @@ impl Front {
                 }
             }
         }
-        self.queue.push(Call { ask, done, number: self.calls });
+        self.queue.push(QueuedCall { request, done, number: self.calls });
         Ok(())
     }
 
-    fn check(&self, ask: &Request) -> Result<(), String> {
-        match ask {
-            Request::Append(entries) => {
+    fn check(&self, request: &LogRequest) -> Result<(), String> {
+        match request {
+            LogRequest::Append(entries) => {
                 let mut next = self.state.next_index();
                 for entry in entries {
                     if entry.id.index >= COUNT_END {
@@ -167,8 +167,8 @@ impl Front {
                 }
                 Ok(())
             }
-            Request::Vote(_) => Ok(()),
-            Request::TruncateAfter(last_kept) => {
+            LogRequest::Vote(_) => Ok(()),
+            LogRequest::TruncateAfter(last_kept) => {
                 let kept = index_of(*last_kept);
                 if kept < index_of(self.state.purged) {
                     return Err(format!(
@@ -182,17 +182,17 @@ impl Front {
                 }
                 Ok(())
             }
-            Request::Purge(upto) if Some(upto.index) <= index_of(self.state.purged) => Ok(()),
-            Request::Purge(upto) if Some(upto.index) > self.purge_limit => Err(format!(
+            LogRequest::Purge(upto) if Some(upto.index) <= index_of(self.state.purged) => Ok(()),
+            LogRequest::Purge(upto) if Some(upto.index) > self.purge_limit => Err(format!(
                 "entry {} cannot be purged: the durable checkpoint covers {}",
                 upto.index,
                 self.purge_limit
                     .map_or("no entry".to_owned(), |max| format!("entries up to {max}"))
             )),
-            Request::Purge(upto) if upto.index >= COUNT_END => {
+            LogRequest::Purge(upto) if upto.index >= COUNT_END => {
                 Err(format!("cannot purge up to entry {}: the index is too large", upto.index))
             }
-            Request::Purge(_) => Ok(()),
+            LogRequest::Purge(_) => Ok(()),
         }
     }
 
@@ -221,8 +221,8 @@ impl Front {
 
     /// Finds the entries in `from..to_exclusive`, up to `bytes_max` bytes of records. If entry
     /// `from` exists, it is included even when it alone exceeds `bytes_max`.
-    pub(super) fn find(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> Found {
-        let mut found = Found::default();
+    pub(super) fn find(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> EntryLookup {
+        let mut found = EntryLookup::default();
         let purged = index_of(self.state.purged);
         let to = self.state.next_index().unwrap_or(0).min(to_exclusive);
         if Some(from) <= purged || from >= to {
@@ -231,18 +231,18 @@ impl Front {
         let cached_from = self.cache.front().map_or(to, |oldest| oldest.entry.id.index);
         let mut bytes = 0_usize;
         for index in from..to.min(cached_from) {
-            let Some(place) = self.index.get(index) else { return found };
-            let Some(file) = self.segments.get(&place.segment) else { return found };
-            bytes = bytes.saturating_add(usize::try_from(place.bytes).unwrap_or(usize::MAX));
-            if bytes > bytes_max && !found.places.is_empty() {
+            let Some(location) = self.index.get(index) else { return found };
+            let Some(file) = self.segments.get(&location.segment) else { return found };
+            bytes = bytes.saturating_add(usize::try_from(location.bytes).unwrap_or(usize::MAX));
+            if bytes > bytes_max && !found.locations.is_empty() {
                 return found;
             }
-            found.places.push((index, place, file.clone()));
+            found.locations.push((index, location, file.clone()));
         }
         let skip = usize::try_from(from.saturating_sub(cached_from)).unwrap_or(usize::MAX);
         for Cached { entry, .. } in self.cache.iter().skip(skip) {
             bytes = bytes.saturating_add(record_bytes(entry.payload.len()));
-            let some = !found.places.is_empty() || !found.cached.is_empty();
+            let some = !found.locations.is_empty() || !found.cached.is_empty();
             if entry.id.index >= to || (bytes > bytes_max && some) {
                 break;
             }

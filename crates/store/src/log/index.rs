@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use super::record::Record;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Location {
+pub(super) struct RecordLocation {
     pub segment: u64,
     pub offset: u64,
     pub bytes: u64,
@@ -23,10 +23,10 @@ struct IndexEntry {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Change {
+pub(super) enum IndexChange {
     Entry {
         index: u64,
-        place: Location,
+        location: RecordLocation,
     },
     /// Drops the entries from this index on.
     TruncateFrom(u64),
@@ -34,13 +34,13 @@ pub(super) enum Change {
     PurgeTo(u64),
 }
 
-impl Change {
-    /// Returns the effect on the index of `record`, which is stored at `place`.
-    pub(super) fn of(record: &Record<'_>, place: Location) -> Option<Change> {
+impl IndexChange {
+    /// Returns the effect on the index of `record`, which is stored at `location`.
+    pub(super) fn of(record: &Record<'_>, location: RecordLocation) -> Option<IndexChange> {
         Some(match *record {
-            Record::Entry { id, .. } => Change::Entry { index: id.index, place },
-            Record::TruncateAfter(kept) => Change::TruncateFrom(kept.map_or(0, |id| id.index + 1)),
-            Record::Purge(upto) => Change::PurgeTo(upto.index),
+            Record::Entry { id, .. } => IndexChange::Entry { index: id.index, location },
+            Record::TruncateAfter(kept) => IndexChange::TruncateFrom(kept.map_or(0, |id| id.index + 1)),
+            Record::Purge(upto) => IndexChange::PurgeTo(upto.index),
             Record::Vote(_) | Record::Committed(_) => return None,
         })
     }
@@ -58,15 +58,15 @@ impl Index {
         (!self.slots.is_empty()).then_some(self.first)
     }
 
-    pub(super) fn change(&mut self, change: Change) {
+    pub(super) fn change(&mut self, change: IndexChange) {
         match change {
-            Change::Entry { index, place } => self.push(index, place),
-            Change::TruncateFrom(index) => self.truncate_from(index),
-            Change::PurgeTo(index) => self.purge_to(index),
+            IndexChange::Entry { index, location } => self.push(index, location),
+            IndexChange::TruncateFrom(index) => self.truncate_from(index),
+            IndexChange::PurgeTo(index) => self.purge_to(index),
         }
     }
 
-    fn push(&mut self, index: u64, place: Location) {
+    fn push(&mut self, index: u64, location: RecordLocation) {
         if self.slots.is_empty() {
             self.first = index;
         }
@@ -74,10 +74,10 @@ impl Index {
 
         // `u32` is enough: no real log reaches segment `u32::MAX` or has a segment of 4 GiB. That
         // is not asserted, because both numbers come from the disk at a start.
-        let segment = u32::try_from(place.segment).unwrap_or(u32::MAX);
-        let offset = u32::try_from(place.offset).unwrap_or(u32::MAX);
+        let segment = u32::try_from(location.segment).unwrap_or(u32::MAX);
+        let offset = u32::try_from(location.offset).unwrap_or(u32::MAX);
         self.slots.push_back(IndexEntry { segment, offset, bytes_before: self.bytes_end });
-        self.bytes_end += place.bytes;
+        self.bytes_end += location.bytes;
     }
 
     fn truncate_from(&mut self, index: u64) {
@@ -98,11 +98,11 @@ impl Index {
         self.first += gone as u64;
     }
 
-    pub(super) fn get(&self, index: u64) -> Option<Location> {
+    pub(super) fn get(&self, index: u64) -> Option<RecordLocation> {
         let i = usize::try_from(index.checked_sub(self.first)?).ok()?;
         let slot = self.slots.get(i)?;
         let end = self.slots.get(i + 1).map_or(self.bytes_end, |next| next.bytes_before);
-        Some(Location {
+        Some(RecordLocation {
             segment: slot.segment.into(),
             offset: slot.offset.into(),
             bytes: end - slot.bytes_before,
@@ -118,27 +118,27 @@ impl Index {
 
 #[cfg(test)]
 mod tests {
-    use super::{Change, Index, Location};
+    use super::{IndexChange, Index, RecordLocation};
 
     #[test]
     fn locations_and_sums_follow_the_changes() {
         let mut index = Index::default();
-        let place = |offset: u64, bytes: u64| Location { segment: 1, offset, bytes };
+        let location = |offset: u64, bytes: u64| RecordLocation { segment: 1, offset, bytes };
         for i in 0..10 {
-            index.change(Change::Entry { index: 5 + i, place: place(100 * i, 10 + i) });
+            index.change(IndexChange::Entry { index: 5 + i, location: location(100 * i, 10 + i) });
         }
-        assert_eq!(index.get(7), Some(place(200, 12)));
+        assert_eq!(index.get(7), Some(location(200, 12)));
         assert_eq!((index.get(4), index.get(15)), (None, None));
         assert_eq!(index.bytes_since(13), 18 + 19);
-        index.change(Change::TruncateFrom(12));
-        index.change(Change::Entry { index: 12, place: place(2000, 50) });
-        assert_eq!((index.get(12), index.get(13)), (Some(place(2000, 50)), None));
-        index.change(Change::PurgeTo(10));
+        index.change(IndexChange::TruncateFrom(12));
+        index.change(IndexChange::Entry { index: 12, location: location(2000, 50) });
+        assert_eq!((index.get(12), index.get(13)), (Some(location(2000, 50)), None));
+        index.change(IndexChange::PurgeTo(10));
         assert_eq!((index.first(), index.get(10)), (Some(11), None));
         assert_eq!(index.bytes_since(0), 16 + 50);
-        index.change(Change::PurgeTo(99));
+        index.change(IndexChange::PurgeTo(99));
         assert_eq!((index.first(), index.bytes_since(0)), (None, 0));
-        index.change(Change::Entry { index: 100, place: place(0, 8) });
-        assert_eq!(index.get(100), Some(place(0, 8)));
+        index.change(IndexChange::Entry { index: 100, location: location(0, 8) });
+        assert_eq!(index.get(100), Some(location(0, 8)));
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::entry::{Entry, LogError, LogId, LogState};
 use super::index::Index;
 use super::record::{SEGMENT_HEADER_BYTES, decode, seal};
-use super::recover::{Recovered, recover};
+use super::recover::{RecoveredLog, recover};
 use quire_disk::{Disk, DiskFile, read_exact_at};
 
 pub struct ReadOnlyLog {
@@ -31,7 +31,7 @@ impl ReadOnlyLog {
         let (fresh, start) = (recovered.next_segment, SEGMENT_HEADER_BYTES as u64);
         seal(&mut recovered.last_group, recovered.group, fresh, start);
         recovered.apply_last_group(fresh, start)?;
-        let Recovered { state, index, segments, last_group, .. } = recovered;
+        let RecoveredLog { state, index, segments, last_group, .. } = recovered;
         Ok(ReadOnlyLog {
             state,
             index,
@@ -52,16 +52,16 @@ impl ReadOnlyLog {
 
     /// Reads the entry of this index. `None` when it is missing.
     pub fn entry(&self, index: u64) -> io::Result<Option<Entry>> {
-        let Some(place) = self.index.get(index) else { return Ok(None) };
-        let len = usize::try_from(place.bytes).map_err(|_| io::ErrorKind::FileTooLarge)?;
+        let Some(location) = self.index.get(index) else { return Ok(None) };
+        let len = usize::try_from(location.bytes).map_err(|_| io::ErrorKind::FileTooLarge)?;
         let mut bytes = vec![0; len];
-        if place.segment == self.fresh {
-            let at = usize::try_from(place.offset).unwrap_or(usize::MAX) - SEGMENT_HEADER_BYTES;
+        if location.segment == self.fresh {
+            let at = usize::try_from(location.offset).unwrap_or(usize::MAX) - SEGMENT_HEADER_BYTES;
             bytes.copy_from_slice(&self.last_group[at..at + len]);
-        } else if let Some(file) = self.segments.get(&place.segment) {
-            read_exact_at(&**file, &mut bytes, place.offset)?;
+        } else if let Some(file) = self.segments.get(&location.segment) {
+            read_exact_at(&**file, &mut bytes, location.offset)?;
         }
-        let decoded = decode(&bytes, place.segment, place.offset);
+        let decoded = decode(&bytes, location.segment, location.offset);
         let entry = decoded.and_then(|decoded| decoded.record.to_entry());
         Ok(Some(entry.ok_or(io::ErrorKind::InvalidData)?))
     }

@@ -2,11 +2,11 @@
 //!
 //! This log is the only write-ahead log of the node. Its records are entries, votes, truncations,
 //! purges and the committed index. Calls are queued. One thread (a *lane*) writes all queued
-//! records as one *group*, syncs the group once, and then calls the [`Done`] callback of each call.
-//! A [`Done`] with `Ok` means: this record *and every record before it* are durable.
+//! records as one *group*, syncs the group once, and then calls the [`LogCallback`] callback of each call.
+//! A [`LogCallback`] with `Ok` means: this record *and every record before it* are durable.
 //!
 //! Written records are never overwritten. After a power cut the last group may be incomplete (a
-//! "torn tail"). The torn tail is cut off, because no `Done` has reported its records as durable. A
+//! "torn tail"). The torn tail is cut off, because no `LogCallback` has reported its records as durable. A
 //! bad record before later groups is damage: [`Log::open`] then fails. Each record has a hash of
 //! itself and all records before it (the *hash chain*). [`repair`] replaces damaged records, for
 //! example with entries from a peer. The chain must prove that the replacements are the original
@@ -18,7 +18,7 @@
 //! The log does not know Raft or the meaning of entries, and does not decide when to purge.
 //! `docs/format.md` describes the files byte by byte.
 //!
-//! *Invariant*: group n+1 is written only after group n is synced. No `Done` gets `Ok` before the
+//! *Invariant*: group n+1 is written only after group n is synced. No `LogCallback` gets `Ok` before the
 //! sync of its group.
 
 mod end;
@@ -36,7 +36,7 @@ mod writer;
 mod tests;
 
 pub use end::forget_end;
-pub use entry::{Done, Entry, EntryKind, LogError, LogId, LogState, Vote};
+pub use entry::{LogCallback, Entry, EntryKind, LogError, LogId, LogState, Vote};
 pub use look::ReadOnlyLog;
 pub use recover::newer_format;
 pub use store::{Log, LogMetrics, LogOptions};

@@ -115,7 +115,7 @@ impl LogState {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Decoded<'a> {
+pub(super) struct DecodedRecord<'a> {
     pub record: Record<'a>,
     pub group: u64,
     pub chain: u64,
@@ -210,14 +210,14 @@ pub(super) fn seal_one(record: &mut [u8], group: u64, last: bool, segment: u64, 
 }
 
 fn record_crc(record: &[u8], segment: u64, offset: u64) -> u32 {
-    let mut place = [0; 16];
-    put_u64(&mut place, 0, segment);
-    put_u64(&mut place, 8, offset);
-    crc32c::crc32c_append(crc32c::crc32c(&place), &record[4..])
+    let mut position = [0; 16];
+    put_u64(&mut position, 0, segment);
+    put_u64(&mut position, 8, offset);
+    crc32c::crc32c_append(crc32c::crc32c(&position), &record[4..])
 }
 
 /// Decodes the record at the start of `bytes`, which were read from `offset` of `segment`.
-pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<Decoded<'_>> {
+pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<DecodedRecord<'_>> {
     let header = bytes.get(..RECORD_HEADER_BYTES)?;
     if header[MAGIC_AT] != RECORD_MAGIC {
         return None;
@@ -231,7 +231,7 @@ pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<Decoded<
         return None;
     }
     let payload = &record[RECORD_HEADER_BYTES..RECORD_HEADER_BYTES + payload_bytes];
-    Some(Decoded {
+    Some(DecodedRecord {
         record: decode_checked(header, payload)?,
         group: Some(get_u64(header, 8)).filter(|group| *group < COUNT_END)?,
         chain: get_u64(header, 16),
@@ -327,7 +327,7 @@ pub(super) fn find_later(
     segment: u64,
     from: usize,
     group: u64,
-) -> Option<Decoded<'_>> {
+) -> Option<DecodedRecord<'_>> {
     find(bytes, segment, from, |decoded| decoded.group > group).map(|(_, decoded)| decoded)
 }
 
@@ -336,8 +336,8 @@ pub(super) fn find<'a>(
     bytes: &'a [u8],
     segment: u64,
     from: usize,
-    fits: impl Fn(&Decoded<'a>) -> bool,
-) -> Option<(usize, Decoded<'a>)> {
+    fits: impl Fn(&DecodedRecord<'a>) -> bool,
+) -> Option<(usize, DecodedRecord<'a>)> {
     let mut at = from.next_multiple_of(ALIGN_BYTES);
     while let Some(magic) = bytes.get(at + 24..at + 26) {
         if magic == RECORD_MAGIC

@@ -30,9 +30,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::entry::{LogError, LogId, LogState, index_of};
-use super::index::{Change, Index, Location};
+use super::index::{IndexChange, Index, RecordLocation};
 use super::record::{
-    BadHeader, Decoded, Record, SEGMENT_HEADER_BYTES, SegmentHeader, chain_after, decode,
+    BadHeader, DecodedRecord, Record, SEGMENT_HEADER_BYTES, SegmentHeader, chain_after, decode,
     find_later, may_be_torn, single_changes,
 };
 use quire_base::planted::{Bug, planted};
@@ -56,7 +56,7 @@ pub(super) fn segment_numbers(disk: &dyn Disk) -> std::io::Result<BTreeSet<u64>>
 
 /// Result of the recovery. `state`, `index` and `chain` do not yet include the last group.
 #[derive(Default)]
-pub(super) struct Recovered {
+pub(super) struct RecoveredLog {
     pub state: LogState,
     pub index: Index,
     pub chain: u64,
@@ -92,7 +92,7 @@ pub(super) struct Recovered {
     pub filled: Option<(Arc<dyn DiskFile>, u64)>,
 }
 
-struct FoundSegment {
+struct HeadSegment {
     header: SegmentHeader,
     file: Arc<dyn DiskFile>,
     bytes: Vec<u8>,
@@ -105,18 +105,18 @@ fn is_covered(next: &SegmentHeader, covered: Option<LogId>) -> bool {
 
 /// Reads all segments of the log. `covered` is the last entry that the checkpoint contains, so the
 /// entries up to `covered` may be missing.
-pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recovered, LogError> {
+pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<RecoveredLog, LogError> {
     let numbers = segment_numbers(disk)?;
-    let mut recovered = Recovered {
+    let mut recovered = RecoveredLog {
         next_segment: numbers.last().map_or(1, |last| last + 1),
-        ..Recovered::default()
+        ..RecoveredLog::default()
     };
 
     let mut head = None;
     for number in numbers.iter().rev() {
         let file = disk.open(&segment_path(*number))?;
         if let Some(header) = read_header(&*file, *number)? {
-            head = Some(FoundSegment { header, bytes: read(&*file, None)?, file });
+            head = Some(HeadSegment { header, bytes: read(&*file, None)?, file });
             break;
         }
         recovered.unused.push(*number);
@@ -130,7 +130,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
     // Replays the segments before the head, from the state in the oldest one's header.
     recovered.newest = Some((head.header.segment, head.bytes.len() as u64));
     let before = segments_before(disk, &numbers, &head, covered)?;
-    let mut replay = Replay::default();
+    let mut replay = LogReplay::default();
     let oldest = before.first().map_or(&head.header, |(header, ..)| header);
     recovered.from_the_start = oldest.state.last.is_none();
     recovered.covered = covered;
@@ -142,7 +142,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
         let whole = replay.whole_segment(header, &bytes, *end, next);
         if whole.is_err() && is_covered(next, covered) {
             // The checkpoint has all entries up to here, so the log may begin after the damage.
-            replay = Replay { state: next.state, chain: next.chain, index: Index::default() };
+            replay = LogReplay { state: next.state, chain: next.chain, index: Index::default() };
             recovered.from_the_start = false;
             recovered.segments.clear();
             recovered.needed.clear();
@@ -158,11 +158,11 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
     recovered.superseded.extend(
         numbers.iter().filter(|n| !counted.contains(n) && !recovered.unused.contains(n)).copied(),
     );
-    let Replay { state, index, chain } = replay;
-    Ok(Recovered { state, index, chain, ..recovered })
+    let LogReplay { state, index, chain } = replay;
+    Ok(RecoveredLog { state, index, chain, ..recovered })
 }
 
-impl Recovered {
+impl RecoveredLog {
     /// Adds the last group to `state`, `index` and `chain`. Fails if a needed entry is missing.
     ///
     /// `segment` and `offset` are the position of the group's copy. A record's checksum depends on
@@ -170,7 +170,7 @@ impl Recovered {
     /// values.
     pub(super) fn apply_last_group(&mut self, segment: u64, offset: u64) -> Result<(), LogError> {
         let mut replay =
-            Replay { state: self.state, index: std::mem::take(&mut self.index), chain: self.chain };
+            LogReplay { state: self.state, index: std::mem::take(&mut self.index), chain: self.chain };
         let mut at = 0;
         while at < self.last_group.len() {
             let record_offset = offset + at as u64;
@@ -179,7 +179,7 @@ impl Recovered {
                 .ok_or_else(|| damaged(segment, record_offset, replay.state, None))?;
             at += decoded.bytes;
         }
-        Replay { state: self.state, index: self.index, chain: self.chain } = replay;
+        LogReplay { state: self.state, index: self.index, chain: self.chain } = replay;
 
         let first_needed = index_of(self.state.purged).map_or(0, |purged| purged + 1);
         let (last, covered) = (index_of(self.state.last), index_of(self.covered));
@@ -212,7 +212,7 @@ impl Recovered {
 fn segments_before(
     disk: &dyn Disk,
     numbers: &BTreeSet<u64>,
-    head: &FoundSegment,
+    head: &HeadSegment,
     covered: Option<LogId>,
 ) -> Result<Vec<(SegmentHeader, Arc<dyn DiskFile>, u64)>, LogError> {
     let mut before = Vec::new();
@@ -241,11 +241,11 @@ fn segments_before(
 /// Reads the head. The last group goes to `recovered.last_group`, everything before it to `replay`.
 fn read_head(
     disk: &dyn Disk,
-    head: FoundSegment,
-    replay: &mut Replay,
-    recovered: &mut Recovered,
+    head: HeadSegment,
+    replay: &mut LogReplay,
+    recovered: &mut RecoveredLog,
 ) -> Result<(), LogError> {
-    let FoundSegment { header, file, mut bytes } = head;
+    let HeadSegment { header, file, mut bytes } = head;
     replay.check_header(&header)?;
 
     // Finds the end of the valid records. A bad record there is damage if a later group exists.
@@ -379,14 +379,14 @@ fn next_index(state: LogState) -> u64 {
     state.next_index().unwrap_or(0)
 }
 
-fn last_lost(later: &Decoded<'_>) -> Option<u64> {
+fn last_lost(later: &DecodedRecord<'_>) -> Option<u64> {
     match later.record {
         Record::Entry { id, .. } => Some(id.index.saturating_sub(1)),
         _ => None,
     }
 }
 
-fn damaged(segment: u64, offset: u64, state: LogState, later: Option<Decoded<'_>>) -> LogError {
+fn damaged(segment: u64, offset: u64, state: LogState, later: Option<DecodedRecord<'_>>) -> LogError {
     let first_index = next_index(state);
     let last_index = later.as_ref().and_then(last_lost).unwrap_or(first_index).max(first_index);
     LogError::Damaged { first_index, last_index, segment, offset }
@@ -409,7 +409,7 @@ pub(super) struct Tail {
 pub(super) fn scan(
     header: &SegmentHeader,
     bytes: &[u8],
-    visit: &mut dyn FnMut(usize, &Decoded<'_>) -> bool,
+    visit: &mut dyn FnMut(usize, &DecodedRecord<'_>) -> bool,
 ) -> Result<Tail, LogError> {
     let mut tail = Tail {
         end: SEGMENT_HEADER_BYTES,
@@ -445,15 +445,15 @@ pub(super) fn scan(
 }
 
 #[derive(Default)]
-struct Replay {
+struct LogReplay {
     state: LogState,
     index: Index,
     chain: u64,
 }
 
-impl Replay {
+impl LogReplay {
     /// Applies one record. `false` if it does not fit the records before it.
-    fn apply(&mut self, decoded: &Decoded<'_>, segment: u64, offset: u64) -> bool {
+    fn apply(&mut self, decoded: &DecodedRecord<'_>, segment: u64, offset: u64) -> bool {
         let LogState { purged, last, .. } = self.state;
         let fits = match decoded.record {
             Record::Entry { id, .. } => self.state.next_index().is_none_or(|next| next == id.index),
@@ -466,8 +466,8 @@ impl Replay {
             return false;
         }
 
-        let place = Location { segment, offset, bytes: decoded.bytes as u64 };
-        if let Some(change) = Change::of(&decoded.record, place) {
+        let location = RecordLocation { segment, offset, bytes: decoded.bytes as u64 };
+        if let Some(change) = IndexChange::of(&decoded.record, location) {
             self.index.change(change);
         }
         self.state.apply(&decoded.record);

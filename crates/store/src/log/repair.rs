@@ -27,7 +27,7 @@ use std::ops::Range;
 
 use super::entry::{Entry, EntryKind, LogError, LogId, LogState, Vote, index_of};
 use super::record::{
-    ALIGN_BYTES, Decoded, RECORD_HEADER_BYTES, Record, SEGMENT_HEADER_BYTES, SegmentHeader,
+    ALIGN_BYTES, DecodedRecord, RECORD_HEADER_BYTES, Record, SEGMENT_HEADER_BYTES, SegmentHeader,
     chain_after, decode, find, push, record_bytes, seal, seal_one,
 };
 use super::recover::{DIR, read, read_header, scan, segment_number, segment_numbers, segment_path};
@@ -49,9 +49,9 @@ const SEARCH_BYTES_MAX: u64 = 256 << 20;
 /// gap. Peers send only entries, so the search has to guess these records.
 const SHORT_RECORDS_MAX: usize = 4;
 
-pub enum Examined {
+pub enum RepairVerdict {
     /// The log is repaired and can be opened again.
-    Done(Repaired),
+    Done(RepairReport),
     /// Entries from a peer may repair the log.
     Needs(Box<Gap>),
     /// The original content cannot be proved.
@@ -59,7 +59,7 @@ pub enum Examined {
 }
 
 #[derive(Debug)]
-pub struct Repaired {
+pub struct RepairReport {
     /// Description of the restored records, for the operator.
     pub what: String,
     /// Path of the copy of the damaged segment.
@@ -79,7 +79,7 @@ pub struct Gap {
     group: u64,
     /// Entries before the gap that a lost record may have marked as committed.
     uncommitted: Vec<LogId>,
-    behind: Behind,
+    after_gap: AfterGap,
     /// Index of the first entry after the gap, if known.
     next_entry: Option<u64>,
     /// Votes that were found before or after the gap.
@@ -87,34 +87,34 @@ pub struct Gap {
 }
 
 /// What follows a gap.
-enum Behind {
+enum AfterGap {
     Record { group: u64, chain: u64 },
     Segment(SegmentHeader),
 }
 
 /// Examines damage that [`super::Log::open`] reported, and repairs it if no peer is needed.
-pub fn examine(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Examined, LogError> {
+pub fn examine(disk: &dyn Disk, segment: u64, offset: u64) -> Result<RepairVerdict, LogError> {
     if let Some(repaired) = repair_header(disk)? {
-        return Ok(Examined::Done(repaired));
+        return Ok(RepairVerdict::Done(repaired));
     }
     let gap = find_gap(disk, segment, offset)?;
     if let Some(gap) = &gap {
         if let Some(bytes) = gap.patched() {
             let repaired = replace(disk, segment, &bytes, "one changed byte")?;
-            return Ok(Examined::Done(repaired));
+            return Ok(RepairVerdict::Done(repaired));
         }
         if let Some(repaired) = gap.repair(disk, &[])? {
-            return Ok(Examined::Done(repaired));
+            return Ok(RepairVerdict::Done(repaired));
         }
     }
     if let Some(bytes) = copied_again(disk, segment)? {
         let repaired =
             replace(disk, segment, &bytes, "the first group, from the previous segment")?;
-        return Ok(Examined::Done(repaired));
+        return Ok(RepairVerdict::Done(repaired));
     }
     match gap.filter(|gap| !gap.needs().is_empty()) {
-        Some(gap) => Ok(Examined::Needs(Box::new(gap))),
-        None => Ok(Examined::Unprovable),
+        Some(gap) => Ok(RepairVerdict::Needs(Box::new(gap))),
+        None => Ok(RepairVerdict::Unprovable),
     }
 }
 
@@ -171,7 +171,7 @@ fn each_readable(disk: &dyn Disk, mut visit: impl FnMut(Record<'_>)) -> Result<(
 }
 
 /// Repairs a segment header with a single changed byte, if there is one.
-fn repair_header(disk: &dyn Disk) -> Result<Option<Repaired>, LogError> {
+fn repair_header(disk: &dyn Disk) -> Result<Option<RepairReport>, LogError> {
     for number in segment_numbers(disk)? {
         let file = disk.open(&segment_path(number))?;
         if read_header(&*file, number)?.is_some() {
@@ -293,14 +293,14 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
     }
 
     // It ends at the next good record, or at the end of the segment.
-    let (end, behind) = match find(&bytes[..limit], segment, tail.end + ALIGN_BYTES, |_| true) {
-        Some((at, Decoded { group, chain, .. })) => (at, Behind::Record { group, chain }),
+    let (end, after_gap) = match find(&bytes[..limit], segment, tail.end + ALIGN_BYTES, |_| true) {
+        Some((at, DecodedRecord { group, chain, .. })) => (at, AfterGap::Record { group, chain }),
         None => match next {
-            Some(next) if limit > tail.end => (limit, Behind::Segment(next)),
+            Some(next) if limit > tail.end => (limit, AfterGap::Segment(next)),
             _ => return Ok(None),
         },
     };
-    let (next_entry, votes) = look_behind(&bytes[..limit], segment, end, next.as_ref());
+    let (next_entry, votes) = scan_after_gap(&bytes[..limit], segment, end, next.as_ref());
     ids.retain(|id| Some(id.index) > index_of(tail.state.committed));
     Ok(Some(Gap {
         segment,
@@ -310,7 +310,7 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
         chain,
         group: tail.group,
         uncommitted: ids,
-        behind,
+        after_gap,
         next_entry,
         votes: votes.into_iter().chain(tail.state.vote).collect(),
         bytes,
@@ -320,7 +320,7 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
 /// Reads the good records after the gap, from `at` up to the first entry. Returns the index of that
 /// entry, if known, and the votes that were found. `next` is the header of the next segment. Its
 /// vote is returned too, and it gives the index if this segment ends without an entry.
-fn look_behind(
+fn scan_after_gap(
     bytes: &[u8],
     segment: u64,
     mut at: usize,
@@ -355,7 +355,7 @@ impl Gap {
 
     /// Repairs the log if `entries`, perhaps with guessed votes and committed indices, fill the
     /// gap. `entries` must begin at the start of [`Gap::needs`].
-    pub fn repair(&self, disk: &dyn Disk, entries: &[Entry]) -> io::Result<Option<Repaired>> {
+    pub fn repair(&self, disk: &dyn Disk, entries: &[Entry]) -> io::Result<Option<RepairReport>> {
         let Some(records) = self.search(entries) else { return Ok(None) };
         let count = records.iter().filter(|record| matches!(record, Record::Entry { .. })).count();
         let Some(bytes) = self.filled(&records) else { return Ok(None) };
@@ -382,11 +382,11 @@ impl Gap {
     /// True when the record or segment header after the gap follows from `chain`, the hash chain at
     /// the gap's end. A segment header must also contain `state`.
     fn leads_on(&self, chain: u64, state: LogState) -> bool {
-        match &self.behind {
-            Behind::Record { chain: after, .. } => {
+        match &self.after_gap {
+            AfterGap::Record { chain: after, .. } => {
                 chain_after(&self.bytes[self.lost.end..], chain) == *after
             }
-            Behind::Segment(next) => next.chain == chain && next.state == state,
+            AfterGap::Segment(next) => next.chain == chain && next.state == state,
         }
     }
 
@@ -397,7 +397,7 @@ impl Gap {
         if entries.iter().zip(first..).any(|(entry, index)| entry.id.index != index) {
             return None;
         }
-        let mut search = Search {
+        let mut search = GapSearch {
             gap: self,
             entries: &[],
             bytes_left: SEARCH_BYTES_MAX,
@@ -429,16 +429,16 @@ impl Gap {
         // the group after the gap. `ends` is the number of groups that must end in the gap. Each of
         // the last `ends` records becomes the last record of a group.
         let next_group = |group: u64| group.max(self.header.group) + 1;
-        let mut ends = match self.behind {
-            Behind::Segment(_) => 1,
-            Behind::Record { group: behind, .. } => {
+        let mut ends = match self.after_gap {
+            AfterGap::Segment(_) => 1,
+            AfterGap::Record { group: after_gap, .. } => {
                 let mut ends = 0;
                 let mut reached = group;
-                while reached < behind {
+                while reached < after_gap {
                     reached = next_group(reached);
                     ends += 1;
                 }
-                (reached == behind).then_some(ends)?
+                (reached == after_gap).then_some(ends)?
             }
         };
         for (i, record) in records.iter().enumerate() {
@@ -458,7 +458,7 @@ impl Gap {
 }
 
 /// Search for records that continue the chain through a gap.
-struct Search<'a> {
+struct GapSearch<'a> {
     gap: &'a Gap,
     /// Entries that must all be used.
     entries: &'a [Entry],
@@ -467,7 +467,7 @@ struct Search<'a> {
     scratch: Vec<u8>,
 }
 
-impl<'a> Search<'a> {
+impl<'a> GapSearch<'a> {
     /// Continues the search at `entries[next]`. `short` is the number of records without payload
     /// that must still be added.
     fn run(&mut self, mut next: usize, mut chain: u64, mut state: LogState, short: usize) -> bool {
@@ -524,11 +524,11 @@ impl<'a> Search<'a> {
 }
 
 /// Keeps a copy of the segment, then replaces its content with `bytes`.
-fn replace(disk: &dyn Disk, segment: u64, bytes: &[u8], what: &str) -> io::Result<Repaired> {
+fn replace(disk: &dyn Disk, segment: u64, bytes: &[u8], what: &str) -> io::Result<RepairReport> {
     let path = segment_path(segment);
     let kept = keep_aside(disk, segment, &quire_disk::read_all(disk, &path)?)?;
     quire_disk::replace(disk, &path, bytes)?;
-    Ok(Repaired { what: what.to_owned(), kept })
+    Ok(RepairReport { what: what.to_owned(), kept })
 }
 
 /// Moves the whole log to `KEPT_DIR`. Used when damage cannot be repaired: the lost records may

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::entry::{Done, Entry, LogError, LogId, LogState, Vote};
-use super::front::{Found, Front, Request};
-use super::index::Location;
+use super::entry::{LogCallback, Entry, LogError, LogId, LogState, Vote};
+use super::front::{EntryLookup, Front, LogRequest};
+use super::index::RecordLocation;
 use super::record::{Record, decode};
 use super::writer::start;
 use quire_base::{Executor, Lane, limits};
@@ -118,23 +118,23 @@ impl Log {
 
     /// Appends entries with consecutive indices after the last one. They can be read at once.
     /// `done` is called when they and all earlier calls are durable.
-    pub fn append(&self, entries: Vec<Entry>, done: Done) {
-        self.call(Request::Append(entries), done);
+    pub fn append(&self, entries: Vec<Entry>, done: LogCallback) {
+        self.call(LogRequest::Append(entries), done);
     }
 
-    pub fn save_vote(&self, vote: Vote, done: Done) {
-        self.call(Request::Vote(vote), done);
+    pub fn save_vote(&self, vote: Vote, done: LogCallback) {
+        self.call(LogRequest::Vote(vote), done);
     }
 
     /// Drops all entries after `last_kept`; all entries if `None`.
-    pub fn truncate_after(&self, last_kept: Option<LogId>, done: Done) {
-        self.call(Request::TruncateAfter(last_kept), done);
+    pub fn truncate_after(&self, last_kept: Option<LogId>, done: LogCallback) {
+        self.call(LogRequest::TruncateAfter(last_kept), done);
     }
 
     /// Drops all entries up to `upto`. When `upto` is beyond the last entry, the log continues
     /// after `upto`. Fails if `upto` is above the limit of [`Log::set_purge_limit`].
-    pub fn purge(&self, upto: LogId, done: Done) {
-        self.call(Request::Purge(upto), done);
+    pub fn purge(&self, upto: LogId, done: LogCallback) {
+        self.call(LogRequest::Purge(upto), done);
     }
 
     /// Stores the committed index, unless it is beyond the last entry. The index becomes durable
@@ -149,12 +149,12 @@ impl Log {
     /// Reads consecutive entries in `from..to_exclusive`, up to about `bytes_max` bytes. Returns at
     /// least one entry if entry `from` exists. Blocks when the entries are not in memory.
     pub fn read(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
-        let Found { places, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
-        if places.is_empty() {
+        let EntryLookup { locations, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
+        if locations.is_empty() {
             return Ok(cached);
         }
-        let mut entries = Vec::with_capacity(places.len() + cached.len());
-        for run in places.chunk_by(|(_, before, _), (_, after, _)| is_near(before, after)) {
+        let mut entries = Vec::with_capacity(locations.len() + cached.len());
+        for run in locations.chunk_by(|(_, before, _), (_, after, _)| is_near(before, after)) {
             read_run(run, &mut entries)?;
         }
         entries.extend(cached);
@@ -168,8 +168,8 @@ impl Log {
         to_exclusive: u64,
         bytes_max: usize,
     ) -> Option<Vec<Entry>> {
-        let Found { places, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
-        places.is_empty().then_some(cached)
+        let EntryLookup { locations, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
+        locations.is_empty().then_some(cached)
     }
 
     /// Sets the highest index that may be purged: the last entry that the durable checkpoint
@@ -204,8 +204,8 @@ impl Log {
         self.inner.stop();
     }
 
-    fn call(&self, ask: Request, done: Done) {
-        let taken = self.inner.front.lock().call(ask, done);
+    fn call(&self, request: LogRequest, done: LogCallback) {
+        let taken = self.inner.front.lock().call(request, done);
         match taken {
             Ok(()) => {
                 self.inner.lane.poke();
@@ -216,13 +216,13 @@ impl Log {
 }
 
 /// True if two consecutive records are close enough for one read.
-fn is_near(before: &Location, after: &Location) -> bool {
+fn is_near(before: &RecordLocation, after: &RecordLocation) -> bool {
     let end = before.offset + before.bytes;
     before.segment == after.segment && (end..=end + READ_GAP_BYTES_MAX).contains(&after.offset)
 }
 
 /// Reads the entries of `run`, which is not empty, with one system call.
-fn read_run(run: &[(u64, Location, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) -> io::Result<()> {
+fn read_run(run: &[(u64, RecordLocation, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) -> io::Result<()> {
     let (_, first, file) = &run[0];
     let (_, last, _) = &run[run.len() - 1];
     let bytes = usize::try_from(last.offset + last.bytes - first.offset)
@@ -232,15 +232,15 @@ fn read_run(run: &[(u64, Location, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) ->
     buf.truncate(got);
     // The payloads share this buffer, so all entries of `run` need only one allocation.
     let buf = Bytes::from(buf);
-    for (index, place, _) in run {
-        let at = usize::try_from(place.offset - first.offset).unwrap_or(usize::MAX);
-        let decoded = buf.get(at..).and_then(|rest| decode(rest, place.segment, place.offset));
+    for (index, location, _) in run {
+        let at = usize::try_from(location.offset - first.offset).unwrap_or(usize::MAX);
+        let decoded = buf.get(at..).and_then(|rest| decode(rest, location.segment, location.offset));
         match decoded.map(|decoded| decoded.record) {
             Some(Record::Entry { id, kind, payload }) if id.index == *index => {
                 out.push(Entry { id, kind, payload: buf.slice_ref(payload) });
             }
             _ => {
-                let (segment, offset) = (place.segment, place.offset);
+                let (segment, offset) = (location.segment, location.offset);
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidData,
                     format!(

@@ -15,7 +15,7 @@ use std::sync::{Arc, mpsc};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::entry::{Done, Entry, EntryKind, LogId, LogState, Vote, index_of};
+use super::entry::{LogCallback, Entry, EntryKind, LogId, LogState, Vote, index_of};
 use super::{Log, LogOptions};
 use quire_base::Executor;
 use quire_disk::{Disk, RealDisk};
@@ -46,11 +46,11 @@ fn entries(term: u64, indices: std::ops::Range<u64>) -> Vec<Entry> {
     indices.map(|index| entry(term, index, 100)).collect()
 }
 
-fn ignore() -> Done {
+fn ignore() -> LogCallback {
     Box::new(|_| {})
 }
 
-fn wait(call: impl FnOnce(Done)) -> io::Result<()> {
+fn wait(call: impl FnOnce(LogCallback)) -> io::Result<()> {
     let (tell, receiver) = mpsc::channel();
     call(Box::new(move |result| tell.send(result).unwrap()));
     receiver.recv().unwrap()
@@ -290,7 +290,7 @@ fn a_vote_is_not_reported_before_the_entries_written_before_it() {
     let log = Log::open(Arc::new(disk.clone()), Executor::Threads, SMALL).unwrap();
     disk.hold_syncs();
     let (tell, receiver) = mpsc::channel();
-    let say = |what: &'static str| -> Done {
+    let say = |what: &'static str| -> LogCallback {
         let tell = tell.clone();
         Box::new(move |result| tell.send((what, result.is_ok())).unwrap())
     };
@@ -330,7 +330,7 @@ fn manual_log_speed() {
         while start.elapsed().as_secs_f64() < 3.0 {
             receiver.recv().unwrap();
             let tell = tell.clone();
-            let done: Done = Box::new(move |result| {
+            let done: LogCallback = Box::new(move |result| {
                 result.unwrap();
                 let _ = tell.try_send(());
             });
@@ -371,7 +371,7 @@ fn zeros_ahead_of_small_groups_overwrite_nothing() {
     for name in disk.list("log").unwrap() {
         assert!(disk.open(&format!("log/{name}")).unwrap().len().unwrap() <= options.segment_bytes);
     }
-    assert!(all(&open(disk.cut(quire_fake_disk::Cut::Keep))) == written);
+    assert!(all(&open(disk.cut(quire_fake_disk::PowerCut::Keep))) == written);
 }
 
 #[test]

@@ -16,11 +16,11 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 
 use super::end;
-use super::entry::{Done, Entry, LogError, LogId, LogState};
-use super::front::{Call, Ended, Front, Request};
-use super::index::{Change, Location};
+use super::entry::{LogCallback, Entry, LogError, LogId, LogState};
+use super::front::{QueuedCall, CloseReason, Front, LogRequest};
+use super::index::{IndexChange, RecordLocation};
 use super::record::{Record, SEGMENT_HEADER_BYTES, SegmentHeader, push, record_bytes, seal};
-use super::recover::{DIR, Recovered, recover, segment_path};
+use super::recover::{DIR, RecoveredLog, recover, segment_path};
 use super::store::{LogMetrics, LogOptions};
 use quire_base::planted::{Bug, planted};
 use quire_disk::{Disk, DiskFile, with_descriptor};
@@ -85,7 +85,7 @@ pub(super) struct Writer {
     /// Hash of the last written record. Each record's hash is seeded with the previous record's.
     chain: u64,
     building: Group,
-    calls: Vec<Call>,
+    calls: Vec<QueuedCall>,
 }
 
 #[derive(Default)]
@@ -96,8 +96,8 @@ struct Group {
     chain: u64,
     /// Changes for `Front::index`, applied after the sync. Their offsets count from the group's
     /// start.
-    changes: Vec<Change>,
-    done: Vec<Done>,
+    changes: Vec<IndexChange>,
+    done: Vec<LogCallback>,
     /// Number of the last call that has all its records in this group or in earlier groups.
     call: u64,
     purges: bool,
@@ -122,7 +122,7 @@ pub(super) fn start(
         disk.remove(&segment_path(*number))?;
     }
     let (segment, offset) = begin_fresh(&*disk, options, &mut recovered)?;
-    end::note(&*disk, segment.number, segment.bytes);
+    end::write(&*disk, segment.number, segment.bytes);
     metrics.lacks_spare.store(segment.bytes < options.segment_bytes, Ordering::Relaxed);
 
     // The new segment's header is durable, so no later recovery reads these segments.
@@ -136,7 +136,7 @@ pub(super) fn start(
         }
     }
 
-    let Recovered { state, index, chain, group, segments, purge_covered_to, .. } = recovered;
+    let RecoveredLog { state, index, chain, group, segments, purge_covered_to, .. } = recovered;
     let mut segments: std::collections::BTreeMap<_, _> = segments.into_iter().collect();
     segments.insert(segment.number, segment.file.clone());
     let front = Front::new(state, index, segments, options.cache_bytes_max);
@@ -180,7 +180,7 @@ pub(super) fn start(
 fn begin_fresh(
     disk: &dyn Disk,
     options: LogOptions,
-    recovered: &mut Recovered,
+    recovered: &mut RecoveredLog,
 ) -> Result<(Segment, u64), LogError> {
     let start = SEGMENT_HEADER_BYTES as u64;
     let number = recovered.next_segment;
@@ -248,8 +248,8 @@ impl Group {
         self.chain = push(&mut self.buf, record, self.chain);
         self.state.apply(record);
 
-        let place = Location { segment: 0, offset, bytes: self.bytes() - offset };
-        self.changes.extend(Change::of(record, place));
+        let location = RecordLocation { segment: 0, offset, bytes: self.bytes() - offset };
+        self.changes.extend(IndexChange::of(record, location));
         self.purges |= matches!(record, Record::Purge(_));
     }
 }
@@ -261,7 +261,7 @@ impl Writer {
         if catch_unwind(AssertUnwindSafe(|| self.run())).is_ok() {
             return;
         }
-        let ended = Ended::failed(&io::Error::other("its thread panicked, which is a bug"));
+        let ended = CloseReason::failed(&io::Error::other("its thread panicked, which is a bug"));
         tracing::error!("the writer of the Raft log panicked: this is a bug");
         self.front.lock().failed = Some(ended.clone());
         self.building.done.drain(..).for_each(|done| done(Err(ended.error())));
@@ -299,21 +299,21 @@ impl Writer {
     }
 
     /// Writes the calls from the queue in one group, or in several when they are too large.
-    fn write(&mut self, calls: &mut Vec<Call>, committed: Option<Option<LogId>>) {
+    fn write(&mut self, calls: &mut Vec<QueuedCall>, committed: Option<Option<LogId>>) {
         if planted(Bug::VoteBeforeEntries) {
-            calls.sort_by_key(|call| !matches!(call.ask, Request::Vote(_)));
+            calls.sort_by_key(|call| !matches!(call.request, LogRequest::Vote(_)));
         }
-        for Call { ask, done, number } in calls.drain(..) {
-            match ask {
-                Request::Append(entries) => {
+        for QueuedCall { request, done, number } in calls.drain(..) {
+            match request {
+                LogRequest::Append(entries) => {
                     for Entry { id, kind, payload } in entries {
                         self.make_room(record_bytes(payload.len()) as u64);
                         self.building.push(&Record::Entry { id, kind, payload: &payload });
                     }
                 }
-                Request::Vote(vote) => self.building.push(&Record::Vote(vote)),
-                Request::TruncateAfter(kept) => self.building.push(&Record::TruncateAfter(kept)),
-                Request::Purge(upto) => self.building.push(&Record::Purge(upto)),
+                LogRequest::Vote(vote) => self.building.push(&Record::Vote(vote)),
+                LogRequest::TruncateAfter(kept) => self.building.push(&Record::TruncateAfter(kept)),
+                LogRequest::Purge(upto) => self.building.push(&Record::Purge(upto)),
             }
             self.building.done.push(done);
             self.building.call = number;
@@ -346,7 +346,7 @@ impl Writer {
             && let Err(error) = self.write_group()
         {
             tracing::error!(%error, "the Raft log cannot be written");
-            ended = Some(Ended::failed(&error));
+            ended = Some(CloseReason::failed(&error));
             self.front.lock().failed.clone_from(&ended);
         }
         let purges = std::mem::take(&mut self.building.purges);
@@ -389,9 +389,9 @@ impl Writer {
         (self.state, self.chain) = (state, chain);
         let mut front = self.front.lock();
         for mut change in self.building.changes.drain(..) {
-            if let Change::Entry { place, .. } = &mut change {
-                place.segment = self.segment.number;
-                place.offset += self.offset;
+            if let IndexChange::Entry { location, .. } = &mut change {
+                location.segment = self.segment.number;
+                location.offset += self.offset;
             }
             front.index.change(change);
         }
@@ -431,7 +431,7 @@ impl Writer {
         self.segment = next;
         self.offset = start;
         self.sync_group(records)?;
-        end::note(&*self.disk, self.segment.number, self.segment.bytes);
+        end::write(&*self.disk, self.segment.number, self.segment.bytes);
         Ok(())
     }
 
@@ -486,7 +486,7 @@ impl Writer {
     fn unlink_purged(&mut self) {
         let mut front = self.front.lock();
         let first = front.index.first().and_then(|index| front.index.get(index));
-        let needed = first.map_or(self.segment.number, |place| place.segment);
+        let needed = first.map_or(self.segment.number, |location| location.segment);
         let kept = front.segments.split_off(&needed);
         let gone = std::mem::replace(&mut front.segments, kept);
         drop(front);

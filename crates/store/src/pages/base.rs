@@ -19,23 +19,23 @@ use quire_disk::{OpenError as _, SqliteLock};
 
 use super::base_file::BaseFile;
 use super::error::PagesError;
-use super::node_wide::NodeWide;
+use super::node_wide::NodeResources;
 
 /// Pause between two checks for running reads.
 const READ_PAUSE: Duration = Duration::from_millis(1);
 
 pub(super) struct Base {
-    slot: Arc<Slot>,
-    node: Arc<NodeWide>,
+    slot: Arc<BaseSlot>,
+    node: Arc<NodeResources>,
 }
 
 /// Entry of a base in the node's list of open bases.
-pub(super) struct Slot {
+pub(super) struct BaseSlot {
     /// Directory to sync after a file is created.
     dir: Option<&'static str>,
     page_size: usize,
     state: RwLock<BaseState>,
-    /// True when the base was used since the last check by [`NodeWide::close_bases`].
+    /// True when the base was used since the last check by [`NodeResources::close_bases`].
     used: AtomicBool,
 }
 
@@ -53,14 +53,14 @@ impl Base {
     /// Creates a closed base. If `is_made` is false, the first open creates missing files, and
     /// syncs their directory `dir`. Without `dir`, that is left to the caller.
     pub(super) fn new(
-        node: &Arc<NodeWide>,
+        node: &Arc<NodeResources>,
         dir: Option<&'static str>,
         paths: [String; 2],
         page_size: usize,
         is_made: bool,
     ) -> Base {
         let state = RwLock::new(BaseState { paths, open: None, is_made, is_replaced: false });
-        let slot = Slot { dir, page_size, state, used: AtomicBool::new(false) };
+        let slot = BaseSlot { dir, page_size, state, used: AtomicBool::new(false) };
         Base { slot: Arc::new(slot), node: node.clone() }
     }
 
@@ -89,7 +89,7 @@ impl Base {
     }
 
     fn open_files(&self, state: &BaseState) -> io::Result<Arc<BaseFile>> {
-        let (Slot { dir, page_size, .. }, BaseState { paths, is_made, .. }) = (&*self.slot, state);
+        let (BaseSlot { dir, page_size, .. }, BaseState { paths, is_made, .. }) = (&*self.slot, state);
         let disk = &*self.node.disk;
         let open = || BaseFile::open_at(disk, *dir, paths, *page_size, !is_made);
         let file = match open() {
@@ -144,7 +144,7 @@ impl Base {
     }
 }
 
-impl Slot {
+impl BaseSlot {
     /// Closes the files unless a caller uses them. Returns true if they are closed.
     fn close(&self) -> bool {
         let Some(mut state) = self.state.try_write() else { return false };
@@ -156,7 +156,7 @@ impl Slot {
     }
 }
 
-impl NodeWide {
+impl NodeResources {
     /// Closes bases that no caller uses, until at most `max` are open. Prefers bases that were not
     /// used recently.
     pub(super) fn close_bases(&self, max: usize) {
@@ -168,7 +168,7 @@ impl NodeWide {
                 return;
             }
             let Some(slot) = open.pop_front() else { return };
-            let is_closed = |slot: &Slot| !slot.used.swap(false, Ordering::Relaxed) && slot.close();
+            let is_closed = |slot: &BaseSlot| !slot.used.swap(false, Ordering::Relaxed) && slot.close();
             if slot.upgrade().is_some_and(|slot| !is_closed(&slot)) {
                 open.push_back(slot);
             }

@@ -34,16 +34,16 @@ pub(crate) struct BaseFile {
 /// first page has invalid header bytes (the *mark*), so that SQLite in another program refuses the
 /// file. The first page is always among the copied pages, because every transaction changes it.
 /// After a crash the mark may stay until the node starts again.
-pub(crate) struct Copying<'base> {
+pub(crate) struct BaseWriter<'base> {
     base: &'base BaseFile,
     /// Correct values of the two bytes that the mark replaces. `finish` writes them.
     versions: Option<[u8; 2]>,
-    run: Run,
+    run: PageRun,
 }
 
 /// Neighbouring pages that are not written yet, and their hashes.
 #[derive(Default)]
-struct Run {
+struct PageRun {
     first: PageNo,
     count: u32,
     pages: Vec<u8>,
@@ -204,8 +204,8 @@ impl BaseFile {
         self.sums.write_at(hashes, (u64::from(first) - 1) * HASH_BYTES)
     }
 
-    pub(crate) fn copying(&self) -> Copying<'_> {
-        Copying { base: self, versions: None, run: Run::default() }
+    pub(crate) fn copying(&self) -> BaseWriter<'_> {
+        BaseWriter { base: self, versions: None, run: PageRun::default() }
     }
 
     /// Sets the length to `page_count` pages and syncs both files.
@@ -222,8 +222,8 @@ impl BaseFile {
     }
 }
 
-impl Copying<'_> {
-    /// Writes a page and its hash, at the latest in [`Copying::finish`]. Page 1 is written with the
+impl BaseWriter<'_> {
+    /// Writes a page and its hash, at the latest in [`BaseWriter::finish`]. Page 1 is written with the
     /// mark, so that SQLite refuses the file.
     pub(crate) fn write(&mut self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
         if page != 1 {
@@ -252,7 +252,7 @@ impl Copying<'_> {
     }
 
     fn write_run(&mut self) -> io::Result<()> {
-        let Run { first, count, pages, hashes } = &mut self.run;
+        let PageRun { first, count, pages, hashes } = &mut self.run;
         if *count > 0 {
             self.base.write_from(*first, pages, hashes)?;
         }

@@ -23,18 +23,18 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use crate::log::LogId;
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, NodeEnd, limits};
-use quire_disk::{Disk, Room};
+use quire_disk::{Disk, DiskRoom};
 
-use super::checkpoint::fold::{Target, redo};
+use super::checkpoint::fold::{DatabaseCheckpoint, redo};
 use super::checkpoint::moves::{self, StoreMove};
 use super::checkpoint::record::{CheckpointRecord, read_record, settle_record, write_record};
 use super::error::{EndOnPanic, PagesError};
-use super::node_wide::NodeWide;
+use super::node_wide::NodeResources;
 use super::overlap::overlap;
-use super::position::{Applied, DatabaseDescription, Folded, Place, Point};
+use super::position::{AppliedState, DatabaseDescription, DatabasePosition, LogPosition, Point};
 use super::spill::SpillSpace;
 use super::store::Store;
-use super::transfer::claim::Claims;
+use super::transfer::claim::TransferClaims;
 use super::transfer::incoming::remove_received;
 use super::transfer::install;
 
@@ -42,14 +42,14 @@ use super::transfer::install;
 pub const PAGE_SIZE: usize = 4096;
 
 pub struct Catalog {
-    pub(super) node: Arc<NodeWide>,
-    pub(super) databases: RwLock<Databases>,
-    applied: Mutex<Applied>,
-    pub(super) recorded: Mutex<Applied>,
+    pub(super) node: Arc<NodeResources>,
+    pub(super) databases: RwLock<DatabaseMap>,
+    applied: Mutex<AppliedState>,
+    pub(super) recorded: Mutex<AppliedState>,
     pub(super) checkpointing: Arc<Mutex<()>>,
-    claims: Arc<Claims>,
+    claims: Arc<TransferClaims>,
     /// Plan of an install of received databases that stopped at a disk error (see `install.rs`).
-    pub(super) unfinished: Mutex<Option<Arc<install::Plan>>>,
+    pub(super) unfinished: Mutex<Option<Arc<install::InstallPlan>>>,
     /// Moves of files that the durable checkpoint record names, and that are not durable yet.
     moving: Mutex<Vec<StoreMove>>,
     /// Set if opening the catalog completed the install of a snapshot of all databases. The value
@@ -58,7 +58,7 @@ pub struct Catalog {
 }
 
 #[derive(Default)]
-pub(super) struct Databases {
+pub(super) struct DatabaseMap {
     pub(super) by_id: BTreeMap<DatabaseId, Arc<Store>>,
     pub(super) ids: BTreeMap<DatabaseName, DatabaseId>,
     /// Log entry of the last change: see `changes.rs`.
@@ -68,18 +68,18 @@ pub(super) struct Databases {
 }
 
 /// The catalog's content at one moment, for a checkpoint record.
-pub(super) struct Listing {
+pub(super) struct CatalogListing {
     /// Each database with its name at that moment.
     pub(super) listed: Vec<(Arc<Store>, DatabaseName)>,
     pub(super) removed: Vec<Arc<Store>>,
     last_change: Option<LogId>,
 }
 
-impl Listing {
+impl CatalogListing {
     /// Returns the checkpoint record that covers `applied`, with the *stems* (file names without
     /// their extension) after `moves`. The caller holds the `checkpointing` lock, so the bases and
     /// their stems cannot change.
-    pub(super) fn record(&self, applied: Applied, moves: &[StoreMove]) -> CheckpointRecord {
+    pub(super) fn record(&self, applied: AppliedState, moves: &[StoreMove]) -> CheckpointRecord {
         let moved: BTreeMap<_, _> =
             moves.iter().filter_map(|it| Some((it.store.id(), it.to.clone()?))).collect();
         let mut record = CheckpointRecord {
@@ -89,7 +89,7 @@ impl Listing {
             ..CheckpointRecord::default()
         };
         for (store, name) in &self.listed {
-            record.databases.push(DatabaseDescription { name: name.clone(), ..store.described() });
+            record.databases.push(DatabaseDescription { name: name.clone(), ..store.description() });
             let stem = moved.get(&store.id()).cloned().unwrap_or_else(|| store.stem());
             if stem != *name {
                 record.stems.insert(store.id(), stem);
@@ -99,7 +99,7 @@ impl Listing {
     }
 }
 
-impl Databases {
+impl DatabaseMap {
     pub(super) fn insert(&mut self, store: Arc<Store>) {
         self.ids.insert(store.name(), store.id());
         self.by_id.insert(store.id(), store);
@@ -127,7 +127,7 @@ impl Databases {
 
     /// Empties the catalog. Returns all stores, also those of removed databases.
     pub(super) fn take(&mut self) -> impl Iterator<Item = Arc<Store>> + use<> {
-        let Databases { by_id, removed, .. } = std::mem::take(self);
+        let DatabaseMap { by_id, removed, .. } = std::mem::take(self);
         by_id.into_values().chain(removed)
     }
 }
@@ -145,13 +145,13 @@ impl Catalog {
             record.moves.iter().try_for_each(|unfinished| unfinished.make(&*disk))?;
             disk.sync_dir("databases")?;
         }
-        let node = NodeWide::new(disk.clone(), spill);
-        let mut databases = Databases { last_change: record.last_change, ..Databases::default() };
+        let node = NodeResources::new(disk.clone(), spill);
+        let mut databases = DatabaseMap { last_change: record.last_change, ..DatabaseMap::default() };
         for entry in &record.databases {
             let (stem, mut entry) = (record.stem_of(entry), entry.clone());
             let damage = match redo(&*disk, &entry, &stem) {
                 Ok(redone) => {
-                    entry.folded = redone.unwrap_or(entry.folded);
+                    entry.position = redone.unwrap_or(entry.position);
                     None
                 }
                 Err(PagesError::Damaged { what, .. }) => Some(what),
@@ -179,7 +179,7 @@ impl Catalog {
     // ANCHOR_END: open
 
     /// Reads the checkpoint record of a data directory without opening the databases.
-    pub fn recorded_on(disk: &dyn Disk) -> Result<(Applied, Vec<DatabaseDescription>), PagesError> {
+    pub fn recorded_on(disk: &dyn Disk) -> Result<(AppliedState, Vec<DatabaseDescription>), PagesError> {
         let CheckpointRecord { applied, databases, .. } = read_record(disk)?;
         Ok((applied, databases))
     }
@@ -188,22 +188,22 @@ impl Catalog {
         &self.node.disk
     }
 
-    pub(super) fn claims(&self) -> &Arc<Claims> {
+    pub(super) fn claims(&self) -> &Arc<TransferClaims> {
         &self.claims
     }
 
     /// Returns the entry and the membership that the durable checkpoint record covers.
-    pub fn recorded(&self) -> Applied {
+    pub fn recorded(&self) -> AppliedState {
         self.recorded.lock().clone()
     }
 
     /// Locks and returns the applied state. While it is locked, no entry is half applied.
-    pub fn applied(&self) -> MutexGuard<'_, Applied> {
+    pub fn applied(&self) -> MutexGuard<'_, AppliedState> {
         self.applied.lock()
     }
 
     /// Returns the applied state if its lock is free, else `None`.
-    pub fn try_applied(&self) -> Option<MutexGuard<'_, Applied>> {
+    pub fn try_applied(&self) -> Option<MutexGuard<'_, AppliedState>> {
         self.applied.try_lock()
     }
 
@@ -263,7 +263,7 @@ impl Catalog {
     }
 
     /// Empties the list of databases that may have deltas for the proposer, and returns these
-    /// databases. [`Store::note_outgoing`] adds a database to the list.
+    /// databases. [`Store::mark_outgoing`] adds a database to the list.
     pub fn take_outgoing(&self) -> Vec<Arc<Store>> {
         self.node.take_outgoing().into_iter().filter_map(|id| self.by_id(id)).collect()
     }
@@ -275,10 +275,10 @@ impl Catalog {
         if let Some(store) = self.by_id(id) {
             return store;
         }
-        let folded = Folded { point: Point::default(), place: Place { index: id, ordinal: 0 } };
+        let position = DatabasePosition { point: Point::default(), log_position: LogPosition { index: id, ordinal: 0 } };
         // After a change of the catalog, files of another database may still have this name.
         let stem = self.last_change().map_or(name.clone(), |_| DatabaseName::hidden(id));
-        let described = DatabaseDescription { id, name, page_size, folded };
+        let described = DatabaseDescription { id, name, page_size, position };
         let store = Store::open(&self.node, described, stem);
         self.databases.write().insert(store.clone());
         store
@@ -307,7 +307,7 @@ impl Catalog {
     }
 
     /// Returns the last measurement by [`Catalog::measure_free_space`].
-    pub fn room(&self) -> &Arc<Room> {
+    pub fn room(&self) -> &Arc<DiskRoom> {
         self.node.spill.room()
     }
 
@@ -347,7 +347,7 @@ impl Catalog {
     /// Returns the applied state that a checkpoint would record now. A replay begins after that
     /// state. If only some parts of a delta are applied, returns the state before the first part.
     /// The caller holds the lock of [`Catalog::applied`].
-    pub(crate) fn replay_floor(&self, applied: &Applied) -> Applied {
+    pub(crate) fn replay_floor(&self, applied: &AppliedState) -> AppliedState {
         let mut floor = applied.clone();
         for store in self.all() {
             if let Some((_, before)) = store.stage()
@@ -362,7 +362,7 @@ impl Catalog {
 
     /// Copies all applied pages into the base files and writes the checkpoint record. Returns the
     /// state that the record covers. Blocks: never call this on the asynchronous runtime.
-    pub fn checkpoint(&self) -> Result<Applied, PagesError> {
+    pub fn checkpoint(&self) -> Result<AppliedState, PagesError> {
         self.checkpoint_after_log_sync(&|| Ok(()))
     }
 
@@ -373,7 +373,7 @@ impl Catalog {
     pub fn checkpoint_after_log_sync(
         &self,
         log_durable: &dyn Fn() -> io::Result<()>,
-    ) -> Result<Applied, PagesError> {
+    ) -> Result<AppliedState, PagesError> {
         let _guard = EndOnPanic(self.node_end());
         let _one_at_a_time = self.checkpointing.lock();
         self.finish_install()?;
@@ -387,7 +387,7 @@ impl Catalog {
             let applied = self.applied.lock();
             let stores = self.all();
             let dirty = stores.iter().filter(|store| store.is_dirty());
-            let targets: Vec<Target> = dirty.map(Store::fold_target).collect();
+            let targets: Vec<DatabaseCheckpoint> = dirty.map(Store::begin_checkpoint).collect();
             // A damaged database has skipped entries that the others have applied.
             let behind = stores.iter().any(|store| store.damage().is_some());
             (self.replay_floor(&applied), self.listing(), targets, behind)
@@ -404,7 +404,7 @@ impl Catalog {
             write_record(&**self.disk(), &listing.record(cut.clone(), &[]))?;
         }
 
-        let results = overlap(&**self.disk(), &targets, Target::fold);
+        let results = overlap(&**self.disk(), &targets, DatabaseCheckpoint::run);
         let mut failed = None;
         for (target, result) in targets.iter().zip(results) {
             match result {
@@ -412,7 +412,7 @@ impl Catalog {
                 // Another program is reading the base file and blocks its checkpoint. The log keeps
                 // the entries until a later one succeeds.
                 Err(PagesError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
-                    target.note_blocked(&error);
+                    target.count_blocked(&error);
                     behind = true;
                 }
                 // The other databases are still written back, which frees their memory.
@@ -447,15 +447,15 @@ impl Catalog {
         for (store, _) in &listing.listed {
             store.forget_ckpt()?;
         }
-        self.changed().iter().for_each(|store| store.rest());
+        self.changed().iter().for_each(|store| store.unmark_if_idle());
         failed.map_or(Ok(covered), Err)
     }
 
     /// Returns the catalog's content. The caller holds the lock of [`Catalog::applied`].
-    pub(super) fn listing(&self) -> Listing {
+    pub(super) fn listing(&self) -> CatalogListing {
         let databases = self.databases.read();
         let listed = databases.by_id.values().map(|store| (store.clone(), store.name())).collect();
-        Listing { listed, removed: databases.removed.clone(), last_change: databases.last_change }
+        CatalogListing { listed, removed: databases.removed.clone(), last_change: databases.last_change }
     }
 
     /// Makes the moves of the durable checkpoint record, unless that is done. Must succeed before

@@ -21,7 +21,7 @@ use crate::log::LogId;
 /// A rename and a drop also carry the name that the leader saw. They do nothing if an earlier entry
 /// has renamed the database. So cancelling an import never drops the finished database.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum CatalogChange {
     /// Creates an empty database. Without a name, the database gets a hidden name from its id.
     Create {
         name: Option<DatabaseName>,
@@ -40,9 +40,9 @@ pub enum Change {
     },
 }
 
-/// Result of a [`Change`].
+/// Result of a [`CatalogChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Changed {
+pub enum CatalogOutcome {
     /// The change was made, now or before a restart.
     Done,
     /// Nothing changed, because the database with this id has the name.
@@ -52,7 +52,7 @@ pub enum Changed {
 }
 
 impl Catalog {
-    /// Returns the log entry of the last [`Change`], if there was any.
+    /// Returns the log entry of the last [`CatalogChange`], if there was any.
     pub fn last_change(&self) -> Option<LogId> {
         self.databases.read().last_change
     }
@@ -65,43 +65,43 @@ impl Catalog {
 
     /// Applies the change of the log entry `entry`. The caller holds the lock of
     /// [`Catalog::applied`].
-    pub fn change(&self, entry: LogId, change: &Change) -> Changed {
+    pub fn change(&self, entry: LogId, change: &CatalogChange) -> CatalogOutcome {
         if self.includes(entry) {
-            return Changed::Done;
+            return CatalogOutcome::Done;
         }
         self.databases.write().last_change = Some(entry);
         match change {
-            Change::Create { name, page_size } => {
+            CatalogChange::Create { name, page_size } => {
                 let name = name.clone().unwrap_or_else(|| DatabaseName::hidden(entry.index));
                 if let Some(other) = self.by_name(&name) {
-                    return Changed::NameTaken(other.id());
+                    return CatalogOutcome::NameTaken(other.id());
                 }
                 self.create(entry.index, name, *page_size);
-                Changed::Done
+                CatalogOutcome::Done
             }
-            Change::Rename { id, from: name, .. } | Change::Drop { id, name }
+            CatalogChange::Rename { id, from: name, .. } | CatalogChange::Drop { id, name }
                 if self.by_name(name).is_none_or(|store| store.id() != *id) =>
             {
-                Changed::Missing
+                CatalogOutcome::Missing
             }
-            Change::Rename { id, name, replaces, .. } => self.rename(*id, name, *replaces),
-            Change::Drop { id, .. } => {
+            CatalogChange::Rename { id, name, replaces, .. } => self.rename(*id, name, *replaces),
+            CatalogChange::Drop { id, .. } => {
                 let Some(store) = self.databases.write().remove(*id) else {
-                    return Changed::Missing;
+                    return CatalogOutcome::Missing;
                 };
-                store.note_removed(Removal::Dropped);
-                Changed::Done
+                store.mark_removed(Removal::Dropped);
+                CatalogOutcome::Done
             }
         }
     }
 
-    fn rename(&self, id: DatabaseId, name: &DatabaseName, replaces: Option<DatabaseId>) -> Changed {
+    fn rename(&self, id: DatabaseId, name: &DatabaseName, replaces: Option<DatabaseId>) -> CatalogOutcome {
         // One lock covers the removal and the new name. So a reader never finds the name unused.
         let mut databases = self.databases.write();
-        let Some(store) = databases.by_id.get(&id).cloned() else { return Changed::Missing };
+        let Some(store) = databases.by_id.get(&id).cloned() else { return CatalogOutcome::Missing };
         let replaced: Option<Arc<Store>> = match databases.ids.get(name).copied() {
-            Some(other) if other == id => return Changed::Done,
-            Some(other) if Some(other) != replaces => return Changed::NameTaken(other),
+            Some(other) if other == id => return CatalogOutcome::Done,
+            Some(other) if Some(other) != replaces => return CatalogOutcome::NameTaken(other),
             other => other.and_then(|other| databases.remove(other)),
         };
         databases.ids.remove(&store.name());
@@ -109,8 +109,8 @@ impl Catalog {
         databases.insert(store);
         drop(databases);
         if let Some(replaced) = replaced {
-            replaced.note_removed(Removal::Replaced);
+            replaced.mark_removed(Removal::Replaced);
         }
-        Changed::Done
+        CatalogOutcome::Done
     }
 }

@@ -25,13 +25,13 @@ const SLOTS: usize = 4096;
 pub(super) type Edition = u64;
 
 pub(super) struct HashCache {
-    slots: Box<[RwLock<Option<Box<Block>>>]>,
+    slots: Box<[RwLock<Option<Box<HashBlock>>>]>,
     /// Number of slots in use. A node with little memory uses fewer than [`SLOTS`].
     slots_used: AtomicU64,
     editions: AtomicU64,
 }
 
-struct Block {
+struct HashBlock {
     edition: Edition,
     number: u32,
     /// Fewer than [`BLOCK_PAGES`] at the end of the file.
@@ -69,12 +69,12 @@ impl HashCache {
 
         let hashes = base.hashes(number * BLOCK_PAGES + 1, BLOCK_PAGES)?;
         let hash = hashes.get(within).copied();
-        *slot.write() = Some(Box::new(Block { edition, number, hashes }));
+        *slot.write() = Some(Box::new(HashBlock { edition, number, hashes }));
         Ok(hash)
     }
 
     /// The blocks of one edition get neighbouring slots, so that they do not replace each other.
-    fn slot(&self, edition: Edition, number: u32) -> &RwLock<Option<Box<Block>>> {
+    fn slot(&self, edition: Edition, number: u32) -> &RwLock<Option<Box<HashBlock>>> {
         let first = edition.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
         &self.slots
             [((first + u64::from(number)) % self.slots_used.load(Ordering::Relaxed)) as usize]

@@ -16,16 +16,16 @@ use parking_lot::Mutex;
 use quire_base::{DatabaseId, limits};
 use quire_disk::Disk;
 
-use super::base::Slot;
+use super::base::BaseSlot;
 use super::hash_cache::HashCache;
 use super::spill::SpillSpace;
 
-pub(super) struct NodeWide {
+pub(super) struct NodeResources {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) spill: Arc<SpillSpace>,
     pub(super) hashes: HashCache,
     /// Open bases, in the order in which they may be closed.
-    pub(super) open_bases: Mutex<VecDeque<Weak<Slot>>>,
+    pub(super) open_bases: Mutex<VecDeque<Weak<BaseSlot>>>,
     pub(super) bases_open_max: usize,
     /// Databases that may have deltas for the proposer, the task that appends deltas to the log.
     /// The list holds ids and not `Store`s, because a repair replaces the database's `Store`.
@@ -34,11 +34,11 @@ pub(super) struct NodeWide {
     pub(super) changed: Mutex<BTreeSet<DatabaseId>>,
 }
 
-impl NodeWide {
-    pub(super) fn new(disk: Arc<dyn Disk>, spill: Arc<SpillSpace>) -> Arc<NodeWide> {
+impl NodeResources {
+    pub(super) fn new(disk: Arc<dyn Disk>, spill: Arc<SpillSpace>) -> Arc<NodeResources> {
         // Each base has two files, so dividing by 16 gives bases at most 1/8 of the descriptors.
         let bases_open_max = limits::BASES_OPEN_MAX.min(disk.files_max() / 16).max(1);
-        Arc::new(NodeWide {
+        Arc::new(NodeResources {
             disk,
             spill,
             hashes: HashCache::new(),

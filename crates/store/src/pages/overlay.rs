@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use super::page::{Image, PageNo};
-use super::recent::Stamps;
+use super::recent::PageVersions;
 
 /// Hasher for page numbers. They are small and dense, so one multiplication spreads them well.
 #[derive(Default)]
@@ -45,22 +45,22 @@ type Chain = Vec<(u64, Option<Image>)>;
 pub(crate) struct Overlay {
     chains: PageMap<Chain>,
     base_version: u64,
-    held: Held,
+    held: ImageCount,
     /// Number of images at or below the base's version, counted at the last checkpoint.
-    below_base: Held,
-    stamps: Stamps,
+    below_base: ImageCount,
+    stamps: PageVersions,
 }
 
 /// Number of images in memory and in files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Held {
+pub(crate) struct ImageCount {
     pub heap: usize,
     pub spilled: usize,
 }
 
-impl Held {
-    fn of(entries: &[(u64, Option<Image>)]) -> Held {
-        let mut held = Held::default();
+impl ImageCount {
+    fn of(entries: &[(u64, Option<Image>)]) -> ImageCount {
+        let mut held = ImageCount::default();
         entries.iter().filter_map(|(_, image)| image.as_ref()).for_each(|image| held.add(image));
         held
     }
@@ -73,12 +73,12 @@ impl Held {
         }
     }
 
-    fn sum(&mut self, more: Held) {
+    fn sum(&mut self, more: ImageCount) {
         self.heap += more.heap;
         self.spilled += more.spilled;
     }
 
-    fn sub(&mut self, less: Held) {
+    fn sub(&mut self, less: ImageCount) {
         self.heap -= less.heap;
         self.spilled -= less.spilled;
     }
@@ -91,10 +91,10 @@ impl Held {
 impl Overlay {
     /// Creates an empty overlay above a base at `base_version`.
     pub(crate) fn new(base_version: u64) -> Overlay {
-        Overlay { base_version, stamps: Stamps::new(base_version), ..Overlay::default() }
+        Overlay { base_version, stamps: PageVersions::new(base_version), ..Overlay::default() }
     }
 
-    pub(crate) fn held(&self) -> Held {
+    pub(crate) fn held(&self) -> ImageCount {
         self.held
     }
 
@@ -114,10 +114,10 @@ impl Overlay {
     /// Returns the number of images that are newer than the base: `held` minus `below_base`. The
     /// result may be too low until the next checkpoint. The reason is that `push` can drop an old
     /// image, which lowers `held` at once, while only a checkpoint updates `below_base`.
-    pub(crate) fn above_base(&self) -> Held {
+    pub(crate) fn above_base(&self) -> ImageCount {
         let (all, below) = (self.held, self.below_base);
         let spilled = all.spilled.saturating_sub(below.spilled);
-        Held { heap: all.heap.saturating_sub(below.heap), spilled }
+        ImageCount { heap: all.heap.saturating_sub(below.heap), spilled }
     }
 
     /// Returns the image of `page` for a snapshot at `version`, or `None` if the base has the page.
@@ -163,7 +163,7 @@ impl Overlay {
         if let Some(chain) = self.chains.get_mut(&page) {
             let kept = chain.partition_point(|(at, _)| *at <= version);
             // No mark is dropped: `version` is the applied version, and marks are never above it.
-            self.held.sub(Held::of(&chain[kept..]));
+            self.held.sub(ImageCount::of(&chain[kept..]));
             chain.truncate(kept);
             if chain.is_empty() {
                 self.chains.remove(&page);
@@ -187,14 +187,14 @@ impl Overlay {
 
     /// Records that the base is now at `version` with `page_count` pages. Drops the images that the
     /// base contains, except those that readers at the versions in `keep` (ascending) still need.
-    pub(crate) fn folded(&mut self, version: u64, page_count: u32, keep: &[u64]) {
+    pub(crate) fn advance_base(&mut self, version: u64, page_count: u32, keep: &[u64]) {
         let before = std::mem::replace(&mut self.base_version, version);
         let older = &keep[..keep.partition_point(|k| *k < version)];
-        let (mut held, mut below) = (Held::default(), Held::default());
+        let (mut held, mut below) = (ImageCount::default(), ImageCount::default());
         self.chains.retain(|page, chain| {
             let mut prefix = chain.partition_point(|(at, _)| *at <= version);
             let written = prefix.checked_sub(1).filter(|last| chain[*last].0 > before);
-            written.inspect(|last| self.stamps.note(*page, chain[*last].0));
+            written.inspect(|last| self.stamps.record(*page, chain[*last].0));
             if written.is_some() || *page > page_count {
                 // The checkpoint has overwritten or cut off this page, so an old mark is wrong now.
                 // Readers that need the former content have already got an image from `preserve`.
@@ -208,8 +208,8 @@ impl Overlay {
                 chain[prefix - 1].1 = None;
             }
             prune(chain, prefix, older);
-            held.sum(Held::of(chain));
-            below.sum(Held::of(&chain[..chain.partition_point(|(at, _)| *at <= version)]));
+            held.sum(ImageCount::of(chain));
+            below.sum(ImageCount::of(&chain[..chain.partition_point(|(at, _)| *at <= version)]));
             !chain.is_empty()
         });
         if self.chains.capacity() > 4 * self.chains.len().max(1024) {
@@ -242,8 +242,8 @@ fn newest(chain: &Chain, version: u64) -> Option<&(u64, Option<Image>)> {
 /// newest entry at or below that version. A mark that is then the first entry is dropped too,
 /// because readers use the base anyway when they find no entry. Returns the number of dropped
 /// images.
-fn prune(chain: &mut Chain, prefix: usize, keep: &[u64]) -> Held {
-    let mut before = Held::of(chain);
+fn prune(chain: &mut Chain, prefix: usize, keep: &[u64]) -> ImageCount {
+    let mut before = ImageCount::of(chain);
     let mut needed: Vec<bool> = chain[..prefix].iter().map(|(_, image)| image.is_none()).collect();
     for version in keep {
         let at = chain.partition_point(|(v, _)| v <= version).min(prefix);
@@ -258,7 +258,7 @@ fn prune(chain: &mut Chain, prefix: usize, keep: &[u64]) -> Held {
     if chain.first().is_some_and(|(_, image)| image.is_none()) {
         chain.remove(0);
     }
-    before.sub(Held::of(chain));
+    before.sub(ImageCount::of(chain));
     before
 }
 
@@ -266,14 +266,14 @@ fn prune(chain: &mut Chain, prefix: usize, keep: &[u64]) -> Held {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::page::Body;
+    use super::super::page::PageBody;
     use super::super::spill::{HeapPage, SpillSpace};
     use super::*;
     use quire_fake_disk::FakeDisk;
 
     fn image(byte: u8) -> Image {
         let space = SpillSpace::new(Arc::new(FakeDisk::unrecorded()), Arc::default(), 0);
-        Image { body: Body::Heap(HeapPage::new(&space, &[byte; 16])), hash: 0 }
+        Image { body: PageBody::Heap(HeapPage::new(&space, &[byte; 16])), hash: 0 }
     }
 
     fn seen(overlay: &Overlay, version: u64) -> Option<u8> {
@@ -313,7 +313,7 @@ mod tests {
         let mut overlay = Overlay::new(0);
         overlay.push(1, 3, image(3), &[3]);
         overlay.push(1, 8, image(8), &[3]);
-        overlay.folded(8, 1, &[3, 8]);
+        overlay.advance_base(8, 1, &[3, 8]);
         assert_eq!(
             (seen(&overlay, 3), seen(&overlay, 8), seen(&overlay, 9)),
             (Some(3), None, None)
@@ -321,7 +321,7 @@ mod tests {
         overlay.push(1, 10, image(10), &[3, 8]);
         assert_eq!((seen(&overlay, 9), seen(&overlay, 10)), (None, Some(10)));
         assert_eq!((overlay.held().total(), overlay.len_below_base()), (2, 1));
-        overlay.folded(9, 1, &[9]);
+        overlay.advance_base(9, 1, &[9]);
         assert_eq!((seen(&overlay, 10), overlay.held().total()), (Some(10), 1));
     }
 
@@ -331,7 +331,7 @@ mod tests {
         overlay.push(1, 6, image(6), &[5]);
         assert!(overlay.is_base_read(1, &[5]));
         overlay.preserve(1, image(4));
-        overlay.folded(6, 1, &[5]);
+        overlay.advance_base(6, 1, &[5]);
         assert_eq!((seen(&overlay, 5), seen(&overlay, 6)), (Some(4), None));
     }
     /// Before a checkpoint overwrites a page of the base, the page is saved for the readers that
@@ -340,15 +340,15 @@ mod tests {
     #[test]
     fn the_base_is_preserved_for_readers_on_both_sides_of_it() {
         let mut overlay = Overlay::new(4);
-        overlay.folded(10, 1, &[7, 10]);
+        overlay.advance_base(10, 1, &[7, 10]);
         overlay.push(1, 15, image(15), &[7, 10]);
         assert!(overlay.is_base_read(1, &[10]));
         overlay.preserve(1, image(10));
         let all = |overlay: &Overlay| [5, 7, 10, 13].map(|version| seen(overlay, version));
         assert_eq!(all(&overlay), [Some(10); 4]);
-        overlay.folded(20, 1, &[5, 7, 10, 13]);
+        overlay.advance_base(20, 1, &[5, 7, 10, 13]);
         assert_eq!(all(&overlay), [Some(10); 4]);
-        overlay.folded(21, 1, &[21]);
+        overlay.advance_base(21, 1, &[21]);
         assert_eq!(overlay.held().total(), 0);
     }
 
@@ -359,13 +359,13 @@ mod tests {
         let mut overlay = Overlay::new(0);
         overlay.push(1, 3, image(3), &[3]);
         overlay.push(1, 7, image(7), &[3, 6]);
-        overlay.folded(8, 1, &[3, 8]);
-        overlay.folded(12, 1, &[3, 8, 12]);
+        overlay.advance_base(8, 1, &[3, 8]);
+        overlay.advance_base(12, 1, &[3, 8, 12]);
         assert_eq!([3, 8, 12].map(|version| seen(&overlay, version)), [Some(3), None, None]);
         overlay.push(1, 14, image(14), &[3, 8, 12]);
         assert!(overlay.is_base_read(1, &[3, 8, 12]));
         overlay.preserve(1, image(7));
-        overlay.folded(15, 1, &[3, 8, 15]);
+        overlay.advance_base(15, 1, &[3, 8, 15]);
         let all = |overlay: &Overlay| [3, 8, 12, 15].map(|version| seen(overlay, version));
         assert_eq!(all(&overlay), [Some(3), Some(7), Some(7), None]);
         assert_eq!((overlay.held().total(), overlay.len_below_base()), (2, 2));
@@ -375,7 +375,7 @@ mod tests {
     fn a_page_that_was_cut_off_is_not_the_bases() {
         let mut overlay = Overlay::new(0);
         overlay.push(9, 3, image(3), &[0]);
-        overlay.folded(5, 4, &[3, 5]);
+        overlay.advance_base(5, 4, &[3, 5]);
         assert_eq!(
             overlay.find(9, 3).map(|image| {
                 let mut byte = [0];
@@ -384,7 +384,7 @@ mod tests {
             }),
             Some(3)
         );
-        overlay.folded(6, 4, &[6]);
+        overlay.advance_base(6, 4, &[6]);
         assert_eq!(overlay.held().total(), 0);
     }
 }

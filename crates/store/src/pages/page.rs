@@ -35,7 +35,7 @@ pub fn page_hash(number: PageNo, content: &[u8]) -> u128 {
 
 /// Content of a page.
 #[derive(Clone)]
-pub enum Body {
+pub enum PageBody {
     Heap(Arc<HeapPage>),
     /// In a temporary file without a name, which many pages share (see `spill.rs`).
     File {
@@ -45,28 +45,28 @@ pub enum Body {
     },
 }
 
-impl Body {
+impl PageBody {
     pub(crate) fn is_spilled(&self) -> bool {
-        matches!(self, Body::File { .. })
+        matches!(self, PageBody::File { .. })
     }
 
     /// Fills `out` with bytes of the page, from offset `within` on.
     pub fn read(&self, within: usize, out: &mut [u8]) -> io::Result<()> {
         match self {
-            Body::Heap(bytes) => {
+            PageBody::Heap(bytes) => {
                 let part = bytes.get(within..within + out.len());
                 out.copy_from_slice(part.ok_or(io::ErrorKind::UnexpectedEof)?);
                 Ok(())
             }
-            Body::File { file, offset } => file.read(out, offset + within as u64),
+            PageBody::File { file, offset } => file.read(out, offset + within as u64),
         }
     }
 
     /// Returns the content. Reads a page that is in a file into `buffer`, which is one page long.
     pub fn load<'a>(&'a self, buffer: &'a mut [u8]) -> io::Result<&'a [u8]> {
         match self {
-            Body::Heap(bytes) => Ok(bytes),
-            Body::File { file, offset } => {
+            PageBody::Heap(bytes) => Ok(bytes),
+            PageBody::File { file, offset } => {
                 file.read(buffer, *offset)?;
                 Ok(buffer)
             }
@@ -74,18 +74,18 @@ impl Body {
     }
 }
 
-impl fmt::Debug for Body {
+impl fmt::Debug for PageBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Body::Heap(bytes) => write!(f, "{} bytes in memory", bytes.len()),
-            Body::File { offset, .. } => write!(f, "at {offset} of a file"),
+            PageBody::Heap(bytes) => write!(f, "{} bytes in memory", bytes.len()),
+            PageBody::File { offset, .. } => write!(f, "at {offset} of a file"),
         }
     }
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Image {
-    pub body: Body,
+    pub body: PageBody,
     pub hash: u128,
 }
 

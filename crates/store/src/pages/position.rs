@@ -1,5 +1,5 @@
 //! Positions of databases, and their encoding in files and messages. A *position* is a version of a
-//! database ([`Point`]) and the log position of the delta that made that version ([`Place`]).
+//! database ([`Point`]) and the log position of the delta that made that version ([`LogPosition`]).
 //! `docs/format.md` describes the bytes.
 
 use bytes::BufMut as _;
@@ -9,8 +9,8 @@ use quire_base::{DatabaseId, DatabaseName, DeltaId};
 
 use crate::log::LogId;
 
-/// Size of an encoded position: see [`Folded::encode`].
-pub(super) const FOLDED_BYTES: usize = 8 + 4 + 16 + 16 + 8 + 4;
+/// Size of an encoded position: see [`DatabasePosition::encode`].
+pub(super) const POSITION_BYTES: usize = 8 + 4 + 16 + 16 + 8 + 4;
 
 /// A database at one version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct Point {
 
 /// Position of a delta in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct LogPosition {
     pub index: u64,
     /// Number of the delta within the entry, from 1. The value 0 is before the first delta.
     pub ordinal: u32,
@@ -34,34 +34,34 @@ pub struct Place {
 
 /// Position of a database: of its base in the checkpoint record, or of a copy in a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Folded {
+pub struct DatabasePosition {
     pub point: Point,
     /// Log position of the delta that made this version.
-    pub place: Place,
+    pub log_position: LogPosition,
 }
 
-impl Folded {
+impl DatabasePosition {
     /// Appends version, page count, digest, delta id and log position.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        let Folded { point, place } = self;
+        let DatabasePosition { point, log_position } = self;
         out.put_u64_le(point.version);
         out.put_u32_le(point.page_count);
         out.put_u128_le(point.digest);
         out.put_u64_le(point.delta.term);
         out.put_u64_le(point.delta.sequence);
-        out.put_u64_le(place.index);
-        out.put_u32_le(place.ordinal);
+        out.put_u64_le(log_position.index);
+        out.put_u32_le(log_position.ordinal);
     }
 
-    pub(super) fn decode(reader: &mut Reader<&[u8]>) -> Result<Folded, Malformed> {
-        Ok(Folded {
+    pub(super) fn decode(reader: &mut Reader<&[u8]>) -> Result<DatabasePosition, Malformed> {
+        Ok(DatabasePosition {
             point: Point {
                 version: reader.u64()?,
                 page_count: reader.u32()?,
                 digest: reader.u128()?,
                 delta: DeltaId { term: reader.u64()?, sequence: reader.u64()? },
             },
-            place: Place { index: reader.u64()?, ordinal: reader.u32()? },
+            log_position: LogPosition { index: reader.u64()?, ordinal: reader.u32()? },
         })
     }
 }
@@ -74,7 +74,7 @@ pub struct DatabaseDescription {
     /// In bytes.
     pub page_size: usize,
     /// Version, and the log position of the delta that made it.
-    pub folded: Folded,
+    pub position: DatabasePosition,
 }
 
 impl DatabaseDescription {
@@ -82,7 +82,7 @@ impl DatabaseDescription {
     pub fn encode_name_and_position(&self) -> Vec<u8> {
         let mut out = Vec::new();
         put_name(&mut out, &self.name);
-        self.folded.encode(&mut out);
+        self.position.encode(&mut out);
         out
     }
 
@@ -92,8 +92,8 @@ impl DatabaseDescription {
         page_size: usize,
         reader: &mut Reader<&[u8]>,
     ) -> Result<DatabaseDescription, Malformed> {
-        let (name, folded) = (read_name(reader)?, Folded::decode(reader)?);
-        Ok(DatabaseDescription { id, name, page_size, folded })
+        let (name, position) = (read_name(reader)?, DatabasePosition::decode(reader)?);
+        Ok(DatabaseDescription { id, name, page_size, position })
     }
 }
 
@@ -121,7 +121,7 @@ pub fn read_name(reader: &mut Reader<&[u8]>) -> Result<DatabaseName, Malformed> 
 
 /// Progress of Raft's state machine: the last applied log entry, and the membership at that entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Applied {
+pub struct AppliedState {
     pub last: Option<LogId>,
     /// The last applied membership, encoded by `raft`.
     pub membership: Vec<u8>,

@@ -43,17 +43,17 @@ impl Digests {
 
 /// The version that last changed each page of the base, if that is above `floor`.
 #[derive(Default)]
-pub(super) struct Stamps {
+pub(super) struct PageVersions {
     floor: u64,
     versions: BTreeMap<PageNo, u64>,
 }
 
-impl Stamps {
-    pub(super) fn new(floor: u64) -> Stamps {
-        Stamps { floor, versions: BTreeMap::new() }
+impl PageVersions {
+    pub(super) fn new(floor: u64) -> PageVersions {
+        PageVersions { floor, versions: BTreeMap::new() }
     }
 
-    pub(super) fn note(&mut self, page: PageNo, version: u64) {
+    pub(super) fn record(&mut self, page: PageNo, version: u64) {
         if self.versions.len() < ENTRIES_MAX || self.versions.contains_key(&page) {
             self.versions.insert(page, version);
         } else {
@@ -64,7 +64,7 @@ impl Stamps {
     /// Empties a full table. Called after a checkpoint to `version` has recorded its pages.
     pub(super) fn make_room(&mut self, version: u64) {
         if self.versions.len() >= ENTRIES_MAX {
-            *self = Stamps::new(version);
+            *self = PageVersions::new(version);
         }
     }
 

@@ -19,9 +19,9 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 
 use quire_base::{NodeEnd, limits};
-use quire_disk::{Disk, DiskFile, Room, read_exact_at};
+use quire_disk::{Disk, DiskFile, DiskRoom, read_exact_at};
 
-use super::page::Body;
+use super::page::PageBody;
 
 /// File size at which a [`SharedSpill`] begins another file. A file is freed only as a whole, so
 /// without this limit one old page could keep an ever larger file on the disk.
@@ -35,7 +35,7 @@ const SHARED_PART_MAX: u64 = 8;
 pub struct SpillSpace {
     end: NodeEnd,
     disk: Arc<dyn Disk>,
-    room: Arc<Room>,
+    room: Arc<DiskRoom>,
     used_bytes: AtomicU64,
     bytes_max: AtomicU64,
     /// Size above which a new delta moves from memory to a file.
@@ -132,7 +132,7 @@ impl Drop for PendingBytes {
 
 impl SpillSpace {
     /// Creates space for `bytes_max` bytes on `disk`. `room` knows the free space of the disk.
-    pub fn new(disk: Arc<dyn Disk>, room: Arc<Room>, bytes_max: u64) -> Arc<SpillSpace> {
+    pub fn new(disk: Arc<dyn Disk>, room: Arc<DiskRoom>, bytes_max: u64) -> Arc<SpillSpace> {
         Arc::new(SpillSpace {
             end: NodeEnd::default(),
             disk,
@@ -152,8 +152,8 @@ impl SpillSpace {
         &self.end
     }
 
-    /// Returns the [`Room`] that knows the free space of the disk.
-    pub fn room(&self) -> &Arc<Room> {
+    /// Returns the [`DiskRoom`] that knows the free space of the disk.
+    pub fn room(&self) -> &Arc<DiskRoom> {
         &self.room
     }
 
@@ -196,12 +196,12 @@ impl SpillSpace {
     }
 
     /// Stores an image that must not be refused, until its checkpoint.
-    pub(crate) fn keep_waiting(self: &Arc<Self>, content: &[u8]) -> Body {
+    pub(crate) fn keep_waiting(self: &Arc<Self>, content: &[u8]) -> PageBody {
         self.waiting.keep(self, content)
     }
 
     /// Stores the former content of a page for older snapshots.
-    pub(crate) fn keep_preserved(self: &Arc<Self>, content: &[u8]) -> Body {
+    pub(crate) fn keep_preserved(self: &Arc<Self>, content: &[u8]) -> PageBody {
         self.preserved.keep(self, content)
     }
 
@@ -284,12 +284,12 @@ impl SharedSpill {
     }
 
     /// Stores a page that must not be refused. Uses memory if no file can be written.
-    fn keep(&self, space: &Arc<SpillSpace>, content: &[u8]) -> Body {
+    fn keep(&self, space: &Arc<SpillSpace>, content: &[u8]) -> PageBody {
         let in_file = self.file(space).and_then(|file| {
             let offset = file.append_beyond_limit(content)?;
-            Ok(Body::File { file, offset })
+            Ok(PageBody::File { file, offset })
         });
-        in_file.unwrap_or_else(|_| Body::Heap(HeapPage::new(space, content)))
+        in_file.unwrap_or_else(|_| PageBody::Heap(HeapPage::new(space, content)))
     }
 }
 
@@ -309,7 +309,7 @@ impl Spill {
     }
 
     /// Stores a page of an uncommitted transaction.
-    pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<Body> {
+    pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<PageBody> {
         let is_first = self.count_as_first(content);
         if is_first && let Some(body) = self.keep_in_memory(content) {
             return Ok(body);
@@ -320,11 +320,11 @@ impl Spill {
             None => self.own_file.insert(SpillFile::new(&self.space)?).clone(),
         };
         let offset = file.append(content)?;
-        Ok(Body::File { file, offset })
+        Ok(PageBody::File { file, offset })
     }
 
     /// Stores a page of a committed delta. That must not fail, so no limit applies.
-    pub(crate) fn keep_committed(&mut self, content: &[u8]) -> Body {
+    pub(crate) fn keep_committed(&mut self, content: &[u8]) -> PageBody {
         if self.count_as_first(content)
             && let Some(body) = self.keep_in_memory(content)
         {
@@ -341,8 +341,8 @@ impl Spill {
     }
 
     /// Returns `None` if the node's memory for pages is full.
-    fn keep_in_memory(&self, content: &[u8]) -> Option<Body> {
+    fn keep_in_memory(&self, content: &[u8]) -> Option<PageBody> {
         let fits = self.space.fits_in_memory(content.len());
-        fits.then(|| Body::Heap(HeapPage::new(&self.space, content)))
+        fits.then(|| PageBody::Heap(HeapPage::new(&self.space, content)))
     }
 }

@@ -37,13 +37,13 @@ use quire_disk::Disk;
 use super::base::Base;
 use super::base_file::{BaseFile, pages_path, sums_path};
 use super::delta::apply::Stage;
-use super::delta::encoded::{Encoded, Parts};
-use super::delta::freeze::Frozen;
+use super::delta::encoded::{EncodedDelta, DeltaParts};
+use super::delta::freeze::FrozenDelta;
 use super::error::{PagesError, Removal};
-use super::node_wide::NodeWide;
-use super::overlay::{Held, Overlay};
+use super::node_wide::NodeResources;
+use super::overlay::{ImageCount, Overlay};
 use super::page::{Image, PageNo};
-use super::position::{DatabaseDescription, Folded, Place, Point};
+use super::position::{DatabaseDescription, DatabasePosition, LogPosition, Point};
 use super::recent::Digests;
 use super::spill::{PendingBytes, SpillSpace};
 
@@ -80,13 +80,13 @@ pub enum Resolution {
 
 /// A published delta, or a part of one, on its way to Raft.
 #[derive(Clone)]
-pub struct Outgoing {
+pub struct OutgoingDelta {
     /// Id of the delta. The id contains a term, and the delta may be appended only in that term.
     pub id: DeltaId,
     /// The whole encoded delta, or empty if it is sent in parts.
     pub bytes: Bytes,
     /// All parts and the number of this one, if the delta is sent in parts.
-    pub part: Option<(Arc<Parts>, u32)>,
+    pub part: Option<(Arc<DeltaParts>, u32)>,
 }
 
 pub(super) struct PendingVersion {
@@ -95,7 +95,7 @@ pub(super) struct PendingVersion {
     proposed: bool,
     /// Number of parts that Raft already has.
     parts_taken: u32,
-    pub(super) encoded: Encoded,
+    pub(super) encoded: EncodedDelta,
     _ahead: PendingBytes,
 }
 
@@ -110,9 +110,9 @@ struct Rewind {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) base: Point,
-    pub(super) base_place: Place,
+    pub(super) base_log_position: LogPosition,
     pub(super) applied: Point,
-    pub(super) place: Place,
+    pub(super) log_position: LogPosition,
     pub(super) head: Point,
     digests: Digests,
     /// Counts openings and rewinds. A connection's page cache is valid for one epoch only.
@@ -144,7 +144,7 @@ impl State {
 
     /// Returns the versions for which the overlay must keep page images, in ascending order: the
     /// older versions that valid snapshots still read, then the applied version.
-    pub(super) fn keep(&self) -> Vec<u64> {
+    pub(super) fn versions_in_use(&self) -> Vec<u64> {
         let applied = self.applied.version;
         let from = self.oldest_readable.min(applied);
         let mut keep: Vec<u64> = self.readers.range(from..applied).map(|(v, _)| *v).collect();
@@ -194,22 +194,22 @@ impl State {
         self.pending.get_mut(proposed.expect("each unproposed version is pending"))
     }
 
-    fn wait(&mut self, version: u64) -> Waiting {
+    fn wait(&mut self, version: u64) -> VersionWait {
         let (sender, receiver) = oneshot::channel();
         self.waiter_count += 1;
         self.waiters.insert((version, self.waiter_count), sender);
-        Waiting::Later(receiver)
+        VersionWait::Later(receiver)
     }
 
     /// Moves applied to the oldest pending version.
-    pub(super) fn advance(&mut self, place: Place) {
+    pub(super) fn advance(&mut self, log_position: LogPosition) {
         let pending = self.pending.pop_front().expect("the caller has found a pending version");
         assert_eq!(pending.point.version, self.applied.version + 1, "pending versions have no gap");
         self.pending_bytes -= pending.encoded.bytes();
         self.unproposed = self.unproposed.min(self.pending.len());
         self.digests.push(&self.applied);
         self.applied = pending.point;
-        self.place = place;
+        self.log_position = log_position;
     }
 
     /// Removes and returns the waiters for applied versions. The caller must release the state's
@@ -250,7 +250,7 @@ pub struct Store {
     names_lost: AtomicU64,
     removal: OnceLock<Removal>,
     page_size: usize,
-    pub(super) node: Arc<NodeWide>,
+    pub(super) node: Arc<NodeResources>,
     pub(super) base: Base,
     pub(super) overlay: RwLock<Overlay>,
     pub(super) state: Mutex<State>,
@@ -258,7 +258,7 @@ pub struct Store {
     epoch: AtomicU64,
     /// Incremented before and after a checkpoint copies pages into the base. A reader compares two
     /// values to find out if a checkpoint ran during its read.
-    pub(super) fold_count: AtomicU64,
+    pub(super) write_back_count: AtomicU64,
     /// Key of the base's hashes in the node's cache (`hash_cache.rs`).
     pub(super) hash_edition: AtomicU64,
     /// True while only some pages of a checkpoint are in the base.
@@ -278,9 +278,9 @@ pub struct Store {
     /// True when no member can repair this copy. Its undamaged pages are still served.
     partial: AtomicBool,
     /// Set when the fence has refused a delta, until the copy is compared with the leader's.
-    in_doubt: AtomicBool,
+    maybe_diverged: AtomicBool,
     damage: Mutex<Option<String>>,
-    pub(super) folding: Mutex<()>,
+    pub(super) checkpointing: Mutex<()>,
     /// The delta that is arriving in parts, if any. Take this lock before the publish permit.
     pub(super) stage: Mutex<Option<Stage>>,
     progress: AtomicU64,
@@ -288,30 +288,30 @@ pub struct Store {
 
 impl Store {
     /// For tests: a database outside of any catalog, with a base file at `point`. The delta at
-    /// `place` made that version.
-    pub fn alone(
+    /// `log_position` made that version.
+    pub fn standalone(
         disk: Arc<dyn Disk>,
         id: DatabaseId,
         name: DatabaseName,
         page_size: usize,
         point: Point,
-        place: Place,
+        log_position: LogPosition,
     ) -> Arc<Store> {
         let spill = SpillSpace::new(disk.clone(), Arc::default(), limits::SPILL_BYTES_MAX);
-        let (stem, folded) = (name.clone(), Folded { point, place });
-        let described = DatabaseDescription { id, name, page_size, folded };
-        Store::open(&NodeWide::new(disk, spill), described, stem)
+        let (stem, position) = (name.clone(), DatabasePosition { point, log_position });
+        let description = DatabaseDescription { id, name, page_size, position };
+        Store::open(&NodeResources::new(disk, spill), description, stem)
     }
 
     /// Opens a database. `node` is the state that all databases of this node share. `stem` is the
     /// first part of the database's file names.
     pub(super) fn open(
-        node: &Arc<NodeWide>,
-        described: DatabaseDescription,
+        node: &Arc<NodeResources>,
+        description: DatabaseDescription,
         stem: DatabaseName,
     ) -> Arc<Store> {
-        let DatabaseDescription { id, name, page_size, folded } = described;
-        let Folded { point: base, place } = folded;
+        let DatabaseDescription { id, name, page_size, position } = description;
+        let DatabasePosition { point: base, log_position } = position;
         let paths = [pages_path(stem.as_str()), sums_path(stem.as_str())];
         // The files are opened when a page is needed, so nothing can fail here.
         let file = Base::new(node, Some("databases"), paths, page_size, base.page_count > 0);
@@ -327,14 +327,14 @@ impl Store {
             overlay: RwLock::new(Overlay::new(base.version)),
             state: Mutex::new(State {
                 base,
-                base_place: place,
+                base_log_position: log_position,
                 applied: base,
-                place,
+                log_position,
                 head: base,
                 ..State::default()
             }),
             epoch: AtomicU64::new(0),
-            fold_count: AtomicU64::new(0),
+            write_back_count: AtomicU64::new(0),
             hash_edition: AtomicU64::new(node.hashes.new_edition()),
             half_copied: AtomicBool::new(false),
             has_ckpt: AtomicBool::new(true),
@@ -346,9 +346,9 @@ impl Store {
             retired: AtomicBool::new(false),
             catching_up: AtomicBool::new(false),
             partial: AtomicBool::new(false),
-            in_doubt: AtomicBool::new(false),
+            maybe_diverged: AtomicBool::new(false),
             damage: Mutex::new(None),
-            folding: Mutex::new(()),
+            checkpointing: Mutex::new(()),
             stage: Mutex::new(None),
             progress: AtomicU64::new(0),
         })
@@ -381,8 +381,8 @@ impl Store {
     }
 
     /// Returns the log position of the delta that made the applied version.
-    pub fn place(&self) -> Place {
-        self.state.lock().place
+    pub fn log_position(&self) -> LogPosition {
+        self.state.lock().log_position
     }
 
     /// Returns the epoch. A connection's view of the head is valid in one epoch only.
@@ -418,14 +418,14 @@ impl Store {
     }
 
     /// Returns the part of [`Store::overlay_held`] that a checkpoint can free now.
-    pub fn overlay_foldable(&self) -> (u64, u64) {
+    pub fn overlay_reclaimable(&self) -> (u64, u64) {
         if self.is_checkpoint_blocked() || self.damage().is_some() {
             return (0, 0);
         }
         self.bytes_of(self.overlay.read().above_base())
     }
 
-    fn bytes_of(&self, held: Held) -> (u64, u64) {
+    fn bytes_of(&self, held: ImageCount) -> (u64, u64) {
         let bytes = |images: usize| (images * self.page_size) as u64;
         (bytes(held.heap), bytes(held.spilled))
     }
@@ -453,11 +453,11 @@ impl Store {
     }
 
     /// Returns the entry of this database in the checkpoint record: the position of its base file.
-    pub fn described(&self) -> DatabaseDescription {
+    pub fn description(&self) -> DatabaseDescription {
         let state = self.state.lock();
-        let folded = Folded { point: state.base, place: state.base_place };
+        let position = DatabasePosition { point: state.base, log_position: state.base_log_position };
         drop(state);
-        DatabaseDescription { id: self.id, name: self.name(), page_size: self.page_size, folded }
+        DatabaseDescription { id: self.id, name: self.name(), page_size: self.page_size, position }
     }
 
     // ---- on the leader: open, freeze, publish, propose
@@ -468,7 +468,7 @@ impl Store {
         if self.stage.lock().is_some() {
             // The stage holds an incomplete delta. Tells the proposer (`leader/propose.rs`), which
             // then appends an entry that discards this delta on all members.
-            self.note_outgoing();
+            self.mark_outgoing();
         }
         let _permit = self.take_permit();
         self.rewind_locked(Some(term))
@@ -573,7 +573,7 @@ impl Store {
 
     /// Returns the term and the sequence number for a new delta that was made on `snapshot`. Fails
     /// if the delta must not be published. The caller holds the publish permit.
-    pub(super) fn identify(&self, snapshot: &Snapshot) -> Result<(u64, u64), PagesError> {
+    pub(super) fn next_delta_id(&self, snapshot: &Snapshot) -> Result<(u64, u64), PagesError> {
         let mut state = self.state.lock();
         let open = state.open.filter(|_| !self.node_end().has_ended());
         let Some(term) = open else { return Err(PagesError::NotLeader) };
@@ -590,11 +590,11 @@ impl Store {
     }
 
     /// Makes a frozen delta the new head. Cannot fail. Returns a snapshot of the new head, and a
-    /// [`Waiting`] that resolves when the delta is applied or dropped.
-    pub fn publish(self: &Arc<Store>, frozen: Frozen) -> (Snapshot, Waiting) {
-        let Frozen { permit, point, images, encoded } = frozen;
+    /// [`VersionWait`] that resolves when the delta is applied or dropped.
+    pub fn publish(self: &Arc<Store>, frozen: FrozenDelta) -> (Snapshot, VersionWait) {
+        let FrozenDelta { permit, point, images, encoded } = frozen;
         let mut overlay = self.overlay.write();
-        let keep = self.state.lock().keep();
+        let keep = self.state.lock().versions_in_use();
         let pages = link(&mut overlay, point.version, images, &keep);
         let mut state = self.state.lock();
         assert_eq!(state.head.version + 1, point.version, "the permit protects the head");
@@ -610,14 +610,14 @@ impl Store {
         let waiting = state.wait(point.version);
         drop((state, overlay));
         drop(permit);
-        self.note_changed();
-        self.note_outgoing();
+        self.mark_changed();
+        self.mark_outgoing();
         let snapshot = Snapshot { store: self.clone(), point, epoch, of_applied: false };
         (snapshot, waiting)
     }
 
     /// Returns the next published delta, or part of one, that Raft does not have yet.
-    pub fn take_outgoing(&self) -> Option<Outgoing> {
+    pub fn take_outgoing(&self) -> Option<OutgoingDelta> {
         if self.node_end().has_ended() {
             return None;
         }
@@ -625,15 +625,15 @@ impl Store {
         let pending = state.next_unproposed()?;
         pending.proposed = true;
         let (bytes, part, done) = match &pending.encoded {
-            Encoded::Whole(bytes) => (bytes.clone(), None, true),
-            Encoded::Parts(parts) => {
+            EncodedDelta::Whole(bytes) => (bytes.clone(), None, true),
+            EncodedDelta::Parts(parts) => {
                 let number = pending.parts_taken;
                 pending.parts_taken += 1;
                 let done = pending.parts_taken == parts.count();
                 (Bytes::new(), Some((parts.clone(), number)), done)
             }
         };
-        let outgoing = Outgoing { id: pending.point.delta, bytes, part };
+        let outgoing = OutgoingDelta { id: pending.point.delta, bytes, part };
         if done {
             state.unproposed -= 1;
         }
@@ -648,46 +648,46 @@ impl Store {
     /// True when [`Store::take_outgoing`] would return a part.
     pub fn next_is_part(&self) -> bool {
         let mut state = self.state.lock();
-        state.next_unproposed().is_some_and(|pending| matches!(pending.encoded, Encoded::Parts(_)))
+        state.next_unproposed().is_some_and(|pending| matches!(pending.encoded, EncodedDelta::Parts(_)))
     }
 
     /// Waits until `version`, seen in `epoch`, is applied or dropped.
-    pub fn wait_applied(&self, version: u64, epoch: u64) -> Waiting {
+    pub fn wait_applied(&self, version: u64, epoch: u64) -> VersionWait {
         let mut state = self.state.lock();
         if !state.survives(epoch, version) {
-            return Waiting::Now(Resolution::Dropped { proposed: true });
+            return VersionWait::Now(Resolution::Dropped { proposed: true });
         }
         if version <= state.applied.version {
-            return Waiting::Now(Resolution::Applied);
+            return VersionWait::Now(Resolution::Applied);
         }
         state.wait(version)
     }
 
     /// Lists this database for the proposer (`leader/propose.rs`), which looks for new deltas.
-    pub fn note_outgoing(&self) {
+    pub fn mark_outgoing(&self) {
         self.node.outgoing.lock().insert(self.id());
     }
 
-    pub(super) fn note_changed(&self) {
+    pub(super) fn mark_changed(&self) {
         self.node.changed.lock().insert(self.id());
     }
 
     /// Removes this database from the node's list of changed databases if no work is left: the
     /// overlay is empty, the base is at the head, and the copy needs no check or repair.
-    pub(super) fn rest(&self) {
-        if self.is_at_rest() {
+    pub(super) fn unmark_if_idle(&self) {
+        if self.is_idle() {
             self.node.changed.lock().remove(&self.id());
             // The database may have changed since the first check.
-            if !self.is_at_rest() {
-                self.note_changed();
+            if !self.is_idle() {
+                self.mark_changed();
             }
         }
     }
 
-    fn is_at_rest(&self) -> bool {
+    fn is_idle(&self) -> bool {
         self.damage().is_none()
             && !self.is_partial()
-            && !self.in_doubt.load(Ordering::Acquire)
+            && !self.maybe_diverged.load(Ordering::Acquire)
             && self.overlay.write().free_unused()
             && self.state.lock().free_unused()
     }
@@ -696,7 +696,7 @@ impl Store {
 
     /// Moves applied to the oldest pending version if the delta with this `id` and `digest` made
     /// that version. Returns false otherwise.
-    pub(super) fn advance_own(&self, id: DeltaId, digest: u128, place: Place) -> bool {
+    pub(super) fn advance_own(&self, id: DeltaId, digest: u128, log_position: LogPosition) -> bool {
         let mut state = self.state.lock();
         let own = |front: &PendingVersion| {
             planted(Bug::AppliedByVersion)
@@ -705,7 +705,7 @@ impl Store {
         if !state.pending.front().is_some_and(own) {
             return false;
         }
-        state.advance(place);
+        state.advance(log_position);
         let resolved = state.take_resolved();
         drop(state);
         self.notify_applied(resolved);
@@ -723,17 +723,17 @@ impl Store {
 
     /// Applies a delta that was not pending on this node: adds `images` to the overlay, and moves
     /// applied and head to `point`. The caller has computed `images` from the bytes of the delta.
-    pub(super) fn link_applied(&self, point: Point, images: Vec<(PageNo, Image)>, place: Place) {
+    pub(super) fn link_applied(&self, point: Point, images: Vec<(PageNo, Image)>, log_position: LogPosition) {
         let mut overlay = self.overlay.write();
-        let keep = self.state.lock().keep();
+        let keep = self.state.lock().versions_in_use();
         link(&mut overlay, point.version, images, &keep);
         let mut state = self.state.lock();
         let left = std::mem::replace(&mut state.applied, point);
         state.digests.push(&left);
-        (state.head, state.place) = (point, place);
+        (state.head, state.log_position) = (point, log_position);
         let resolved = state.take_resolved();
         drop((state, overlay));
-        self.note_changed();
+        self.mark_changed();
         self.notify_applied(resolved);
     }
 
@@ -743,10 +743,10 @@ impl Store {
             // The waiter may have been dropped.
             let _ = waiter.send(Resolution::Applied);
         }
-        self.note_progress();
+        self.count_progress();
     }
 
-    pub(super) fn note_progress(&self) {
+    pub(super) fn count_progress(&self) {
         self.progress.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -778,17 +778,17 @@ impl<S: Deref<Target = Store>> Drop for PublishPermit<S> {
     }
 }
 
-pub enum Waiting {
+pub enum VersionWait {
     Now(Resolution),
     Later(oneshot::Receiver<Resolution>),
 }
 
-impl Waiting {
+impl VersionWait {
     pub async fn resolved(self) -> Resolution {
         match self {
-            Waiting::Now(resolution) => resolution,
+            VersionWait::Now(resolution) => resolution,
             // The receiver fails only if the store was dropped. Raft may still commit the delta.
-            Waiting::Later(receiver) => {
+            VersionWait::Later(receiver) => {
                 receiver.await.unwrap_or(Resolution::Dropped { proposed: true })
             }
         }

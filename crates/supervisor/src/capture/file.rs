@@ -16,7 +16,7 @@ use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
 use rusqlite::{Connection, OpenFlags};
 
 use super::CHUNK_BYTES;
-use super::wal::{self, Backfill, FRAME_HEADER_BYTES, Frame, HEADER_BYTES, Header, Salt};
+use super::wal::{self, Backfill, FRAME_HEADER_BYTES, WalFrame, HEADER_BYTES, WalIndexHeader, Salt};
 use crate::files::beside;
 
 /// Longest wait for a moment in which no writer changes the header.
@@ -29,25 +29,25 @@ pub(crate) struct WalFile {
     /// Its shared lock keeps the file in WAL mode, and keeps the WAL when the program closes it.
     keeper: Mutex<Option<Connection>>,
     pub page_size: usize,
-    pub(super) database: Opened,
-    pub(super) log: Opened,
-    index: Opened,
+    pub(super) database: PinnedFile,
+    pub(super) log: PinnedFile,
+    index: PinnedFile,
     /// The state of checkpoints and the database's time of modification at the last check, unless a
     /// checkpoint was running then.
     modified: Mutex<Option<(Backfill, SystemTime)>>,
 }
 
-pub(super) struct Opened {
+pub(super) struct PinnedFile {
     pub file: File,
     path: PathBuf,
     inode: (u64, u64),
 }
 
-impl Opened {
-    fn at(path: PathBuf) -> Result<Opened> {
+impl PinnedFile {
+    fn at(path: PathBuf) -> Result<PinnedFile> {
         let file = File::open(&path).with_context(|| path.display().to_string())?;
         let inode = file.metadata().map(|it| (it.dev(), it.ino()))?;
-        Ok(Opened { file, path, inode })
+        Ok(PinnedFile { file, path, inode })
     }
 }
 
@@ -82,9 +82,9 @@ impl WalFile {
         Ok(WalFile {
             keeper: Mutex::new(Some(keeper)),
             page_size,
-            database: Opened::at(path.to_owned())?,
-            log: Opened::at(beside(path, "-wal"))?,
-            index: Opened::at(beside(path, "-shm"))?,
+            database: PinnedFile::at(path.to_owned())?,
+            log: PinnedFile::at(beside(path, "-wal"))?,
+            index: PinnedFile::at(beside(path, "-shm"))?,
             modified: Mutex::default(),
         })
     }
@@ -96,7 +96,7 @@ impl WalFile {
     /// Fails if one of the three files was removed or replaced. The program could then commit to
     /// files that are not read here.
     pub(crate) fn check_in_place(&self) -> Result<()> {
-        for Opened { path, inode, .. } in [&self.database, &self.log, &self.index] {
+        for PinnedFile { path, inode, .. } in [&self.database, &self.log, &self.index] {
             let is_there = path.metadata().is_ok_and(|it| (it.dev(), it.ino()) == *inode);
             ensure!(is_there, "{} was removed or replaced", path.display());
         }
@@ -104,13 +104,13 @@ impl WalFile {
     }
 
     /// Returns the header, unless a writer is changing it.
-    pub(crate) fn peek_header(&self) -> Option<Header> {
+    pub(crate) fn peek_header(&self) -> Option<WalIndexHeader> {
         let mut copies = [0; 2 * HEADER_BYTES];
         self.index.file.read_exact_at(&mut copies, 0).ok()?;
-        Header::parse(&copies)
+        WalIndexHeader::parse(&copies)
     }
 
-    pub(super) fn header(&self) -> Result<Header> {
+    pub(super) fn header(&self) -> Result<WalIndexHeader> {
         let mut began = None;
         loop {
             if let Some(header) = (0..HEADER_SPINS).find_map(|_| self.peek_header()) {
@@ -163,7 +163,7 @@ impl WalFile {
         &self,
         frames: Range<u32>,
         salt: Salt,
-        mut each: impl FnMut(Frame<'_>) -> io::Result<()>,
+        mut each: impl FnMut(WalFrame<'_>) -> io::Result<()>,
     ) -> io::Result<bool> {
         let frame_bytes = FRAME_HEADER_BYTES + self.page_size;
         let per_chunk = CHUNK_BYTES / frame_bytes;
@@ -176,7 +176,7 @@ impl WalFile {
                 read => read?,
             }
             for bytes in chunk.chunks_mut(frame_bytes) {
-                let Some(frame) = Frame::parse(bytes, salt) else {
+                let Some(frame) = WalFrame::parse(bytes, salt) else {
                     return Ok(false);
                 };
                 each(frame)?;

@@ -24,9 +24,9 @@ use anyhow::{Result, ensure};
 use quire_store::pages::{PageNo, page_hash};
 
 pub(crate) use file::WalFile;
-pub(crate) use snapshot::Snapshot;
-pub(crate) use spool::Spool;
-use wal::Header;
+pub(crate) use snapshot::WalSnapshot;
+pub(crate) use spool::PageSpool;
+use wal::WalIndexHeader;
 
 /// Bytes that are read at a time.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -36,17 +36,17 @@ const VERSIONS: std::ops::Range<usize> = 18..20;
 
 /// The hash of each page of a database. An added page has 0 until its content is known.
 #[derive(Default)]
-pub(crate) struct Hashes {
+pub(crate) struct FileHashes {
     of_pages: Vec<u128>,
     /// XOR of them all.
     pub digest: u128,
 }
 
-impl Hashes {
+impl FileHashes {
     /// Reads a database that has no WAL.
-    pub(crate) fn of_file(path: &Path, page_size: usize) -> io::Result<Hashes> {
+    pub(crate) fn of_file(path: &Path, page_size: usize) -> io::Result<FileHashes> {
         let file = File::open(path)?;
-        let mut hashes = Hashes::default();
+        let mut hashes = FileHashes::default();
         let count = file.metadata()?.len() / page_size as u64;
         hashes.resize(count.try_into().map_err(io::Error::other)?);
         read_pages(&file, page_size, hashes.count(), |number, page| {
@@ -107,25 +107,25 @@ fn read_pages(
 
 pub(crate) struct Capture {
     /// `None` before the first capture.
-    header: Option<Header>,
-    hashes: Hashes,
-    spool: Spool,
+    header: Option<WalIndexHeader>,
+    hashes: FileHashes,
+    spool: PageSpool,
     /// Where a large spool goes.
     directory: PathBuf,
 }
 
 /// The pages that lead from the previous batch to the file at `header`.
-pub(crate) struct Batch {
-    pub header: Header,
+pub(crate) struct PageBatch {
+    pub header: WalIndexHeader,
     pub page_count: PageNo,
     pub digest: u128,
-    pub pages: Spool,
+    pub pages: PageSpool,
 }
 
 impl Capture {
     /// `hashes` are those of the cluster's version.
-    pub(crate) fn new(hashes: Hashes, directory: &Path) -> Capture {
-        Capture { header: None, hashes, spool: Spool::new(directory), directory: directory.into() }
+    pub(crate) fn new(hashes: FileHashes, directory: &Path) -> Capture {
+        Capture { header: None, hashes, spool: PageSpool::new(directory), directory: directory.into() }
     }
 
     pub(crate) fn digest(&self) -> u128 {
@@ -133,39 +133,39 @@ impl Capture {
     }
 
     /// Captures all that the file has committed before the call. Returns the header after that.
-    pub(crate) fn advance(&mut self, file: &WalFile) -> Result<Header> {
+    pub(crate) fn advance(&mut self, file: &WalFile) -> Result<WalIndexHeader> {
         let header = file.header()?;
         if self.read_frames(file, header)? {
             return self.finish(file, header);
         }
-        let header = self.compare(&Snapshot::begin(file)?)?;
+        let header = self.compare(&WalSnapshot::begin(file)?)?;
         self.finish(file, header)
     }
 
     /// Captures all up to a new snapshot, and returns that.
-    pub(crate) fn advance_to_snapshot<'a>(&mut self, file: &'a WalFile) -> Result<Snapshot<'a>> {
-        let snapshot = Snapshot::begin(file)?;
+    pub(crate) fn advance_to_snapshot<'a>(&mut self, file: &'a WalFile) -> Result<WalSnapshot<'a>> {
+        let snapshot = WalSnapshot::begin(file)?;
         if !self.read_frames(file, snapshot.header)? {
             self.compare(&snapshot)?;
         }
         self.finish(file, snapshot.header).map(|_| snapshot)
     }
 
-    pub(crate) fn take_batch(&mut self, file: &WalFile) -> Result<Batch> {
+    pub(crate) fn take_batch(&mut self, file: &WalFile) -> Result<PageBatch> {
         let header = self.advance(file)?;
-        let pages = std::mem::replace(&mut self.spool, Spool::new(&self.directory));
-        Ok(Batch { header, page_count: self.hashes.count(), digest: self.hashes.digest, pages })
+        let pages = std::mem::replace(&mut self.spool, PageSpool::new(&self.directory));
+        Ok(PageBatch { header, page_count: self.hashes.count(), digest: self.hashes.digest, pages })
     }
 
     /// What was read counts only if SQLite still uses the same three files.
-    fn finish(&mut self, file: &WalFile, header: Header) -> Result<Header> {
+    fn finish(&mut self, file: &WalFile, header: WalIndexHeader) -> Result<WalIndexHeader> {
         file.check_in_place()?;
         Ok(*self.header.insert(header))
     }
 
     /// The fast path. Returns false if the WAL no longer has each commit up to `now`. Overwritten
     /// frames may then have been captured as pages, which [`Capture::compare`] corrects.
-    fn read_frames(&mut self, file: &WalFile, now: Header) -> Result<bool> {
+    fn read_frames(&mut self, file: &WalFile, now: WalIndexHeader) -> Result<bool> {
         let Some(before) = self.header else { return Ok(false) };
         if before == now {
             return Ok(true);
@@ -181,7 +181,7 @@ impl Capture {
         if first < now.frames() {
             self.hashes.resize(now.page_count());
         }
-        let mut marks = 0;
+        let mut commit_frames = 0;
         let mut previous = 0;
         let is_whole = file.read_frames(first..now.frames(), now.salt(), |frame| {
             if frame.page <= self.hashes.count() {
@@ -192,7 +192,7 @@ impl Capture {
             let index = frame.page as usize - 1;
             let hash = self.hashes.of_pages.get(index).copied().unwrap_or_default();
             let is_padding = std::mem::replace(&mut previous, hash) == hash;
-            marks += i32::from(frame.ends_commit && !is_padding);
+            commit_frames += i32::from(frame.ends_commit && !is_padding);
             Ok(())
         })?;
 
@@ -210,11 +210,11 @@ impl Capture {
         }
 
         // If SQLite has restarted the WAL, its frames suffice only if they have all new commits.
-        Ok(is_same_log || marks == commits)
+        Ok(is_same_log || commit_frames == commits)
     }
 
     /// The full comparison. Returns the snapshot's header.
-    fn compare(&mut self, snapshot: &Snapshot<'_>) -> Result<Header> {
+    fn compare(&mut self, snapshot: &WalSnapshot<'_>) -> Result<WalIndexHeader> {
         self.hashes.resize(snapshot.page_count);
         snapshot.read_pages(|number, page| self.put(number, page))?;
         Ok(snapshot.header)

@@ -11,22 +11,22 @@ use rusqlite::Connection;
 use quire_store::pages::PageNo;
 
 use super::file::{HEADER_WAIT_MAX, WalFile};
-use super::wal::{self, FRAME_HEADER_BYTES, Header};
+use super::wal::{self, FRAME_HEADER_BYTES, WalIndexHeader};
 
 /// Offset of the page count in page 1.
 const PAGE_COUNT_AT: usize = 28;
 
-pub(crate) struct Snapshot<'a> {
+pub(crate) struct WalSnapshot<'a> {
     file: &'a WalFile,
     _reading: Connection,
-    pub(super) header: Header,
+    pub(super) header: WalIndexHeader,
     pub(super) page_count: PageNo,
     /// The frames before this one are in the database, and SQLite may overwrite them.
     backfilled: u32,
 }
 
-impl<'a> Snapshot<'a> {
-    pub(super) fn begin(file: &'a WalFile) -> Result<Snapshot<'a>> {
+impl<'a> WalSnapshot<'a> {
+    pub(super) fn begin(file: &'a WalFile) -> Result<WalSnapshot<'a>> {
         let began = Instant::now();
         let reading = file.begin_reading()?;
         // SQLite does not say which header a read transaction sees. So the header is read before
@@ -49,7 +49,7 @@ impl<'a> Snapshot<'a> {
             file.database.file.read_exact_at(&mut count, PAGE_COUNT_AT as u64)?;
             PageNo::from_be_bytes(count)
         };
-        Ok(Snapshot { file, _reading: reading, header, page_count, backfilled })
+        Ok(WalSnapshot { file, _reading: reading, header, page_count, backfilled })
     }
 
     /// Gives each page to `each`, in order.

@@ -18,16 +18,16 @@ const MEMORY_BYTES_MAX: usize = 16 << 20;
 
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
-pub(crate) struct Spool {
+pub(crate) struct PageSpool {
     records: SpooledTempFile,
     offsets: HashMap<PageNo, u64>,
     record_bytes: usize,
 }
 
-impl Spool {
-    pub(super) fn new(directory: &Path) -> Spool {
+impl PageSpool {
+    pub(super) fn new(directory: &Path) -> PageSpool {
         let records = SpooledTempFile::new_in(MEMORY_BYTES_MAX, directory);
-        Spool { records, offsets: HashMap::new(), record_bytes: 0 }
+        PageSpool { records, offsets: HashMap::new(), record_bytes: 0 }
     }
 
     pub(crate) fn bytes(&self) -> u64 {

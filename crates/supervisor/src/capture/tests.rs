@@ -30,7 +30,7 @@ impl Rig {
         drop(first);
 
         let (copy, hashes) =
-            (std::fs::read(&path).unwrap(), Hashes::of_file(&path, page_size).unwrap());
+            (std::fs::read(&path).unwrap(), FileHashes::of_file(&path, page_size).unwrap());
         let file = WalFile::open(&path, page_size).unwrap();
         let program = Connection::open(&path).unwrap();
         program.execute_batch("PRAGMA synchronous = OFF; PRAGMA cache_size = 5").unwrap();
@@ -43,7 +43,7 @@ impl Rig {
 
     /// Applies the next batch to the copy, as the leader would. Returns the number of its pages.
     fn sync(&mut self) -> usize {
-        let Batch { page_count, digest, mut pages, .. } =
+        let PageBatch { page_count, digest, mut pages, .. } =
             self.capture.take_batch(&self.file).unwrap();
         let (size, mut count) = (self.file.page_size, 0);
         // A page that is added but never sent would keep these bytes.

@@ -26,13 +26,13 @@ pub type Salt = [u8; 8];
 
 /// The header of the index. Its numbers have the machine's byte order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Header([u8; HEADER_BYTES]);
+pub struct WalIndexHeader([u8; HEADER_BYTES]);
 
-impl Header {
+impl WalIndexHeader {
     /// Returns `None` while a writer changes the copies, or if the version is unknown.
-    pub fn parse(copies: &[u8; 2 * HEADER_BYTES]) -> Option<Header> {
+    pub fn parse(copies: &[u8; 2 * HEADER_BYTES]) -> Option<WalIndexHeader> {
         let (first, second) = copies.split_first_chunk()?;
-        let header = Header(*first);
+        let header = WalIndexHeader(*first);
         let checksum = (0..40).step_by(8).fold((0_u32, 0_u32), |(a, b), at| {
             let a = a.wrapping_add(header.number(at)).wrapping_add(b);
             (a, b.wrapping_add(header.number(at + 4)).wrapping_add(a))
@@ -46,7 +46,7 @@ impl Header {
     }
 
     /// Returns how much the counter of commits has grown. It wraps around.
-    pub fn commits_since(&self, earlier: &Header) -> i32 {
+    pub fn commits_since(&self, earlier: &WalIndexHeader) -> i32 {
         self.number(8).wrapping_sub(earlier.number(8)).cast_signed()
     }
 
@@ -81,20 +81,20 @@ impl Backfill {
     }
 }
 
-pub struct Frame<'a> {
+pub struct WalFrame<'a> {
     /// Never 0.
     pub page: PageNo,
     pub ends_commit: bool,
     pub content: &'a mut [u8],
 }
 
-impl Frame<'_> {
+impl WalFrame<'_> {
     /// Returns `None` unless the bytes are a frame of the WAL with that salt.
-    pub fn parse(bytes: &mut [u8], salt: Salt) -> Option<Frame<'_>> {
+    pub fn parse(bytes: &mut [u8], salt: Salt) -> Option<WalFrame<'_>> {
         let (header, content) = bytes.split_first_chunk_mut::<FRAME_HEADER_BYTES>()?;
         let page = PageNo::from_be_bytes(*header.first_chunk()?);
         let ends_commit = header[4..8] != [0; 4];
-        let frame = Frame { page, ends_commit, content };
+        let frame = WalFrame { page, ends_commit, content };
         (page != 0 && header[8..16] == salt).then_some(frame)
     }
 }

@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use super::{Setting, Wish, exists, finish_ending, unchanged, warn_of_members};
+use super::{CheckedRequest, ArchiveRequest, exists, finish_ending, unchanged, warn_of_members};
 use crate::backup::history::waiting::{flush_all, listed, refuse};
-use crate::member::archives::{self, Archive, Edit, Rules, Settings, Target};
+use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveRules, ArchiveSettings, ArchiveTarget};
 use crate::member::{Failure, Member};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_cli::api::answers::ArchiveChange;
@@ -26,11 +26,11 @@ fn is_in(set: &DatabaseSet, archive: &Archive) -> bool {
 pub(crate) async fn turn_on(
     member: &Arc<Member>,
     set: &DatabaseSet,
-    wish: &Wish,
+    wish: &ArchiveRequest,
     except: &[String],
 ) -> Result<ArchiveChange, Failure> {
     let all = listed(member).await?;
-    let setting = Setting::check(wish, &all).await?;
+    let setting = CheckedRequest::check(wish, &all).await?;
     let rules = archives::rules(member).await?;
     let kept_ms = kept_for(set, &rules, &setting.destination)?;
     let wider =
@@ -88,7 +88,7 @@ pub(crate) async fn turn_on(
         edits.extend(setting.keep_system_for_others(member, |it| set.contains(it.as_str())).await);
     }
 
-    let mut settings = Settings::lock(member).await?;
+    let mut settings = ArchiveSettings::lock(member).await?;
     // Another request may have come first.
     kept_for(set, &settings.rules, &setting.destination)?;
     let ended = warn_of_ended_exceptions(set, &settings.rules, except);
@@ -98,19 +98,19 @@ pub(crate) async fn turn_on(
     for (id, keep_ms) in earlier.into_iter().filter(|(_, keep_ms)| *keep_ms > target.keep_ms) {
         let Some(name) = member.catalog().by_id(id).map(|it| it.name()) else { continue };
         if is_covered(&name) && !has_archive(&settings.archives, id) {
-            let target = Target { keep_ms, ..target.clone() };
-            edits.push(Edit::Put { id, database: name.to_string(), target });
+            let target = ArchiveTarget { keep_ms, ..target.clone() };
+            edits.push(ArchiveEdit::Put { id, database: name.to_string(), target });
         }
     }
     // Only `--keep` may replace the time that an archive which is off, or a narrower set, keeps.
     if setting.keep_ms.is_some() {
         let here = resumed.iter().filter(|it| it.destination == setting.destination);
-        edits.extend(here.map(Edit::forget));
+        edits.extend(here.map(ArchiveEdit::forget));
         edits.extend(change_narrower_rules(set, &settings.rules, &target));
     }
-    edits.push(Edit::PutRule { pattern: set.to_string(), target: Some(target.clone()) });
+    edits.push(ArchiveEdit::PutRule { pattern: set.to_string(), target: Some(target.clone()) });
     if let Some(system) = system {
-        edits.push(Edit::Put { id: system.id(), database: system.name().to_string(), target });
+        edits.push(ArchiveEdit::Put { id: system.id(), database: system.name().to_string(), target });
     }
     let own =
         settings.archives.iter().filter(|it| is_in(set, it) || (set.is_all() && it.is_system()));
@@ -134,16 +134,16 @@ fn has_archive(all: &[Archive], id: DatabaseId) -> bool {
 }
 
 /// Returns the edits that make `except` the only exceptions in `set`.
-fn replace_exceptions(set: &DatabaseSet, rules: &Rules, except: &[String]) -> Vec<Edit> {
+fn replace_exceptions(set: &DatabaseSet, rules: &ArchiveRules, except: &[String]) -> Vec<ArchiveEdit> {
     let old = rules.0.iter().filter(|(pattern, target)| set.includes(pattern) && target.is_none());
     let new = except.iter().filter(|pattern| rules.0.get(*pattern).is_none_or(Option::is_none));
 
-    let removals = old.map(|(pattern, _)| Edit::RemoveRule { pattern: pattern.clone() });
-    removals.chain(new.map(|it| Edit::PutRule { pattern: it.clone(), target: None })).collect()
+    let removals = old.map(|(pattern, _)| ArchiveEdit::RemoveRule { pattern: pattern.clone() });
+    removals.chain(new.map(|it| ArchiveEdit::PutRule { pattern: it.clone(), target: None })).collect()
 }
 
 /// An operator who only wants another time may have forgotten to repeat `--except`.
-fn warn_of_ended_exceptions(set: &DatabaseSet, rules: &Rules, except: &[String]) -> Option<String> {
+fn warn_of_ended_exceptions(set: &DatabaseSet, rules: &ArchiveRules, except: &[String]) -> Option<String> {
     let old = rules.0.iter().filter(|(pattern, target)| set.includes(pattern) && target.is_none());
     let is_ended = |pattern: &&String| **pattern != set.to_string() && !except.contains(pattern);
     let ended: Vec<&str> =
@@ -161,18 +161,18 @@ fn some_of(names: &[&str]) -> Option<String> {
 }
 
 /// Returns the edits that give `target` to the rules in `set` that have its destination.
-fn change_narrower_rules(set: &DatabaseSet, rules: &Rules, target: &Target) -> Vec<Edit> {
+fn change_narrower_rules(set: &DatabaseSet, rules: &ArchiveRules, target: &ArchiveTarget) -> Vec<ArchiveEdit> {
     let mut edits = Vec::new();
     for (pattern, old) in rules.0.iter().filter(|(pattern, _)| set.includes(pattern)) {
         if old.as_ref().is_some_and(|it| it.destination == target.destination) {
-            edits.push(Edit::PutRule { pattern: pattern.clone(), target: Some(target.clone()) });
+            edits.push(ArchiveEdit::PutRule { pattern: pattern.clone(), target: Some(target.clone()) });
         }
     }
     edits
 }
 
 /// Returns the time that the rule of `set` keeps. Fails if it has another destination.
-fn kept_for(set: &DatabaseSet, rules: &Rules, destination: &str) -> Result<Option<u64>, Failure> {
+fn kept_for(set: &DatabaseSet, rules: &ArchiveRules, destination: &str) -> Result<Option<u64>, Failure> {
     let Some(target) = rules.0.get(&set.to_string()).and_then(Option::as_ref) else {
         return Ok(None);
     };
@@ -191,7 +191,7 @@ fn kept_for(set: &DatabaseSet, rules: &Rules, destination: &str) -> Result<Optio
 fn warn_of_other_destinations(
     member: &Member,
     set: &DatabaseSet,
-    settings: &Settings<'_>,
+    settings: &ArchiveSettings<'_>,
     destination: &str,
 ) -> Option<String> {
     let is_elsewhere =
@@ -215,9 +215,9 @@ pub(crate) async fn turn_off(
     all.retain(|it| is_in(set, it) || it.is_system());
     let flushed = flush_all(member, &all).await;
 
-    let mut settings = Settings::lock(member).await?;
+    let mut settings = ArchiveSettings::lock(member).await?;
     let (inner, wider) = settings.rules.0.clone().into_iter().partition(|(it, _)| set.includes(it));
-    let (inner, wider) = (Rules(inner), Rules(wider));
+    let (inner, wider) = (ArchiveRules(inner), ArchiveRules(wider));
     let pattern = set.to_string();
     let mut ended = settings.archives.clone();
     ended.retain(|it| is_in(set, it));
@@ -225,11 +225,11 @@ pub(crate) async fn turn_off(
     // The rules change first, or the next leader would begin the archives again.
     let mut edits = Vec::new();
     if wider.target_of(&pattern).is_some() {
-        edits.push(Edit::PutRule { pattern: pattern.clone(), target: None });
+        edits.push(ArchiveEdit::PutRule { pattern: pattern.clone(), target: None });
     } else if !set.is_all() && ended.is_empty() && inner.0.is_empty() {
         return refuse(format!("{set} has no archive now: see `quire archive status`"));
     } else {
-        edits.push(Edit::RemoveRule { pattern: pattern.clone() });
+        edits.push(ArchiveEdit::RemoveRule { pattern: pattern.clone() });
     }
     let is_other_set = |it: &String| *it != pattern && it.ends_with('*');
     let others = inner.0.iter().filter(|(it, target)| is_other_set(it) && target.is_some());
@@ -237,8 +237,8 @@ pub(crate) async fn turn_off(
     let also = some_of(&others).filter(|_| !set.is_all());
     let also = also.map(|sets| format!("that also ends the archives of {sets}"));
     let narrower = inner.0.into_keys().filter(|it| *it != pattern);
-    edits.extend(narrower.map(|pattern| Edit::RemoveRule { pattern }));
-    edits.extend(ended.iter().map(Edit::turn_off));
+    edits.extend(narrower.map(|pattern| ArchiveEdit::RemoveRule { pattern }));
+    edits.extend(ended.iter().map(ArchiveEdit::turn_off));
     settings.edit(edits).await?;
 
     // The archive of the node's own database ends with the last other one at its destination.

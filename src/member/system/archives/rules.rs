@@ -12,7 +12,7 @@ use quire_base::DatabaseSet;
 
 /// Where a rule archives its databases.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Target {
+pub(crate) struct ArchiveTarget {
     pub destination: String,
     pub keep_ms: u64,
 }
@@ -20,18 +20,18 @@ pub(crate) struct Target {
 /// The target of each pattern. A pattern is a name, or a database set such as `t_*`. One without a
 /// target is an exception: its databases get no archive.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rules(pub BTreeMap<String, Option<Target>>);
+pub(crate) struct ArchiveRules(pub BTreeMap<String, Option<ArchiveTarget>>);
 
-impl Rules {
+impl ArchiveRules {
     /// Returns the most exact pattern that fits `name`, with its target, unless it is an exception.
-    fn rule_of(&self, name: &str) -> Option<(&str, &Target)> {
+    fn rule_of(&self, name: &str) -> Option<(&str, &ArchiveTarget)> {
         let mut patterns = DatabaseSet::patterns_of(name);
         let (pattern, target) = patterns.find_map(|it| self.0.get_key_value(&it))?;
         Some((pattern, target.as_ref()?))
     }
 
     /// `name` may also be a set.
-    pub(crate) fn target_of(&self, name: &str) -> Option<&Target> {
+    pub(crate) fn target_of(&self, name: &str) -> Option<&ArchiveTarget> {
         self.rule_of(name).map(|(_, target)| target)
     }
 
@@ -42,7 +42,7 @@ impl Rules {
     }
 
     /// Returns the targets of the sets.
-    pub(crate) fn targets(&self) -> impl Iterator<Item = &Target> {
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &ArchiveTarget> {
         self.0.iter().filter(|(it, _)| it.ends_with('*')).filter_map(|(_, it)| it.as_ref())
     }
 
@@ -59,9 +59,9 @@ mod tests {
 
     #[test]
     fn the_most_exact_pattern_decides() {
-        let to = |path: &str| Some(Target { destination: path.to_owned(), keep_ms: 1 });
+        let to = |path: &str| Some(ArchiveTarget { destination: path.to_owned(), keep_ms: 1 });
         let rules = [("*", to("/all")), ("t_*", to("/tenants")), ("t_test", None), ("tmp-*", None)];
-        let rules = Rules(rules.map(|(pattern, target)| (pattern.to_owned(), target)).into());
+        let rules = ArchiveRules(rules.map(|(pattern, target)| (pattern.to_owned(), target)).into());
         for (name, expected) in [
             ("shop", Some("/all")),
             ("t_1", Some("/tenants")),

@@ -27,16 +27,16 @@ const NAMES_MAX: usize = 20;
 
 /// The checkpoints of one database.
 #[derive(Default)]
-pub(crate) struct Summary {
+pub(crate) struct LagSummary {
     /// The names that lag most, each with the highest lag of its parts.
     pub lags: Vec<(String, u64)>,
     /// Number of checkpoints without a lag, by the reason.
     pub without_lag: BTreeMap<&'static str, u64>,
 }
 
-impl Summary {
-    fn of(page: Page) -> Summary {
-        let mut summary = Summary::default();
+impl LagSummary {
+    fn of(page: Page) -> LagSummary {
+        let mut summary = LagSummary::default();
         for parts in page.checkpoints.chunk_by(|one, next| one.name == next.name) {
             if let Some(lag) = parts.iter().filter_map(|part| part.lag).max() {
                 summary.lags.push((parts[0].name.clone(), lag));
@@ -57,35 +57,35 @@ impl Summary {
 }
 
 #[derive(Default)]
-struct Measured {
+struct LagMeasurement {
     /// Version of the database at the last measurement. At version 0, it has no tables.
     version: u64,
     /// Number of the scrape that has last tried to measure it.
     scrape: u64,
     /// `None` without checkpoints.
-    summary: Option<Arc<Summary>>,
+    summary: Option<Arc<LagSummary>>,
 }
 
 /// The last measurement of each database.
 #[derive(Default)]
 pub(crate) struct Lags {
     scrapes: u64,
-    databases: BTreeMap<DatabaseId, Measured>,
+    databases: BTreeMap<DatabaseId, LagMeasurement>,
 }
 
 #[derive(Default)]
-pub(crate) struct Report {
-    pub databases: Vec<(DatabaseName, Arc<Summary>)>,
+pub(crate) struct LagReport {
+    pub databases: Vec<(DatabaseName, Arc<LagSummary>)>,
     /// Databases whose summary is out of date or missing.
     pub unmeasured: usize,
 }
 
 impl Lags {
     /// Measures some of the changed databases, and returns what is known. Only a leader reports.
-    pub(crate) async fn refresh(&mut self, member: &Arc<Member>) -> Report {
+    pub(crate) async fn refresh(&mut self, member: &Arc<Member>) -> LagReport {
         if member.leading_term().is_err() {
             self.databases.clear();
-            return Report::default();
+            return LagReport::default();
         }
         self.scrapes += 1;
         self.databases.retain(|id, _| member.catalog().by_id(*id).is_some());
@@ -102,7 +102,7 @@ impl Lags {
             }
         }
 
-        let mut report = Report::default();
+        let mut report = LagReport::default();
         for changed in [with_checkpoints, others] {
             report.unmeasured += self.take_turn(member, changed).await;
         }
@@ -124,11 +124,11 @@ impl Lags {
         let began = Instant::now();
         for (_, store) in changed.into_iter().take(TURN_DATABASES_MAX) {
             let version = store.applied().version;
-            let mut measured = Measured { scrape: self.scrapes, ..Measured::default() };
+            let mut measured = LagMeasurement { scrape: self.scrapes, ..LagMeasurement::default() };
             if let Some(page) = measure(member, &store).await {
                 measured.version = version;
                 if !page.checkpoints.is_empty() {
-                    measured.summary = Some(Arc::new(Summary::of(page)));
+                    measured.summary = Some(Arc::new(LagSummary::of(page)));
                 }
                 left -= 1;
             }

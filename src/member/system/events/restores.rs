@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::Result;
 use quire_events::db::{self, Statement};
 use quire_events::feed::{self, Kind, LogInfo, Position, SqlFeed};
-use quire_events::http::{Lost, Resume, Trail};
+use quire_events::http::{LostPosition, ResumePoint, Trail};
 use tokio::time::timeout;
 
 use super::local_copy;
@@ -32,7 +32,7 @@ const TRAIL_EVENTS_MAX: usize = 10_000;
 const DATABASE_EVENTS_MAX: usize = 50_000;
 
 /// Size of all records. The oldest make room.
-const NOTES_BYTES_MAX: i64 = 16 << 20;
+const RECORDS_BYTES_MAX: i64 = 16 << 20;
 
 /// Time limit for reading the logs of one database, and the part of it for the write slot.
 const READ_TIME_MAX: Duration = Duration::from_secs(3);
@@ -57,7 +57,7 @@ pub(crate) struct ImportedLog {
 
 /// On the leader: records the heads of the logs of an import that has no name yet, and returns
 /// them.
-pub(crate) async fn note_import(member: &Arc<Member>, import: &Arc<Database>) -> Vec<ImportedLog> {
+pub(crate) async fn record_heads(member: &Arc<Member>, import: &Arc<Database>) -> Vec<ImportedLog> {
     let mut logs = Vec::new();
     let read = async {
         for (LogInfo { kind, name, .. }, feed) in open_logs(local_copy(member, import)).await? {
@@ -68,14 +68,14 @@ pub(crate) async fn note_import(member: &Arc<Member>, import: &Arc<Database>) ->
     read_in_time(import.name(), read).await;
 
     let id = import.store().id().cast_signed();
-    let note = |log: &ImportedLog| add(id, "", log.kind, &log.name, &log.head.to_string());
-    save(member, logs.iter().map(note).collect()).await;
+    let record = |log: &ImportedLog| add(id, "", log.kind, &log.name, &log.head.to_string());
+    save(member, logs.iter().map(record).collect()).await;
     logs
 }
 
 /// On the leader: records the trails of a database that is about to lose its name, perhaps to an
 /// import with the logs `successors`. Keep the result until then: it stops further appends.
-pub(crate) async fn note_departure(
+pub(crate) async fn record_trails(
     member: &Arc<Member>,
     name: &DatabaseName,
     successors: &[ImportedLog],
@@ -83,7 +83,7 @@ pub(crate) async fn note_departure(
     member.leading_term().ok()?;
     let database = member.find_database(name)?;
     let mut slot = None;
-    let mut notes = Vec::new();
+    let mut records = Vec::new();
     let read = async {
         let logs = open_logs(local_copy(member, &database)).await?;
         if logs.is_empty() {
@@ -99,12 +99,12 @@ pub(crate) async fn note_departure(
         for (log, feed) in logs {
             let successor = successors.iter().find(|it| it.kind == log.kind && it.name == log.name);
             let trail = Trail::read(&feed, count, successor.map(|it| it.head.number())).await?;
-            notes.push(add(0, name.as_str(), log.kind, &log.name, &trail.to_string()));
+            records.push(add(0, name.as_str(), log.kind, &log.name, &trail.to_string()));
         }
         Ok(())
     };
     read_in_time(name, read).await;
-    save(member, notes).await;
+    save(member, records).await;
     slot
 }
 
@@ -130,38 +130,38 @@ fn add(import: i64, database: &str, kind: Kind, log: &str, positions: &str) -> B
     statement(ADD, params![import, database, kind.to_string(), log, positions])
 }
 
-async fn save(member: &Arc<Member>, notes: Vec<BatchStatement>) {
-    if notes.is_empty() {
+async fn save(member: &Arc<Member>, records: Vec<BatchStatement>) {
+    if records.is_empty() {
         return;
     }
     let mut all = vec![statement(CREATE_INDEX, Vec::new())];
-    all.extend(notes);
-    all.push(statement(FORGET, params![NOTES_BYTES_MAX]));
+    all.extend(records);
+    all.push(statement(FORGET, params![RECORDS_BYTES_MAX]));
     if let Err(error) = Box::pin(tables::write(member, &[EVENT_POSITIONS], all)).await {
         tracing::warn!(%error, "readers of event logs will not be told where to resume");
     }
 }
 
 /// The records about one database, in this member's copy.
-pub(crate) struct Notes {
+pub(crate) struct ResumeRecords {
     member: Arc<Member>,
     database: Arc<Database>,
 }
 
-impl Notes {
-    pub(crate) fn of(member: &Arc<Member>, name: &DatabaseName) -> Option<Notes> {
-        Some(Notes { member: member.clone(), database: member.find_database(name)? })
+impl ResumeRecords {
+    pub(crate) fn of(member: &Arc<Member>, name: &DatabaseName) -> Option<ResumeRecords> {
+        Some(ResumeRecords { member: member.clone(), database: member.find_database(name)? })
     }
 
     /// Finds where the reader with a lost position continues.
-    pub(crate) async fn resume(&self, lost: &Lost) -> Result<Resume> {
+    pub(crate) async fn resume(&self, lost: &LostPosition) -> Result<ResumePoint> {
         timeout(READ_TIME_MAX, self.find_resume(lost)).await?
     }
 
-    async fn find_resume(&self, lost: &Lost) -> Result<Resume> {
+    async fn find_resume(&self, lost: &LostPosition) -> Result<ResumePoint> {
         let db = local_copy(&self.member, &self.database);
         if lost.is_dropped(&*db).await? {
-            return Ok(Resume::Dropped);
+            return Ok(ResumePoint::Dropped);
         }
 
         let feed = SqlFeed::open(db.clone(), lost.kind, &lost.log).await?;
@@ -171,7 +171,7 @@ impl Notes {
             if trail.contains(lost.position)
                 && let Some(shared) = trail.last_shared(&feed).await?.filter(is_earlier)
             {
-                return Ok(Resume::After(shared));
+                return Ok(ResumePoint::After(shared));
             }
         }
 
@@ -181,12 +181,12 @@ impl Notes {
         let log = imported.iter().find(|it| it.kind == lost.kind && it.name == lost.log);
         let head = log.map(|log| log.head).filter(is_earlier);
         let head = head.filter(|head| !trails.iter().any(|trail| trail.contradicts(*head)));
-        let Some(head) = head else { return Ok(Resume::Unknown) };
+        let Some(head) = head else { return Ok(ResumePoint::Unknown) };
 
         // The log may have been dropped since the import.
-        let at_head = Lost { position: head, ..lost.clone() };
+        let at_head = LostPosition { position: head, ..lost.clone() };
         let is_gone = head != Position::START && at_head.is_dropped(&*db).await?;
-        Ok(if is_gone { Resume::Unknown } else { Resume::RestoredHead(head) })
+        Ok(if is_gone { ResumePoint::Unknown } else { ResumePoint::RestoredHead(head) })
     }
 
     /// Returns the logs that the database had when it was imported, if it was.

@@ -6,7 +6,7 @@
 //!
 //! *Invariant*: a user has at most [`NEW_TABLES_MAX`] rows for each database.
 
-use super::{DOUBT_MAX, KeysOff};
+use super::{OFF_VALID_FOR, ForeignKeysOff};
 use crate::member::rows::params;
 use crate::member::{Failure, tables};
 use crate::sqlite::BatchStatement;
@@ -37,7 +37,7 @@ const TRIM: &str = "DELETE FROM foreign_keys_new_tables WHERE rowid IN (\
     SELECT rowid FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 \
     ORDER BY rowid DESC LIMIT -1 OFFSET ?3)";
 
-impl KeysOff<'_> {
+impl ForeignKeysOff<'_> {
     /// True if a table that was created since an unused OFF still has its first name.
     pub(crate) async fn has_new_table(&self) -> Result<bool, Failure> {
         let names = self.new_names().await?;
@@ -89,7 +89,7 @@ impl KeysOff<'_> {
 
     pub(super) fn addition_of(&self, names: &[NameHash], session: i64) -> Vec<BatchStatement> {
         let list: serde_json::Value = names.iter().map(|name| name.0).collect();
-        let mut add = self.statement(ADD, &[session, self.time_in(DOUBT_MAX)]);
+        let mut add = self.statement(ADD, &[session, self.time_in(OFF_VALID_FOR)]);
         add.params.push(list.to_string().into());
         vec![add, self.statement(TRIM, &[NEW_TABLES_MAX as i64])]
     }

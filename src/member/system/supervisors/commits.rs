@@ -12,17 +12,17 @@ use crate::member::{Failure, Member};
 use crate::sqlite::Cancel;
 use quire_base::{DatabaseName, limits};
 use quire_client::wire::DatabaseVersion;
-use quire_client::wire::supervisor::{PAGE_NUMBER_BYTES, Piece, Supervised};
-use quire_store::pages::{Freeze, PageNo, PagesError, Snapshot};
+use quire_client::wire::supervisor::{PAGE_NUMBER_BYTES, CommitPiece, SupervisorResponse};
+use quire_store::pages::{DirtyPages, PageNo, PagesError, Snapshot};
 
 /// A commit up to this size is frozen on the thread of its socket.
 const SHORT_BYTES_MAX: usize = 256 << 10;
 
 /// The pieces of a commit that a connection has sent so far.
-pub(crate) struct Pieces {
+pub(crate) struct PartialCommit {
     base: DatabaseVersion,
     count: u32,
-    pages: Freeze,
+    pages: DirtyPages,
 }
 
 /// Adds a piece to `earlier`, and commits them all if it is the last. A refusal forgets them.
@@ -30,15 +30,15 @@ pub(crate) async fn commit(
     member: &Arc<Member>,
     supervisor: u64,
     name: &DatabaseName,
-    piece: Piece,
-    earlier: &mut Option<Box<Pieces>>,
+    piece: CommitPiece,
+    earlier: &mut Option<Box<PartialCommit>>,
     cancel: &Cancel,
-) -> Result<Supervised, Failure> {
+) -> Result<SupervisorResponse, Failure> {
     let begun = earlier.take().filter(|_| piece.number > 0);
     let database = member.open_existing(name).await?;
     let slot = member.databases.take_applied(&database, cancel).await?;
     let store = database.store().clone();
-    let answer = || Supervised { must_hand_over: false, databases: vec![committed(&store)] };
+    let answer = || SupervisorResponse { must_hand_over: false, databases: vec![committed(&store)] };
 
     // The snapshot comes first. It is void in a later term, which may have another primary.
     let snapshot = store.snapshot_head()?;
@@ -65,8 +65,8 @@ pub(crate) async fn commit(
     let mut pieces = match begun {
         Some(pieces) if (pieces.base, pieces.count) == (piece.base, piece.number) => pieces,
         None if piece.number == 0 => {
-            let pages = Freeze::new(&store, head.page_count);
-            Box::new(Pieces { base: piece.base, count: 0, pages })
+            let pages = DirtyPages::new(&store, head.page_count);
+            Box::new(PartialCommit { base: piece.base, count: 0, pages })
         }
         _ => return Err(Failure::Refused("a piece of a commit is out of order".into())),
     };
@@ -99,8 +99,8 @@ pub(crate) async fn commit(
     Ok(answer())
 }
 
-impl Pieces {
-    fn add(&mut self, piece: &Piece, page_size: usize) -> Result<(), PagesError> {
+impl PartialCommit {
+    fn add(&mut self, piece: &CommitPiece, page_size: usize) -> Result<(), PagesError> {
         let record_bytes = PAGE_NUMBER_BYTES + page_size;
         let bytes = piece.pages.len();
         if bytes > limits::IMPORT_PIECE_BYTES || !bytes.is_multiple_of(record_bytes) {
@@ -118,7 +118,7 @@ impl Pieces {
 
     fn publish(
         &mut self,
-        last: &Piece,
+        last: &CommitPiece,
         database: &Database,
         snapshot: &Snapshot,
     ) -> Result<(), PagesError> {

@@ -14,31 +14,31 @@ use quire_base::limits::SUPERVISOR_LEASE;
 
 /// A waiting supervisor asks several times a second. It is forgotten after this long without a
 /// request.
-const STANDBY_SILENCE_MAX: Duration = Duration::from_secs(2);
+const STANDBY_IDLE_MAX: Duration = Duration::from_secs(2);
 
 /// Most waiting supervisors of a database that are remembered.
 const STANDBYS_MAX: usize = 16;
 
 #[derive(Default)]
-pub(crate) struct Leases(Mutex<OfTerm>);
+pub(crate) struct Leases(Mutex<TermLeases>);
 
 #[derive(Default)]
-pub(super) struct OfTerm {
+pub(super) struct TermLeases {
     term: u64,
     began: Duration,
     /// The time at which the lock was taken.
     now: Duration,
-    by_database: BTreeMap<DatabaseName, Lease>,
+    by_database: BTreeMap<DatabaseName, PrimaryLease>,
 }
 
 #[derive(Default)]
-struct Lease {
+struct PrimaryLease {
     /// The supervisor that has taken or renewed it last, and when.
     renewed: Option<(u64, Duration)>,
-    standbys: Vec<Standby>,
+    standbys: Vec<StandbySupervisor>,
 }
 
-pub(super) struct Standby {
+pub(super) struct StandbySupervisor {
     supervisor: u64,
     pub machine: String,
     heard: Duration,
@@ -48,20 +48,20 @@ pub(super) struct Standby {
 
 impl Leases {
     /// Fails unless the member leads in `term`.
-    pub(super) fn of(member: &Member, term: u64) -> Result<MappedMutexGuard<'_, OfTerm>, Failure> {
+    pub(super) fn of(member: &Member, term: u64) -> Result<MappedMutexGuard<'_, TermLeases>, Failure> {
         let mut leases = member.supervisor_leases.0.lock();
         if member.leading_term()? != term {
             return Err(Failure::NotLeader);
         }
         if leases.term != term {
-            *leases = OfTerm { term, began: member.leader.leads_since(), ..OfTerm::default() };
+            *leases = TermLeases { term, began: member.leader.leads_since(), ..TermLeases::default() };
         }
         leases.now = member.env().clock.monotonic();
         Ok(MutexGuard::map(leases, |leases| leases))
     }
 }
 
-impl OfTerm {
+impl TermLeases {
     /// True while the lease of `primary` lasts.
     pub(super) fn lasts(&self, name: &DatabaseName, primary: u64) -> bool {
         let since = match self.by_database.get(name).and_then(|lease| lease.renewed) {
@@ -84,7 +84,7 @@ impl OfTerm {
         self.by_database.remove(name);
     }
 
-    pub(super) fn note_standby(&mut self, name: &DatabaseName, supervisor: u64, machine: &str) {
+    pub(super) fn record_standby(&mut self, name: &DatabaseName, supervisor: u64, machine: &str) {
         let now = self.now;
         let standbys = &mut self.by_database.entry(name.clone()).or_default().standbys;
         standbys.retain(|standby| standby.waits_at(now));
@@ -92,11 +92,11 @@ impl OfTerm {
             known.heard = now;
         } else if standbys.len() < STANDBYS_MAX {
             let machine = machine.to_owned();
-            standbys.push(Standby { supervisor, machine, heard: now, is_successor: false });
+            standbys.push(StandbySupervisor { supervisor, machine, heard: now, is_successor: false });
         }
     }
 
-    pub(super) fn standbys(&self, name: &DatabaseName) -> impl Iterator<Item = &Standby> {
+    pub(super) fn standbys(&self, name: &DatabaseName) -> impl Iterator<Item = &StandbySupervisor> {
         let standbys = self.by_database.get(name).into_iter().flat_map(|lease| &lease.standbys);
         standbys.filter(|standby| standby.waits_at(self.now))
     }
@@ -108,13 +108,13 @@ impl OfTerm {
 
     /// Chooses the standby on `machine`, or else the one that has waited longest.
     pub(super) fn choose_successor(&mut self, name: &DatabaseName, machine: Option<&str>) -> bool {
-        let fits = |standby: &&Standby| machine.is_none_or(|it| it == standby.machine);
+        let fits = |standby: &&StandbySupervisor| machine.is_none_or(|it| it == standby.machine);
         let Some(chosen) = self.standbys(name).find(fits).map(|it| it.supervisor) else {
             return false;
         };
         // The successor may have further databases, which an earlier handover has named.
         let waits_here =
-            |lease: &&mut Lease| lease.standbys.iter().any(|it| it.supervisor == chosen);
+            |lease: &&mut PrimaryLease| lease.standbys.iter().any(|it| it.supervisor == chosen);
         for standby in
             self.by_database.values_mut().filter(waits_here).flat_map(|it| &mut it.standbys)
         {
@@ -124,9 +124,9 @@ impl OfTerm {
     }
 }
 
-impl Standby {
+impl StandbySupervisor {
     fn waits_at(&self, now: Duration) -> bool {
-        now.saturating_sub(self.heard) < STANDBY_SILENCE_MAX
+        now.saturating_sub(self.heard) < STANDBY_IDLE_MAX
     }
 }
 
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn a_lease_counts_from_the_term_or_its_renewal_and_ends_when_another_one_takes() {
         let shop = DatabaseName::new("shop").unwrap();
-        let mut leases = OfTerm { began: 100 * SECOND, now: 109 * SECOND, ..OfTerm::default() };
+        let mut leases = TermLeases { began: 100 * SECOND, now: 109 * SECOND, ..TermLeases::default() };
         assert!(leases.lasts(&shop, 1));
         leases.now = 110 * SECOND;
         assert!(!leases.lasts(&shop, 1));
@@ -153,13 +153,13 @@ mod tests {
     #[test]
     fn a_successor_that_stops_asking_keeps_nobody_out() {
         let shop = DatabaseName::new("shop").unwrap();
-        let mut leases = OfTerm::default();
-        leases.note_standby(&shop, 2, "b");
-        leases.note_standby(&shop, 3, "c");
+        let mut leases = TermLeases::default();
+        leases.record_standby(&shop, 2, "b");
+        leases.record_standby(&shop, 3, "c");
         assert!(!leases.choose_successor(&shop, Some("d")));
         assert!(leases.choose_successor(&shop, Some("c")));
         assert_eq!(leases.successor(&shop), Some(3));
-        leases.now = STANDBY_SILENCE_MAX;
+        leases.now = STANDBY_IDLE_MAX;
         assert_eq!(leases.successor(&shop), None);
     }
 }

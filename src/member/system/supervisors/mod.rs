@@ -19,22 +19,22 @@ pub(crate) mod setting;
 use std::sync::Arc;
 
 use super::tables::SUPERVISED;
-use crate::member::databases::supervised::{Supervision, Supervisions};
+use crate::member::databases::supervised::{SupervisionRow, Supervisions};
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{Cancel, SqlError, Value};
 use quire_base::DatabaseName;
-use quire_client::wire::supervisor::Committed;
+use quire_client::wire::supervisor::CommittedVersion;
 use quire_client::wire::{DatabaseVersion, code};
 use quire_store::pages::Store;
 
-pub(crate) use commits::{Pieces, commit};
+pub(crate) use commits::{PartialCommit, commit};
 pub(crate) use leases::Leases;
 pub(crate) use primaries::{release, renew, take};
 
 fn supervision_of<'a>(
     all: &'a Supervisions,
     name: &DatabaseName,
-) -> Result<&'a Supervision, Failure> {
+) -> Result<&'a SupervisionRow, Failure> {
     let why = || format!("the database {name} is not supervised: run `quire supervised on {name}`");
     all.get(name.as_str()).ok_or_else(|| Failure::Refused(why()))
 }
@@ -49,15 +49,15 @@ fn fenced(why: &str) -> Failure {
     SqlError::new(code::FENCED as i32, why).into()
 }
 
-fn committed(store: &Store) -> Committed {
+fn committed(store: &Store) -> CommittedVersion {
     let applied = store.applied();
     let at = DatabaseVersion { database: store.id(), version: applied.version };
-    Committed { at, page_size: store.page_size() as u64, digest: applied.digest }
+    CommittedVersion { at, page_size: store.page_size() as u64, digest: applied.digest }
 }
 
 /// A transaction on the rows of supervised databases. It commits only in the term in which it was
 /// begun, so no other leader has renewed a lease between a decision and its commit.
-struct RowChange {
+struct SupervisionChange {
     session: Session,
     member: Arc<Member>,
     term: u64,
@@ -65,14 +65,14 @@ struct RowChange {
     rows: Supervisions,
 }
 
-impl RowChange {
-    async fn begin(member: &Arc<Member>, term: u64) -> Result<RowChange, Failure> {
+impl SupervisionChange {
+    async fn begin(member: &Arc<Member>, term: u64) -> Result<SupervisionChange, Failure> {
         let system = member.open_system_database().await?;
         let mut session = Session::new(member.clone(), system.clone());
         session.exec("BEGIN IMMEDIATE", Vec::new(), &Cancel::default()).await?;
         member.databases.wait_for_head(system.store()).await?;
         let rows = member.databases.supervisions().await?;
-        let mut change = RowChange { session, member: member.clone(), term, rows };
+        let mut change = SupervisionChange { session, member: member.clone(), term, rows };
         change.execute(&SUPERVISED.create_sql(), Vec::new()).await?;
         Ok(change)
     }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use rusqlite::ffi;
 
-use super::leases::{Leases, OfTerm};
+use super::leases::{Leases, TermLeases};
 use super::setting::check_records_no_changes;
-use super::{RowChange, committed, fenced, is_primary, supervision_of};
+use super::{SupervisionChange, committed, fenced, is_primary, supervision_of};
 use crate::member::databases::supervised::Supervisions;
 use crate::member::rows::params;
 use crate::member::{Failure, Member};
 use crate::sqlite::{Cancel, SqlError};
 use quire_base::{DatabaseName, millis};
-use quire_client::wire::supervisor::Supervised;
+use quire_client::wire::supervisor::SupervisorResponse;
 
 /// Most characters of a supervisor's text that the cluster keeps.
 const MACHINE_CHARS_MAX: usize = 64;
@@ -24,7 +24,7 @@ pub(crate) async fn take(
     supervisor: u64,
     names: &[DatabaseName],
     machine: &str,
-) -> Result<Supervised, Failure> {
+) -> Result<SupervisorResponse, Failure> {
     let term = member.leading_term()?;
     let machine = one_line(machine, MACHINE_CHARS_MAX);
 
@@ -32,7 +32,7 @@ pub(crate) async fn take(
     let rows = member.databases.supervisions().await?;
     if names.iter().all(|name| rows.contains_key(name.as_str())) {
         let mut leases = Leases::of(member, term)?;
-        names.iter().for_each(|name| leases.note_standby(name, supervisor, &machine));
+        names.iter().for_each(|name| leases.record_standby(name, supervisor, &machine));
         check_free(&leases, &rows, supervisor, names)?;
     }
 
@@ -50,7 +50,7 @@ pub(crate) async fn take(
         check_records_no_changes(member, database).await?;
     }
 
-    let mut change = RowChange::begin(member, term).await?;
+    let mut change = SupervisionChange::begin(member, term).await?;
     {
         let mut leases = Leases::of(member, term)?;
         check_free(&leases, &change.rows, supervisor, names)?;
@@ -66,11 +66,11 @@ pub(crate) async fn take(
 
     names.iter().for_each(|name| tracing::info!(database = %name, machine, "a new primary"));
     let databases = databases.iter().map(|database| committed(database.store())).collect();
-    Ok(Supervised { must_hand_over: false, databases })
+    Ok(SupervisorResponse { must_hand_over: false, databases })
 }
 
 fn check_free(
-    leases: &OfTerm,
+    leases: &TermLeases,
     rows: &Supervisions,
     supervisor: u64,
     names: &[DatabaseName],
@@ -98,12 +98,12 @@ pub(crate) async fn renew(
     member: &Arc<Member>,
     supervisor: u64,
     names: &[DatabaseName],
-) -> Result<Supervised, Failure> {
+) -> Result<SupervisorResponse, Failure> {
     let term = member.leading_term()?;
     member.confirm_by_quorum().await?;
     let rows = member.databases.supervisions().await?;
 
-    let mut answer = Supervised::default();
+    let mut answer = SupervisorResponse::default();
     let mut leases = Leases::of(member, term)?;
     for name in names {
         let store = member.catalog().by_name(name);
@@ -127,15 +127,15 @@ pub(crate) async fn release(
     supervisor: u64,
     names: &[DatabaseName],
     alert: &str,
-) -> Result<Supervised, Failure> {
-    let mut change = RowChange::begin(member, member.leading_term()?).await?;
+) -> Result<SupervisorResponse, Failure> {
+    let mut change = SupervisionChange::begin(member, member.leading_term()?).await?;
     let alert = one_line(alert, ALERT_CHARS_MAX);
     for name in names {
         let clear = "UPDATE supervised SET supervisor = NULL, machine = NULL, since_ms = NULL, \
                      alert = coalesce(nullif(?, ''), alert) WHERE database = ? AND supervisor = ?";
         change.execute(clear, params![alert, name, supervisor]).await?;
     }
-    change.commit().await.map(|()| Supervised::default())
+    change.commit().await.map(|()| SupervisorResponse::default())
 }
 
 fn one_line(text: &str, chars_max: usize) -> String {

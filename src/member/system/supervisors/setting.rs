@@ -4,31 +4,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::leases::Leases;
-use super::{RowChange, supervision_of};
+use super::{SupervisionChange, supervision_of};
 use crate::member::database::Database;
 use crate::member::rows::params;
-use crate::member::{Concern, Failure, Member, Release};
+use crate::member::{Alarm, Failure, Member, Release};
 use crate::sqlite::Cancel;
 use quire_base::{DatabaseName, Permission};
-use quire_cli::api::answers::Supervision;
+use quire_cli::api::answers::SupervisionInfo;
 
 /// The first release whose leaders refuse SQL that writes to a supervised database.
 const RELEASE: Release = Release { major: 0, minor: 18 };
 
-const ALERTS_LOOK: Duration = Duration::from_secs(1);
+const CHECK_ALERTS_EVERY: Duration = Duration::from_secs(1);
 
 pub(crate) async fn show(
     member: &Arc<Member>,
     name: &DatabaseName,
-) -> Result<Supervision, Failure> {
+) -> Result<SupervisionInfo, Failure> {
     let term = member.leading_term()?;
     member.existing(name).await?;
     let rows = member.databases.supervisions().await?;
-    let Some(row) = rows.get(name.as_str()) else { return Ok(Supervision::default()) };
+    let Some(row) = rows.get(name.as_str()) else { return Ok(SupervisionInfo::default()) };
 
     let leases = Leases::of(member, term)?;
     let primary = row.primary.as_ref().filter(|it| leases.lasts(name, it.supervisor));
-    Ok(Supervision {
+    Ok(SupervisionInfo {
         is_on: true,
         primary: primary.map(|it| it.machine.clone()),
         since_ms: primary.map(|it| it.since_ms),
@@ -44,7 +44,7 @@ pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result
     let _slot = member.databases.take_applied(&database, &Cancel::default()).await?;
     check_records_no_changes(member, &database).await?;
 
-    let mut change = RowChange::begin(member, term).await?;
+    let mut change = SupervisionChange::begin(member, term).await?;
     let add = "INSERT OR IGNORE INTO supervised(database) VALUES(?)";
     change.execute(add, params![name]).await?;
     change.commit().await
@@ -89,7 +89,7 @@ pub(crate) async fn end(member: &Arc<Member>, name: &DatabaseName) -> Result<(),
 }
 
 async fn remove(member: &Arc<Member>, name: &DatabaseName, term: u64) -> Result<(), Failure> {
-    let mut change = RowChange::begin(member, term).await?;
+    let mut change = SupervisionChange::begin(member, term).await?;
     if let Some(primary) = change.rows.get(name.as_str()).and_then(|it| it.primary.as_ref())
         && Leases::of(member, term)?.lasts(name, primary.supervisor)
     {
@@ -136,7 +136,7 @@ pub(crate) async fn hand_over(
 }
 
 pub(crate) async fn clear_alert(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
-    let mut change = RowChange::begin(member, member.leading_term()?).await?;
+    let mut change = SupervisionChange::begin(member, member.leading_term()?).await?;
     supervision_of(&change.rows, name)?;
     let clear = "UPDATE supervised SET alert = NULL WHERE database = ?";
     change.execute(clear, params![name]).await?;
@@ -151,8 +151,8 @@ pub(crate) async fn report_alerts(member: Arc<Member>) {
             let text = first.map(|(name, alert)| {
                 format!("{alert}. When you have looked, run `quire supervised clear-alert {name}`")
             });
-            member.concerns().report(Concern::Supervised, text);
+            member.alarms().report(Alarm::Supervised, text);
         }
-        tokio::time::sleep(ALERTS_LOOK).await;
+        tokio::time::sleep(CHECK_ALERTS_EVERY).await;
     }
 }

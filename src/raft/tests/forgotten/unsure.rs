@@ -81,7 +81,7 @@ impl Log {
 enum Certainty {
     #[default]
     Sure,
-    Unsure,
+    Unverified,
     Above(u8, LogEnd),
 }
 
@@ -100,7 +100,7 @@ impl Node {
     fn would_vote(&self, term: u8, end: LogEnd) -> bool {
         let is_allowed = match self.certainty {
             Certainty::Sure => true,
-            Certainty::Unsure => false,
+            Certainty::Unverified => false,
             Certainty::Above(floor_term, floor) => term > floor_term && end >= floor,
         };
         is_allowed && term > self.term && end >= self.log.end()
@@ -187,7 +187,7 @@ impl World {
         let Some(mut acknowledged) = leader.leads else { return Ok(false) };
         let is_allowed = match other.certainty {
             Certainty::Sure => true,
-            Certainty::Unsure => flaw == Some(Flaw::AcknowledgesEarly),
+            Certainty::Unverified => flaw == Some(Flaw::AcknowledgesEarly),
             Certainty::Above(term, _) => leader.term >= term,
         };
         if i == j || !is_allowed || other.term > leader.term {
@@ -217,7 +217,7 @@ impl World {
             return Ok(false);
         }
         let (log, committed) = (log.cut(len), committed.min(len));
-        let (term, certainty) = (log.last().term, Certainty::Unsure);
+        let (term, certainty) = (log.last().term, Certainty::Unverified);
         self.nodes[i] = Node { term, log, committed, leads: None, certainty };
         self.restores += 1;
         let survives = |(at, entry): (usize, &Entry)| {
@@ -233,7 +233,7 @@ impl World {
     /// Lets the unverified node `i` hear the nodes `heard`, which include itself.
     fn ask(&mut self, i: usize, heard: u8, flaw: Option<Flaw>) -> Step {
         let own = self.nodes[i];
-        if own.certainty != Certainty::Unsure || heard & 1 << i == 0 {
+        if own.certainty != Certainty::Unverified || heard & 1 << i == 0 {
             return Ok(false);
         }
         let answers = members(heard).map(|j| (1 << j, self.nodes[j]));

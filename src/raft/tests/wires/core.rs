@@ -22,7 +22,7 @@ async fn start(id: u64, disk: &FakeDisk) -> (RaftOf<Toy>, Arc<FakeRaft>) {
         election_max: 20 * PATIENCE,
     };
     let lease = Arc::new(LeaseGuard::at_start(Env::real().clock, &timeouts, true));
-    let identity = Identity::new(id, CLUSTER);
+    let identity = LocalIdentity::new(id, CLUSTER);
     let network = Network::new(Pipes::to(&handler), identity, lease, Executor::Threads);
     let log = Log::open(Arc::new(disk.clone()), Executor::Threads, LogOptions::default());
     let store = LogStore::new(log.unwrap(), Executor::Threads);

@@ -20,7 +20,7 @@ async fn who_is_not_admitted_hears_why() {
     }
     let (outsider, ..) = handler(2, 0, true);
     let dialer: Arc<dyn Dial> = Pipes::to(&outsider);
-    let non_member = Identity::new(1, CLUSTER + 5);
+    let non_member = LocalIdentity::new(1, CLUSTER + 5);
     non_member.learn(&[listed(2, Role::Spare)]);
     let refused = connect(&dialer, &non_member, 2, "pipe", Channel::Append).await;
     assert!(refused.err().unwrap().to_string().contains("not asked to join"));
@@ -30,8 +30,8 @@ fn listed(id: u64, role: Role) -> MemberInfo {
     MemberInfo { id, address: "pipe".to_owned(), role }
 }
 
-fn member_knowing(id: u64, role: Role) -> Arc<Identity> {
-    let identity = Identity::new(1, CLUSTER);
+fn member_knowing(id: u64, role: Role) -> Arc<LocalIdentity> {
+    let identity = LocalIdentity::new(1, CLUSTER);
     identity.learn(&[listed(id, role)]);
     identity
 }
@@ -49,7 +49,7 @@ async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
         let refused = connect(&dialer, &voter, 2, "pipe", channel).await.err().unwrap();
         assert!(refused.to_string().contains("node 2 has voted in this cluster"), "{refused}");
     }
-    let ignorant = Identity::new(1, CLUSTER);
+    let ignorant = LocalIdentity::new(1, CLUSTER);
     for channel in [Channel::Append, Channel::Snapshot] {
         let refused = connect(&dialer, &ignorant, 2, "pipe", channel).await.err().unwrap();
         assert!(refused.to_string().contains("not listed as a member yet"), "{refused}");
@@ -74,7 +74,7 @@ async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
 }
 
 fn calls(pipes: &Arc<Pipes>) -> CallClient {
-    let identity = Identity::new(1, CLUSTER);
+    let identity = LocalIdentity::new(1, CLUSTER);
     // No call gets less time than a lease.
     identity.set_lease(Duration::from_millis(1));
     CallClient::new(pipes.clone(), identity, 2, "pipe".to_owned())
@@ -149,7 +149,7 @@ async fn non_members_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let limit = Duration::from_secs(5);
     let (handler, ..) = handler(2, CLUSTER, true);
     let pipes = Pipes::to(&handler);
-    let non_member = CallClient::new(pipes.clone(), Identity::new(9, 0), 2, "pipe".to_owned());
+    let non_member = CallClient::new(pipes.clone(), LocalIdentity::new(9, 0), 2, "pipe".to_owned());
     let answer = non_member.ask(ask(1), limit).await;
     assert!(matches!(answer, Err(CallError::Lost)), "{answer:?}");
 
@@ -159,7 +159,7 @@ async fn non_members_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let vote = Vote { term: 5, node: 1, committed: true };
     log.save_vote(vote, Box::new(move |saved| drop(tell.send(saved))));
     receiver.await.unwrap().unwrap();
-    handler.identity.promises().keep(log);
+    handler.identity.high_water_marks().set_log(log);
     let member = calls(&pipes);
     assert!(member.ask(ask(1000), limit).await.is_ok());
     let refused = member.ask(ask(u64::MAX), limit).await;
@@ -180,7 +180,7 @@ async fn a_restarted_node_asks_for_no_vote() {
     let (handler, ..) = handler(2, CLUSTER, true);
     for (fresh, asked) in [(true, true), (false, false)] {
         let lease = LeaseGuard::at_start(Env::real().clock, &RaftTimeouts::default(), fresh);
-        let identity = Identity::new(1, CLUSTER);
+        let identity = LocalIdentity::new(1, CLUSTER);
         let dialer = Pipes::to(&handler);
         let mut network = Network::new(dialer, identity, Arc::new(lease), Executor::Threads);
         let peer = Peer::spare("pipe");

@@ -58,7 +58,7 @@ fn source(about: &'static [u8]) -> Arc<Source> {
 
 async fn transfer(pipes: &Arc<Pipes>, source: &Arc<Source>) -> Result<RaftVote, String> {
     let dialer: Arc<dyn Dial> = pipes.clone();
-    let identity = Identity::new(1, CLUSTER);
+    let identity = LocalIdentity::new(1, CLUSTER);
     let dial = connect(&dialer, &identity, 2, "pipe", Channel::Snapshot);
     let mut connection: PeerConnection = dial.await.map_err(|error| error.to_string())?;
     let vote = raft_vote(Vote { term: 5, node: 1, committed: true });

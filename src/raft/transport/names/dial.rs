@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::sleep;
 
-use super::{Name, Names, needs_lookup};
+use super::{HostName, HostNames, needs_lookup};
 use quire_client::{Dial, Stream};
 
 /// Time after which the next address of a name is tried beside the earlier ones.
@@ -19,7 +19,7 @@ const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 /// Gives `plain` IP addresses in place of host names.
 pub(crate) struct NamedDial {
-    pub names: Names,
+    pub names: HostNames,
     pub plain: Arc<dyn Dial>,
     /// An address that `plain` reaches without a lookup.
     pub exempt: Option<String>,
@@ -50,7 +50,7 @@ impl Dial for NamedDial {
 
 impl NamedDial {
     /// Returns the first connection that succeeds.
-    async fn dial_any(&self, name: &Name, addresses: &[SocketAddr]) -> io::Result<Box<dyn Stream>> {
+    async fn dial_any(&self, name: &HostName, addresses: &[SocketAddr]) -> io::Result<Box<dyn Stream>> {
         let mut untried = 0..addresses.len();
         let mut attempts = FuturesUnordered::new();
         let mut error = io::Error::from(io::ErrorKind::AddrNotAvailable);
@@ -66,7 +66,7 @@ impl NamedDial {
             };
             match ended {
                 Some((index, Ok(stream))) => {
-                    name.order.lock().note_connected(addresses[index], &addresses[..index]);
+                    name.order.lock().record_connected(addresses[index], &addresses[..index]);
                     return Ok(stream);
                 }
                 // A refusal shows that the node is down. That says more than a missing IPv6 route.
@@ -81,26 +81,26 @@ impl NamedDial {
 /// The order in which the addresses of a name are tried: that of the name service, but with those
 /// that have failed at the end.
 #[derive(Default)]
-pub(super) struct Order {
+pub(super) struct AddressOrder {
     /// The latest failure is the last.
     failed: Vec<SocketAddr>,
     connected: Option<SocketAddr>,
 }
 
-impl Order {
+impl AddressOrder {
     fn sort(&mut self, addresses: &mut [SocketAddr]) {
         self.failed.retain(|failed| addresses.contains(failed));
         addresses.sort_by_key(|address| self.failed.iter().position(|failed| failed == address));
     }
 
-    fn note_connected(&mut self, address: SocketAddr, overtaken: &[SocketAddr]) {
+    fn record_connected(&mut self, address: SocketAddr, slower: &[SocketAddr]) {
         self.connected = Some(address);
-        for other in overtaken {
+        for other in slower {
             self.put_last(*other);
         }
     }
 
-    pub(super) fn note_not_admitted(&mut self) {
+    pub(super) fn mark_not_admitted(&mut self) {
         if let Some(address) = self.connected.take() {
             self.put_last(address);
         }

@@ -27,7 +27,7 @@ struct World {
     last_dialed: Mutex<String>,
 }
 
-impl Lookup for World {
+impl NameService for World {
     fn look_up(&self, _: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         self.lookups.fetch_add(1, Ordering::Relaxed);
         let found: Vec<SocketAddr> =
@@ -55,7 +55,7 @@ impl Dial for World {
 
 fn world_with(records: &[&'static str]) -> (Arc<World>, NamedDial) {
     let world = Arc::new(World { records: Mutex::new(records.to_vec()), ..World::default() });
-    let dialer = NamedDial { names: Names::new(world.clone()), plain: world.clone(), exempt: None };
+    let dialer = NamedDial { names: HostNames::new(world.clone()), plain: world.clone(), exempt: None };
     (world, dialer)
 }
 
@@ -123,7 +123,7 @@ async fn all_addresses_of_a_name_are_tried() {
     assert!(connects_at_once(&dialer).await, "the unresponsive address comes later now");
     assert_eq!(*world.last_dialed.lock(), ALSO_LIVE);
 
-    dialer.names.note_not_admitted(NAME);
+    dialer.names.mark_not_admitted(NAME);
     assert!(connects_at_once(&dialer).await);
     assert_eq!(*world.last_dialed.lock(), LIVE);
 }

@@ -12,12 +12,12 @@ use quire_base::sql::counters::Counter;
 
 /// Tracks whether the session has set `changes()` and `last_insert_rowid()` yet.
 #[derive(Default)]
-pub(crate) struct Counters {
+pub(crate) struct CounterCheck {
     has_written: bool,
     has_inserted: bool,
 }
 
-impl Counters {
+impl CounterCheck {
     /// Takes each statement of the client. Fails for a write that needs a missing earlier one.
     pub(crate) fn admit(&mut self, statement: &str) -> Result<(), SqlError> {
         if self.has_inserted || !Counter::Changes.is_set_by(statement) {
@@ -90,7 +90,7 @@ mod tests {
             ("INSERT INTO changes(text) VALUES('changes()')", true),
             ("CREATE TRIGGER t AFTER INSERT ON o BEGIN SELECT last_insert_rowid(); END", true),
         ] {
-            let mut counters = Counters::default();
+            let mut counters = CounterCheck::default();
             let admitted = sql::pieces(script).try_for_each(|piece| counters.admit(piece.text));
             assert_eq!(admitted.is_ok(), is_admitted, "{script}");
         }

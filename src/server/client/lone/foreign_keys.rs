@@ -12,16 +12,16 @@ use std::sync::Arc;
 
 use crate::member::Failure;
 use crate::member::database::Database;
-use crate::member::keys_off::{Doubt, KeysOff, NEW_TABLES_MAX};
+use crate::member::keys_off::{OffScope, ForeignKeysOff, NEW_TABLES_MAX};
 use crate::server::client::Client;
-use crate::sqlite::connection::foreign_keys::{Actions, NameHash, dropped_table};
+use crate::sqlite::connection::foreign_keys::{KeyActions, NameHash, dropped_table};
 use crate::sqlite::pragma;
 use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
 
 /// The last `PRAGMA foreign_keys` of a session's client, and whether a write has used it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Said {
+enum PragmaState {
     #[default]
     Nothing,
     /// An OFF that no write has followed.
@@ -38,9 +38,9 @@ enum Said {
 
 #[derive(Default)]
 pub(crate) struct ClientKeys {
-    said: Said,
+    state: PragmaState,
     /// The state that other sessions know.
-    stored: Said,
+    stored: PragmaState,
     /// Number of the session's row among the stored OFFs, while it has one.
     row: Option<i64>,
     /// The tables that were created since the session's own OFF, until that is stored or used.
@@ -54,14 +54,14 @@ pub(crate) struct ClientKeys {
 
 /// A statement that gives a name to a stored table.
 #[derive(Clone, Copy)]
-pub(crate) enum Naming {
+pub(crate) enum TableNaming {
     Create(NameHash),
     CreateIfMissing(NameHash),
     Rename(NameHash),
 }
 
-impl Naming {
-    pub(crate) fn of(sql: &str) -> Option<Naming> {
+impl TableNaming {
+    pub(crate) fn of(sql: &str) -> Option<TableNaming> {
         // The longest head is CREATE TABLE IF NOT EXISTS schema . name.
         const HEAD_TOKENS_MAX: usize = 8;
 
@@ -75,11 +75,11 @@ impl Naming {
         let name = NameHash::of(unquote(head.last()?).as_bytes());
         match verb {
             _ if !is(1, "TABLE") => None,
-            Verb::Create if is(2, "IF") => Some(Naming::CreateIfMissing(name)),
-            Verb::Create => Some(Naming::Create(name)),
+            Verb::Create if is(2, "IF") => Some(TableNaming::CreateIfMissing(name)),
+            Verb::Create => Some(TableNaming::Create(name)),
             _ => {
                 let rename_at = head.len().checked_sub(3)?;
-                (is(rename_at, "RENAME") && is(rename_at + 1, "TO")).then_some(Naming::Rename(name))
+                (is(rename_at, "RENAME") && is(rename_at + 1, "TO")).then_some(TableNaming::Rename(name))
             }
         }
     }
@@ -87,10 +87,10 @@ impl Naming {
 
 /// Returns the narrowest scope of a stored OFF that applies to `sql`. Returns `None` if `sql` can
 /// fire no ON DELETE or ON UPDATE action.
-fn concerned_by(sql: &str) -> Option<Doubt> {
+fn needed_scope(sql: &str) -> Option<OffScope> {
     match Verb::of(sql) {
-        Verb::Other => dropped_table(sql).map(|_| Doubt::Drops),
-        verb if verb.counts_changes() && !sql::is_read_only(sql) => Some(Doubt::Writes),
+        Verb::Other => dropped_table(sql).map(|_| OffScope::Drops),
+        verb if verb.counts_changes() && !sql::is_read_only(sql) => Some(OffScope::Writes),
         _ => None,
     }
 }
@@ -103,48 +103,48 @@ impl ClientKeys {
             // A dump of empty tables has an OFF and a transaction, but writes no row.
             let ends_script = || {
                 in_transaction
-                    && self.said == Said::UnusedOff
+                    && self.state == PragmaState::UnusedOff
                     && sql::control(sql) == Some(Control::Commit)
             };
-            if self.said != Said::Nothing && (concerned_by(sql).is_some() || ends_script()) {
+            if self.state != PragmaState::Nothing && (needed_scope(sql).is_some() || ends_script()) {
                 self.is_used_by_transaction |= in_transaction;
-                self.note_use();
+                self.mark_used();
             }
             return;
         };
-        if self.said != Said::UnusedOff {
+        if self.state != PragmaState::UnusedOff {
             self.created.clear();
         }
-        self.said = match (is_on, self.said) {
-            (true, Said::UnusedOff | Said::UsedOff | Said::ClosingOn) => Said::ClosingOn,
-            (true, _) => Said::UnusedOn,
-            (false, _) => Said::UnusedOff,
+        self.state = match (is_on, self.state) {
+            (true, PragmaState::UnusedOff | PragmaState::UsedOff | PragmaState::ClosingOn) => PragmaState::ClosingOn,
+            (true, _) => PragmaState::UnusedOn,
+            (false, _) => PragmaState::UnusedOff,
         };
         // In SQLite, the PRAGMA would not hold after the transaction either.
         self.is_used_by_transaction = in_transaction;
         if in_transaction {
-            self.note_use();
+            self.mark_used();
         }
     }
 
-    pub(crate) fn note_no_transaction(&mut self) {
+    pub(crate) fn end_transaction(&mut self) {
         self.is_rebuilding = false;
     }
 
     /// True once the client has said ON or OFF.
-    pub(crate) fn has_spoken(&self) -> bool {
-        self.said != Said::Nothing
+    pub(crate) fn has_sent_pragma(&self) -> bool {
+        self.state != PragmaState::Nothing
     }
 
     /// True if the client's last ON or OFF is meant for its later sessions.
-    pub(crate) fn is_lone(&self) -> bool {
-        matches!(self.said, Said::UnusedOff | Said::UnusedOn)
+    pub(crate) fn is_one_shot(&self) -> bool {
+        matches!(self.state, PragmaState::UnusedOff | PragmaState::UnusedOn)
     }
 
-    pub(crate) fn note_use(&mut self) {
-        self.said = match self.said {
-            Said::UnusedOff => Said::UsedOff,
-            Said::UnusedOn => Said::UsedOn,
+    pub(crate) fn mark_used(&mut self) {
+        self.state = match self.state {
+            PragmaState::UnusedOff => PragmaState::UsedOff,
+            PragmaState::UnusedOn => PragmaState::UsedOn,
             other => other,
         };
     }
@@ -155,58 +155,58 @@ impl ClientKeys {
         client: &Client,
         database: &Arc<Database>,
         sql: &str,
-    ) -> Result<Actions, Failure> {
-        let Some(concerned_by) = concerned_by(sql) else { return Ok(Actions::AsSet) };
-        if matches!(self.said, Said::ClosingOn | Said::UnusedOn | Said::UsedOn) {
-            return Ok(Actions::AsSet);
+    ) -> Result<KeyActions, Failure> {
+        let Some(needed_scope) = needed_scope(sql) else { return Ok(KeyActions::AsSet) };
+        if matches!(self.state, PragmaState::ClosingOn | PragmaState::UnusedOn | PragmaState::UsedOn) {
+            return Ok(KeyActions::AsSet);
         }
 
         let rules = client.context.access.rules();
         let stored =
-            KeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
-        let doubt = stored.doubt().await?;
-        if concerned_by == Doubt::Drops {
-            if doubt == Some(Doubt::Writes) {
-                return Ok(Actions::Skipped);
+            ForeignKeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
+        let scope = stored.scope().await?;
+        if needed_scope == OffScope::Drops {
+            if scope == Some(OffScope::Writes) {
+                return Ok(KeyActions::Skipped);
             }
             // A one-shot ON may be that of another program, so a rebuild that has begun goes on.
-            if doubt == Some(Doubt::Rebuild)
+            if scope == Some(OffScope::Rebuild)
                 || self.is_rebuilding
                 || Box::pin(stored.has_new_table()).await?
             {
-                return Ok(Actions::SkippedForCopy(Box::pin(stored.new_names()).await?.into()));
+                return Ok(KeyActions::SkippedForCopy(Box::pin(stored.new_names()).await?.into()));
             }
             // This OFF may have ended with its transaction, and is not stored yet.
-            if self.said == Said::UsedOff {
-                return Ok(Actions::Refused);
+            if self.state == PragmaState::UsedOff {
+                return Ok(KeyActions::Refused);
             }
         }
-        Ok(if doubt >= Some(concerned_by) { Actions::Refused } else { Actions::AsSet })
+        Ok(if scope >= Some(needed_scope) { KeyActions::Refused } else { KeyActions::AsSet })
     }
 
     /// Before a table is created or renamed, stores whether it is new since a one-shot OFF. Such a
     /// table may be the copy in a rebuild.
-    pub(crate) async fn note_naming(
+    pub(crate) async fn record_naming(
         &mut self,
         client: &Client,
         database: &Arc<Database>,
-        naming: Naming,
+        naming: TableNaming,
         in_transaction: bool,
     ) -> Result<(), Failure> {
         let rules = client.context.access.rules();
         let stored =
-            KeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
+            ForeignKeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
         // If the rows cannot be read, a DROP TABLE that fires an action is refused anyway.
-        let Ok(doubt) = stored.doubt().await else { return Ok(()) };
+        let Ok(scope) = stored.scope().await else { return Ok(()) };
         let Ok(new_names) = stored.new_names().await else { return Ok(()) };
 
-        let (Naming::Create(name) | Naming::CreateIfMissing(name) | Naming::Rename(name)) = naming;
-        let creates = !matches!(naming, Naming::Rename(_));
-        let is_off = doubt >= Some(Doubt::Rebuild) || self.is_rebuilding;
-        let may_be_off = is_off || self.said == Said::UnusedOff;
+        let (TableNaming::Create(name) | TableNaming::CreateIfMissing(name) | TableNaming::Rename(name)) = naming;
+        let creates = !matches!(naming, TableNaming::Rename(_));
+        let is_off = scope >= Some(OffScope::Rebuild) || self.is_rebuilding;
+        let may_be_off = is_off || self.state == PragmaState::UnusedOff;
         let is_relevant = creates && may_be_off || new_names.contains(&name);
         // A statement does nothing if the name is taken. But a transaction may have freed the name.
-        let may_have_freed = is_off && in_transaction && matches!(naming, Naming::Create(_));
+        let may_have_freed = is_off && in_transaction && matches!(naming, TableNaming::Create(_));
         if !is_relevant || !may_have_freed && stored.has_any_table(&[name]).await? {
             return Ok(());
         }
@@ -229,13 +229,13 @@ impl ClientKeys {
         client: &Client,
         database: &Arc<Database>,
     ) -> Result<(), Failure> {
-        if self.said == self.stored {
+        if self.state == self.stored {
             return Ok(());
         }
         let changed = Box::pin(self.change_rows(client, database)).await;
         match changed {
-            Ok(()) => self.stored = self.said,
-            Err(failure) if self.is_lone() => return Err(failure),
+            Ok(()) => self.stored = self.state,
+            Err(failure) if self.is_one_shot() => return Err(failure),
             // The PRAGMA has had its effect, so the request has not failed.
             Err(failure) => {
                 tracing::debug!(target: "quire::server::http::foreign_keys", %failure, "cannot store a PRAGMA foreign_keys")
@@ -251,20 +251,20 @@ impl ClientKeys {
     ) -> Result<(), Failure> {
         let rules = client.context.access.rules();
         let stored =
-            KeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
-        match self.said {
-            Said::UnusedOff => {
+            ForeignKeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
+        match self.state {
+            PragmaState::UnusedOff => {
                 let random = || client.member().env().random.next_u64().cast_signed() | 1;
                 let row = *self.row.get_or_insert_with(random);
                 return stored.add_unused(row, &self.created).await;
             }
-            Said::UsedOff if self.is_used_by_transaction => stored.add_used(self.row, None).await?,
+            PragmaState::UsedOff if self.is_used_by_transaction => stored.add_used(self.row, None).await?,
             // The write may have filled the copy of a table, whose DROP gets another session.
-            Said::UsedOff => stored.add_used(self.row, Some(&self.created)).await?,
+            PragmaState::UsedOff => stored.add_used(self.row, Some(&self.created)).await?,
             // The unused OFF of another session stays: its program may still rely on it.
-            Said::ClosingOn => stored.end_used(self.row).await?,
-            Said::UnusedOn => stored.end_unused(self.row).await?,
-            Said::Nothing | Said::UsedOn => return Ok(()),
+            PragmaState::ClosingOn => stored.end_used(self.row).await?,
+            PragmaState::UnusedOn => stored.end_unused(self.row).await?,
+            PragmaState::Nothing | PragmaState::UsedOn => return Ok(()),
         }
         self.row = None;
         Ok(())
@@ -278,13 +278,13 @@ mod tests {
     #[test]
     fn only_a_write_uses_the_setting() {
         for (script, expected) in [
-            ("OFF; SELECT 1; CREATE TABLE t(a); DROP INDEX i", Said::UnusedOff),
-            ("OFF; WITH a AS (SELECT 1) SELECT * FROM a", Said::UnusedOff),
-            ("OFF; DELETE FROM t; OFF", Said::UnusedOff),
-            ("OFF; DROP TABLE t", Said::UsedOff),
-            ("OFF; REPLACE INTO t VALUES(1); ON; ON", Said::ClosingOn),
-            ("DELETE FROM t; ON", Said::UnusedOn),
-            ("ON; DELETE FROM t", Said::UsedOn),
+            ("OFF; SELECT 1; CREATE TABLE t(a); DROP INDEX i", PragmaState::UnusedOff),
+            ("OFF; WITH a AS (SELECT 1) SELECT * FROM a", PragmaState::UnusedOff),
+            ("OFF; DELETE FROM t; OFF", PragmaState::UnusedOff),
+            ("OFF; DROP TABLE t", PragmaState::UsedOff),
+            ("OFF; REPLACE INTO t VALUES(1); ON; ON", PragmaState::ClosingOn),
+            ("DELETE FROM t; ON", PragmaState::UnusedOn),
+            ("ON; DELETE FROM t", PragmaState::UsedOn),
         ] {
             let mut keys = ClientKeys::default();
             for sql in script.split("; ") {
@@ -293,7 +293,7 @@ mod tests {
                     _ => keys.follow(sql, false),
                 }
             }
-            assert_eq!(keys.said, expected, "{script}");
+            assert_eq!(keys.state, expected, "{script}");
         }
     }
 }

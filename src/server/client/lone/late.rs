@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::unused::{Leftover, Missed};
+use super::unused::{Leftover, LostStateError};
 use crate::sqlite::SqlText;
 use quire_base::sql::{self, Verb};
 
@@ -21,41 +21,41 @@ pub(crate) const CLOSE_WAIT_MAX: Duration = Duration::from_millis(20);
 
 /// The state that a stream's first request has left. The stream and its socket share it.
 #[derive(Clone, Default)]
-pub(crate) struct Lone(Arc<Mutex<Noted>>);
+pub(crate) struct StreamLeftover(Arc<Mutex<LeftoverState>>);
 
 #[derive(Default)]
-struct Noted {
+struct LeftoverState {
     leftover: Option<Leftover>,
     /// Set once a later request has shown that the client knows its stream.
     is_used: bool,
 }
 
-impl Lone {
+impl StreamLeftover {
     /// Records the state that the stream's first request leaves, if a write could rely on it.
-    pub(crate) fn note(&self, leftovers: &[Leftover]) {
+    pub(crate) fn record(&self, leftovers: &[Leftover]) {
         // The leader stores an OFF for all sockets, and no write depends on `auto_vacuum`.
         let matters = |it: &&Leftover| !matches!(it, Leftover::KeysOff | Leftover::AutoVacuum);
         self.0.lock().leftover = leftovers.iter().find(matters).copied();
     }
 
     /// Marks the state as used, so that it needs no warning when its stream closes.
-    pub(crate) fn note_use(&self) {
+    pub(crate) fn mark_used(&self) {
         self.0.lock().is_used = true;
     }
 
     fn unused(&self) -> Option<Leftover> {
-        let noted = self.0.lock();
-        noted.leftover.filter(|_| !noted.is_used)
+        let state = self.0.lock();
+        state.leftover.filter(|_| !state.is_used)
     }
 }
 
 /// The state that a socket has lost with one of its streams, until its client is told.
 #[derive(Default)]
-pub(crate) struct Lost(Option<Leftover>);
+pub(crate) struct LostLeftover(Option<Leftover>);
 
-impl Lost {
+impl LostLeftover {
     /// Records that a stream closes, and loses the state that no request has used.
-    pub(crate) fn note_close(&mut self, stream: &Lone) {
+    pub(crate) fn record_close(&mut self, stream: &StreamLeftover) {
         self.0 = stream.unused().or(self.0);
     }
 
@@ -63,8 +63,8 @@ impl Lost {
     pub(crate) fn check<'a>(
         &mut self,
         statements: impl Iterator<Item = &'a str>,
-        stream: &Lone,
-    ) -> Result<(), Missed> {
+        stream: &StreamLeftover,
+    ) -> Result<(), LostStateError> {
         let Some(lost) = self.0 else { return Ok(()) };
         // The streams of a pool each begin with the same settings.
         if lost != Leftover::Transaction && stream.0.lock().leftover == Some(lost) {
@@ -75,7 +75,7 @@ impl Lost {
         }
 
         self.0 = None;
-        Err(Missed(lost))
+        Err(LostStateError(lost))
     }
 }
 

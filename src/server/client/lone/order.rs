@@ -6,45 +6,45 @@
 
 use tokio::sync::watch;
 
-use super::unused::{Leftover, Missed};
+use super::unused::{Leftover, LostStateError};
 use crate::sqlite::pragma;
 
 use super::late::may_write;
 
 /// A request that others may wait for. The channel closes when they may go on. Its value is the
 /// state that the request has failed to leave.
-type Unanswered = watch::Receiver<Option<Leftover>>;
+type PendingRequest = watch::Receiver<Option<Leftover>>;
 
 /// The unanswered first requests of a socket's streams. The socket's permits limit their number.
 #[derive(Default)]
-pub(crate) struct Order {
-    lone: Vec<Unanswered>,
-    writes: Vec<Unanswered>,
+pub(crate) struct RequestOrder {
+    one_shot: Vec<PendingRequest>,
+    writes: Vec<PendingRequest>,
 }
 
-impl Order {
+impl RequestOrder {
     /// Adds the first request of a stream, by its statements and the states that they leave.
     pub(crate) fn add<'a, I: Iterator<Item = &'a str>>(
         &mut self,
         statements: impl Fn() -> I,
         leftovers: Vec<Leftover>,
-    ) -> Turn {
+    ) -> RequestTurn {
         let writes = may_write(statements());
-        let sets_foreign_keys = leftovers.contains(&Leftover::KeysOff) || has_lone_on(statements);
-        let is_lone = sets_foreign_keys || !leftovers.is_empty();
-        if !is_lone && !writes {
-            return Turn::default();
+        let sets_foreign_keys = leftovers.contains(&Leftover::KeysOff) || has_one_shot_on(statements);
+        let is_one_shot = sets_foreign_keys || !leftovers.is_empty();
+        if !is_one_shot && !writes {
+            return RequestTurn::default();
         }
 
         // Forget the requests that are answered.
-        for requests in [&mut self.lone, &mut self.writes] {
+        for requests in [&mut self.one_shot, &mut self.writes] {
             requests.retain(|request| request.has_changed().is_ok());
         }
 
         // A write may rely on an earlier setting, so it waits to hear whether that has succeeded.
         let mut earlier = Vec::new();
         if writes || sets_foreign_keys {
-            earlier.extend_from_slice(&self.lone);
+            earlier.extend_from_slice(&self.one_shot);
         }
         // An ON must not end the protection of a write that was sent before it.
         if sets_foreign_keys {
@@ -52,37 +52,37 @@ impl Order {
         }
 
         let (later, unanswered) = watch::channel(None);
-        if is_lone {
-            self.lone.push(unanswered);
+        if is_one_shot {
+            self.one_shot.push(unanswered);
         } else {
             self.writes.push(unanswered);
         }
-        Turn { leftovers, writes, sets_foreign_keys, earlier, later: Some(later) }
+        RequestTurn { leftovers, writes, sets_foreign_keys, earlier, later: Some(later) }
     }
 }
 
 /// True if the request ends with an ON that closes no OFF of its own, unlike that of `migrate()`.
-fn has_lone_on<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> bool {
+fn has_one_shot_on<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> bool {
     statements().last().and_then(pragma::foreign_keys) == Some(true)
         && !statements().any(|sql| pragma::foreign_keys(sql) == Some(false))
 }
 
-/// The position of one request in the [`Order`]. Later requests go on when it is dropped.
+/// The position of one request in the [`RequestOrder`]. Later requests go on when it is dropped.
 #[derive(Default)]
-pub(crate) struct Turn {
+pub(crate) struct RequestTurn {
     /// The states that the request leaves for later requests.
     pub leftovers: Vec<Leftover>,
     writes: bool,
     sets_foreign_keys: bool,
-    earlier: Vec<Unanswered>,
+    earlier: Vec<PendingRequest>,
     /// The later requests wait until this is dropped.
     later: Option<watch::Sender<Option<Leftover>>>,
 }
 
-impl Turn {
+impl RequestTurn {
     /// Records that the stream stays open. Then other streams wait only for its
     /// `PRAGMA foreign_keys`.
-    pub(crate) fn note_open(&mut self) {
+    pub(crate) fn mark_open(&mut self) {
         if !self.sets_foreign_keys {
             self.later = None;
         }
@@ -90,21 +90,21 @@ impl Turn {
 
     /// Waits for the earlier requests. Fails for a write behind a one-shot statement that has
     /// failed.
-    pub(crate) async fn wait(&mut self) -> Result<(), Missed> {
+    pub(crate) async fn wait(&mut self) -> Result<(), LostStateError> {
         for mut request in std::mem::take(&mut self.earlier) {
             while request.changed().await.is_ok() {}
             let lost = *request.borrow();
             if self.writes
                 && let Some(lost) = lost
             {
-                return Err(Missed(lost));
+                return Err(LostStateError(lost));
             }
         }
         Ok(())
     }
 
     /// Makes the writes that wait for this request fail.
-    pub(crate) fn note_failure(&self) {
+    pub(crate) fn fail_waiting_writes(&self) {
         // No write depends on `auto_vacuum`.
         let lost = self.leftovers.iter().find(|it| **it != Leftover::AutoVacuum);
         if let Some(later) = &self.later {

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::sqlite::pragma::{self, Setting};
+use crate::sqlite::pragma::{self, SessionSetting};
 use quire_base::sql::{self, Control, Verb};
 
 /// True when `sql` makes a temporary object, or attaches a database.
@@ -20,7 +20,7 @@ pub(crate) fn makes_temporary(sql: &str) -> bool {
 
 /// Returns those of a session's last statements that leave a state which no later statement uses.
 pub(crate) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    let mut settings = Vec::<(Setting, &str)>::new();
+    let mut settings = Vec::<(SessionSetting, &str)>::new();
     let mut temporary = Vec::new();
     let mut begins = Vec::new();
     let mut auto_vacuum = None;
@@ -56,10 +56,10 @@ pub(crate) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a s
 /// The [`unused`] statements of a request that is running. It maps each text to the number of times
 /// that the text is still to come: in `BEGIN; ..; COMMIT; BEGIN`, only the last BEGIN is unused.
 #[derive(Default)]
-pub(crate) struct Unused(BTreeMap<String, usize>);
+pub(crate) struct UnusedStatements(BTreeMap<String, usize>);
 
-impl Unused {
-    pub(crate) fn among<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> Unused {
+impl UnusedStatements {
+    pub(crate) fn among<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> UnusedStatements {
         let found = unused(statements()).into_iter();
         let mut counts: BTreeMap<_, _> = found.map(|sql| (sql.to_owned(), 0)).collect();
         if !counts.is_empty() {
@@ -69,7 +69,7 @@ impl Unused {
                 }
             }
         }
-        Unused(counts)
+        UnusedStatements(counts)
     }
 
     /// Counts a statement that is about to run. Returns true if it is unused.
@@ -85,7 +85,7 @@ impl Unused {
 pub(crate) enum Leftover {
     Transaction,
     KeysOff,
-    Setting(Setting),
+    Setting(SessionSetting),
     AutoVacuum,
     Temporary,
 }
@@ -98,7 +98,7 @@ pub(crate) enum Leftover {
     .0.name(),
     .0.remedy()
 )]
-pub(crate) struct Missed(pub Leftover);
+pub(crate) struct LostStateError(pub Leftover);
 
 impl Leftover {
     pub(crate) fn of(sql: &str) -> Leftover {

@@ -8,12 +8,12 @@
 //! that COMMIT succeeds, the database is gone.
 
 use crate::member::Failure;
-use crate::server::admin::{Operation, databases};
+use crate::server::admin::{AdminAction, databases};
 use crate::sqlite::{Cancel, pragma};
 use quire_base::sql::{self, Control};
 use quire_client::wire::{Params, Response, code};
 
-use super::{DqliteConnection, Once, Refusal};
+use super::{DqliteConnection, ClientRequestId, Refusal};
 
 /// Runs in place of the PRAGMA. It has no effect and no rows.
 pub(super) const NOTHING: &str = "PRAGMA cell_size_check = ON";
@@ -47,18 +47,18 @@ impl DqliteConnection {
     /// Runs the statements of an Exec on a hosted node.
     pub(super) async fn exec_hosted(
         &mut self,
-        once: Option<Once>,
+        once: Option<ClientRequestId>,
         script: &str,
         params: &Params,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
-        self.revive().await?;
+        self.recreate_if_deleted().await?;
         let is_asked = self.opened()?.deletion == Deletion::Asked;
         let asks = sql::pieces(script).any(|piece| pragma::deletes_database(piece.text));
         if !is_asked && !asks {
             let answer = self.exec_script(once, script, params, cancel).await;
             for piece in sql::pieces(script) {
-                self.follow(piece.text, answer.is_ok());
+                self.track_deletion(piece.text, answer.is_ok());
             }
             return answer;
         }
@@ -84,7 +84,7 @@ impl DqliteConnection {
         for piece in sql::pieces(script) {
             let statement = self.replace_deletion(piece.text, cancel).await?;
             let ran = self.exec_script(None, statement, params, cancel).await;
-            self.follow(statement, ran.is_ok());
+            self.track_deletion(statement, ran.is_ok());
             answer = ran?;
         }
         Ok(answer)
@@ -96,7 +96,7 @@ impl DqliteConnection {
         statement: &'a str,
         cancel: &Cancel,
     ) -> Result<&'a str, Refusal> {
-        self.revive().await?;
+        self.recreate_if_deleted().await?;
         let open = self.opened()?;
         if !open.session.holds_write_slot() && open.deletion == Deletion::Asked {
             // The transaction has ended, and the session tells the client why.
@@ -120,12 +120,12 @@ impl DqliteConnection {
             Some(Control::Commit) if sql::is_bare_end(statement) => {
                 self.delete(cancel).await.map(|()| "ROLLBACK")
             }
-            _ => Err(self.spoil_deletion()),
+            _ => Err(self.abort_deletion()),
         }
     }
 
     /// After `statement` has run: records whether a deletion may follow in its transaction.
-    pub(super) fn follow(&mut self, statement: &str, has_succeeded: bool) {
+    pub(super) fn track_deletion(&mut self, statement: &str, has_succeeded: bool) {
         let Some(open) = &mut self.open else { return };
         if sql::control(statement) == Some(Control::Begin) && has_succeeded {
             open.deletion = Deletion::Possible;
@@ -138,7 +138,7 @@ impl DqliteConnection {
     pub(super) fn rule_out_deletion(&mut self) -> Result<(), Refusal> {
         let open = self.opened()?;
         if open.deletion == Deletion::Asked {
-            return Err(self.spoil_deletion());
+            return Err(self.abort_deletion());
         }
         open.deletion = Deletion::NotPossible;
         Ok(())
@@ -146,7 +146,7 @@ impl DqliteConnection {
 
     /// Rolls the transaction back. dqlite would commit its writes and keep the database without a
     /// word, but here a COMMIT that succeeds has done all that was asked.
-    fn spoil_deletion(&mut self) -> Refusal {
+    fn abort_deletion(&mut self) -> Refusal {
         if let Some(open) = &mut self.open {
             open.deletion = Deletion::NotPossible;
             open.session.roll_back("it had other statements beside PRAGMA delete_database");
@@ -156,7 +156,7 @@ impl DqliteConnection {
 
     async fn ask_for_deletion(&mut self) -> Result<(), Refusal> {
         let name = self.opened()?.session.name().clone();
-        self.client.require(Operation::drop_database(name.as_str()).need).await?;
+        self.client.require(AdminAction::drop_database(name.as_str()).need).await?;
         let open = self.opened()?;
         if !open.session.in_transaction() || !open.session.holds_write_slot() {
             return Err(Refusal::new(code::ERROR, NEEDS_SLOT));
@@ -195,7 +195,7 @@ impl DqliteConnection {
     async fn drop_open_database(&mut self) -> Result<(), Refusal> {
         let session = &self.opened()?.session;
         let (name, id) = (session.name().clone(), session.database_id());
-        let operation = Operation::drop_database(name.as_str());
+        let operation = AdminAction::drop_database(name.as_str());
         self.client.require(operation.need).await?;
 
         // An operator may have given the name to another database, which must stay.
@@ -210,7 +210,7 @@ impl DqliteConnection {
 
     /// Creates the open database again if it is gone. In dqlite, the connections to a deleted
     /// database go on with an empty one, and host programs keep them in their pools.
-    pub(super) async fn revive(&mut self) -> Result<(), Refusal> {
+    pub(super) async fn recreate_if_deleted(&mut self) -> Result<(), Refusal> {
         // Quire's own clients send Hello, and expect an error that says what has happened.
         let Some(open) = self.open.as_ref().filter(|_| self.version == 0) else { return Ok(()) };
         let member = self.client.member();
@@ -219,7 +219,7 @@ impl DqliteConnection {
             return Ok(());
         }
 
-        let creation = Operation::create_database(name.as_str());
+        let creation = AdminAction::create_database(name.as_str());
         if self.client.has(creation.need) {
             self.client.audit(&creation);
             let (member, name) = (member.clone(), name.clone());

@@ -6,13 +6,13 @@
 //!
 //! *Invariant*: the token is cut off before the name is used or logged.
 
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::member::Failure;
-use crate::server::client::{ClientError, ClientSession, Replica, SessionOptions};
+use crate::server::client::{ClientError, ClientSession, ReplicaChoice, SessionOptions};
 use quire_base::{DatabaseName, Permission, limits};
 use quire_client::wire::{Response, Text, code};
 
-use super::{Deletion, DqliteConnection, Open, Refusal, Statements};
+use super::{Deletion, DqliteConnection, OpenedDatabase, Refusal, PreparedTexts};
 
 impl DqliteConnection {
     pub(super) async fn open(&mut self, name: &Text) -> Result<Response, Refusal> {
@@ -21,10 +21,10 @@ impl DqliteConnection {
             name.split_once("?token=").map_or((name, None), |(it, token)| (it, Some(token)));
         token.inspect(|token| self.show_token(token));
         let (name, role_max) = cut_role(name);
-        self.client.require(Need::On(name, Permission::Read)).await?;
+        self.client.require(AccessNeed::On(name, Permission::Read)).await?;
         self.client.check_admitted(name)?;
 
-        let needs_leader = self.options.replica == Replica::Leader;
+        let needs_leader = self.options.replica == ReplicaChoice::Leader;
         if needs_leader {
             self.client.member().wait_for_leader(limits::OPEN_WAIT_MAX).await;
         }
@@ -41,7 +41,7 @@ impl DqliteConnection {
         let name = DatabaseName::new(name).map_err(invalid)?;
         let permit = self.client.take_permit(&self.socket).inspect_err(|why| {
             self.is_refused = true;
-            self.client.context.closings.note(format!("a client was refused: {why}"));
+            self.client.context.closings.record(format!("a client was refused: {why}"));
         })?;
 
         let (client, record) = (self.client.clone(), self.record.clone());
@@ -62,9 +62,9 @@ impl DqliteConnection {
             // A host program was written for dqlite, where foreign keys are on.
             session.choose_foreign_keys();
         }
-        let statements = Statements::new(self.record.account());
+        let statements = PreparedTexts::new(self.record.account());
         let deletion = Deletion::default();
-        self.open = Some(Box::new(Open { session, statements, deletion, _permit: permit }));
+        self.open = Some(Box::new(OpenedDatabase { session, statements, deletion, _permit: permit }));
         Ok(Response::Db { id: 0 })
     }
 

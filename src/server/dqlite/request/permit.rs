@@ -5,15 +5,15 @@
 
 use std::sync::Arc;
 
-use crate::access::{Denied, Need};
+use crate::access::{Denial, AccessNeed};
 use crate::member::{Member, gate_commits};
-use crate::server::admin::Operation;
-use crate::server::net::accepted::Origin;
+use crate::server::admin::AdminAction;
+use crate::server::net::accepted::CallerOrigin;
 use quire_base::Permission;
 use quire_client::wire::CatalogAction::{Create, Drop, Rename};
 use quire_client::wire::{ImportAction, Request, ScheduleAction, Text};
 
-use super::{DqliteConnection, More};
+use super::{DqliteConnection, AnswerRest};
 
 enum RequestNeed<'a> {
     Nothing,
@@ -21,10 +21,10 @@ enum RequestNeed<'a> {
     OpenDatabase,
     /// Any role. A client sends this request before its token, to learn if plain text is allowed.
     MayLackToken,
-    Looks(Need<'a>),
-    Acts(Operation<'a>),
+    Unaudited(AccessNeed<'a>),
+    Audited(AdminAction<'a>),
     /// The role admin on each of these databases.
-    Supervises(&'a [Text]),
+    AdminOfEach(&'a [Text]),
 }
 
 fn name(database: &Text) -> &str {
@@ -37,8 +37,8 @@ fn shown(destination: &Text) -> &str {
 }
 
 fn need_of(request: &Request) -> RequestNeed<'_> {
-    use RequestNeed::{Acts, Looks, Nothing, OpenDatabase};
-    let admin = |act: String| Acts(Operation::on_cluster(act));
+    use RequestNeed::{Audited, Unaudited, Nothing, OpenDatabase};
+    let admin = |act: String| Audited(AdminAction::on_cluster(act));
     match request {
         // `DqliteConnection::open` checks Open, because the name may carry a token.
         Request::Leader
@@ -61,20 +61,20 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
         | Request::Watch { .. } => OpenDatabase,
         Request::Describe { .. } => RequestNeed::MayLackToken,
         Request::Cluster { .. } | Request::Status | Request::Schema | Request::Databases => {
-            Looks(Need::AnyRole)
+            Unaudited(AccessNeed::AnyRole)
         }
-        Request::Digest { database, flags: 0 } => Looks(Need::On(name(database), Permission::Read)),
-        Request::Digest { database, .. } => Looks(Need::On(name(database), Permission::Admin)),
+        Request::Digest { database, flags: 0 } => Unaudited(AccessNeed::On(name(database), Permission::Read)),
+        Request::Digest { database, .. } => Unaudited(AccessNeed::On(name(database), Permission::Admin)),
         Request::Sessions
         | Request::Schedule(ScheduleAction::List)
         | Request::Import(ImportAction::Pages { .. } | ImportAction::Cancel(_)) => {
-            Looks(Need::ADMIN)
+            Unaudited(AccessNeed::ADMIN)
         }
         Request::Dump { name: of } | Request::Backup { name: of } => {
-            Acts(Operation::copy_database(name(of)))
+            Audited(AdminAction::copy_database(name(of)))
         }
-        Request::Catalog(Create(new)) => Acts(Operation::create_database(name(new))),
-        Request::Catalog(Drop(old)) => Acts(Operation::drop_database(name(old))),
+        Request::Catalog(Create(new)) => Audited(AdminAction::create_database(name(new))),
+        Request::Catalog(Drop(old)) => Audited(AdminAction::drop_database(name(old))),
         Request::Catalog(Rename(name, to)) => admin(format!("rename the database {name} to {to}")),
         Request::Import(ImportAction::Begin(target)) => {
             admin(format!("begin an import of {}", target.name))
@@ -88,7 +88,7 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
         Request::Schedule(ScheduleAction::Remove(database, destination)) => {
             admin(format!("end the backups of {database} to {}", shown(destination)))
         }
-        Request::Supervise(request) => RequestNeed::Supervises(&request.databases),
+        Request::Supervise(request) => RequestNeed::AdminOfEach(&request.databases),
         Request::Checkpoint { .. } => admin("make a checkpoint".to_owned()),
         Request::EndSession { id } => admin(format!("end session {id}")),
         Request::Add { id, address } => admin(format!("add node {id} at {address}")),
@@ -105,20 +105,20 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
 
 impl DqliteConnection {
     /// Fails unless the client may make this request.
-    pub(super) async fn authorize(&mut self, request: &Request) -> Result<(), Denied> {
+    pub(super) async fn authorize(&mut self, request: &Request) -> Result<(), Denial> {
         match need_of(request) {
             RequestNeed::Nothing => {}
             // A statement uses up its request id, even if it is refused.
             RequestNeed::OpenDatabase => self.check_role().inspect_err(|_| self.once = None)?,
             RequestNeed::MayLackToken => Box::pin(self.client.require_before_token()).await?,
-            RequestNeed::Looks(need) => _ = Box::pin(self.client.require(need)).await?,
-            RequestNeed::Supervises(databases) => {
+            RequestNeed::Unaudited(need) => _ = Box::pin(self.client.require(need)).await?,
+            RequestNeed::AdminOfEach(databases) => {
                 for database in databases {
-                    let need = Need::On(name(database), Permission::Admin);
+                    let need = AccessNeed::On(name(database), Permission::Admin);
                     Box::pin(self.client.require(need)).await?;
                 }
             }
-            RequestNeed::Acts(operation) => {
+            RequestNeed::Audited(operation) => {
                 Box::pin(self.client.require(operation.need)).await?;
                 self.client.audit(&operation);
             }
@@ -128,15 +128,15 @@ impl DqliteConnection {
 
     /// Applies changed access rules to the open database, and to a dump that is being sent.
     #[inline]
-    pub(super) fn check_role(&mut self) -> Result<(), Denied> {
-        if let Some(More::Dump(dumping)) = &self.more {
+    pub(super) fn check_role(&mut self) -> Result<(), Denial> {
+        if let Some(AnswerRest::Dump(dumping)) = &self.more {
             self.client.check(dumping.need())?;
         }
         self.session().map_or(Ok(()), |session| session.check_role())
     }
 
     pub(super) fn show_token(&mut self, token: &str) {
-        self.options.is_gate = self.client.origin == Origin::Member && token == gate_commits::TOKEN;
+        self.options.is_gate = self.client.origin == CallerOrigin::Member && token == gate_commits::TOKEN;
         if self.client.origin.heeds_token_of(&self.client.caller) {
             self.client.caller.show_token(token);
             self.open.iter_mut().for_each(|open| open.session.authenticate(&self.client));
@@ -149,7 +149,7 @@ impl DqliteConnection {
     }
 
     /// True when the client has any role. An unauthenticated client may send only small frames.
-    pub(crate) fn is_known(&self) -> bool {
-        self.client.has(Need::AnyRole)
+    pub(crate) fn has_role(&self) -> bool {
+        self.client.has(AccessNeed::AnyRole)
     }
 }

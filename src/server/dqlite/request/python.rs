@@ -20,7 +20,7 @@ const FORGETTING: [u64; 6] = [4, code::NOMEM, code::INTERRUPT, code::IOERR, code
 
 impl DqliteConnection {
     /// Call this before each request.
-    pub(super) fn note_python_transaction(&mut self) {
+    pub(super) fn track_python_transaction(&mut self) {
         self.is_python_transaction = self.has_client_id
             && self.open.as_ref().is_some_and(|open| open.session.client_has_transaction());
     }
@@ -41,8 +41,8 @@ impl DqliteConnection {
     }
 
     /// Returns the last answer of a connection whose next request has found no memory.
-    pub(crate) fn refuse_arriving(&mut self, why: &str) -> Response {
-        self.note_python_transaction();
+    pub(crate) fn refuse_for_memory(&mut self, why: &str) -> Response {
+        self.track_python_transaction();
         let refusal = self.adapt_for_python(Refusal::new(code::NOMEM, why));
         Response::failure(refusal.code, &refusal.text)
     }

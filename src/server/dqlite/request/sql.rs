@@ -6,17 +6,17 @@ use std::sync::Arc;
 use bytes::BytesMut;
 
 use crate::member::Failure;
-use crate::member::session::Answer;
+use crate::member::session::QueryAnswer;
 use crate::server::client::ClientError::{self, Failed};
-use crate::server::client::{Once, memory};
-use crate::sqlite::{BatchStatement, Cancel, Ran, pragma};
+use crate::server::client::{ClientRequestId, memory};
+use crate::sqlite::{BatchStatement, Cancel, ExecSummary, pragma};
 use quire_base::limits;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 use quire_base::sql::{self, Control};
 use quire_client::wire::{self, BatchItem, DatabaseVersion, Params, Response, Text, Value, code};
 
 use super::deletion::NOTHING;
-use super::{DATABASE_ID, DqliteConnection, More, Progress, Refusal, RowsSink, put, text};
+use super::{DATABASE_ID, DqliteConnection, AnswerRest, SendState, Refusal, RowsSink, put, text};
 
 impl DqliteConnection {
     pub(super) async fn prepare(
@@ -29,7 +29,7 @@ impl DqliteConnection {
         let sql = text(sql)?;
         let mut deletion = None;
         if self.is_hosted() {
-            self.revive().await?;
+            self.recreate_if_deleted().await?;
             deletion = sql::pieces(sql).next().filter(|it| pragma::deletes_database(it.text));
         }
         let open = self.opened()?;
@@ -61,7 +61,7 @@ impl DqliteConnection {
 
     pub(super) async fn exec(
         &mut self,
-        once: Option<Once>,
+        once: Option<ClientRequestId>,
         sql: &str,
         params: &Params,
         cancel: &Cancel,
@@ -75,7 +75,7 @@ impl DqliteConnection {
 
     pub(super) async fn exec_script(
         &mut self,
-        once: Option<Once>,
+        once: Option<ClientRequestId>,
         sql: &str,
         params: &Params,
         cancel: &Cancel,
@@ -102,7 +102,7 @@ impl DqliteConnection {
             // Closing the database keeps them from running without a transaction.
             self.close();
         }
-        let done = |ran: Ran| Response::Result {
+        let done = |ran: ExecSummary| Response::Result {
             last_insert_id: ran.last_insert_rowid,
             rows_affected: affected(ran.changes),
         };
@@ -111,12 +111,12 @@ impl DqliteConnection {
 
     pub(super) async fn query(
         &mut self,
-        once: Option<Once>,
+        once: Option<ClientRequestId>,
         sql: &str,
         params: &Params,
         cancel: &Cancel,
         out: &mut BytesMut,
-    ) -> Result<Progress, Refusal> {
+    ) -> Result<SendState, Refusal> {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
         let takes_nul = self.version >= wire::EXTENSION_VERSION_NUL;
         let wants_types = self.wants_types;
@@ -141,7 +141,7 @@ impl DqliteConnection {
             }
         };
         if is_hosted {
-            self.follow(sql, answer.is_ok());
+            self.track_deletion(sql, answer.is_ok());
         }
         self.rows(answer, cancel, out)
     }
@@ -153,12 +153,12 @@ impl DqliteConnection {
         items: &[BatchItem],
         cancel: &Cancel,
         out: &mut BytesMut,
-    ) -> Result<Progress, Refusal> {
+    ) -> Result<SendState, Refusal> {
         // The batch uses up its request id, even if it fails.
         let once = self.once.take();
         self.check_open(database)?;
         if self.is_hosted() {
-            self.revive().await?;
+            self.recreate_if_deleted().await?;
             self.rule_out_deletion()?;
         }
         let _decoded = self.hold_decoded(items.iter().map(decoded_bytes).sum())?;
@@ -176,33 +176,33 @@ impl DqliteConnection {
 
     pub(super) fn rows(
         &mut self,
-        answer: Result<Answer<Box<RowsSink>>, ClientError>,
+        answer: Result<QueryAnswer<Box<RowsSink>>, ClientError>,
         cancel: &Cancel,
         out: &mut BytesMut,
-    ) -> Result<Progress, Refusal> {
+    ) -> Result<SendState, Refusal> {
         match answer {
-            Ok(Answer::More(mut sink)) => {
+            Ok(QueryAnswer::More(mut sink)) => {
                 *out = sink.take_part();
-                self.more = Some(More::Rows(sink));
-                Ok(Progress::Part)
+                self.more = Some(AnswerRest::Rows(sink));
+                Ok(SendState::Part)
             }
-            Ok(Answer::Done(_, sink)) => match sink.finish() {
+            Ok(QueryAnswer::Done(_, sink)) => match sink.finish() {
                 Ok((messages, held)) => {
                     (*out, self.sending) = (messages, Some(held));
-                    Ok(Progress::All)
+                    Ok(SendState::All)
                 }
-                Err(error) => Ok(Progress::Failed(io::Error::new(InvalidData, error))),
+                Err(error) => Ok(SendState::Failed(io::Error::new(InvalidData, error))),
             },
             // The answer to the client's Interrupt request will also end this query. If an operator
             // stopped the query, no Interrupt was sent, so the next arm reports the error.
             Err(Failed(Failure::Interrupted))
                 if cancel.is_cancelled() && !self.record.is_asked_to_end() =>
             {
-                Ok(Progress::Interrupted)
+                Ok(SendState::Interrupted)
             }
             Err(failure) => {
                 put(out, &already_executed(failure)?);
-                Ok(Progress::All)
+                Ok(SendState::All)
             }
         }
     }
@@ -237,7 +237,7 @@ impl DqliteConnection {
     }
 
     /// Charges the `bytes` of a decoded request, which can be larger than its frame.
-    fn hold_decoded(&self, bytes: usize) -> Result<Option<Held>, Refusal> {
+    fn hold_decoded(&self, bytes: usize) -> Result<Option<Reservation>, Refusal> {
         let held = memory::request_charge(bytes).map(|bytes| self.record.account().hold(bytes));
         held.transpose().map_err(|why| Refusal::new(code::NOMEM, why))
     }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use bytes::BytesMut;
 
 use crate::backup::schedule;
-use crate::member::{ImportTarget, Replace, origins};
+use crate::member::{ImportTarget, ReplacePolicy, origins};
 use crate::server::admin::databases;
-use crate::server::dqlite::dump::Dumping;
+use crate::server::dqlite::dump::DumpStream;
 use crate::sqlite::Cancel;
 use quire_base::{DatabaseName, limits};
 use quire_client::wire::CatalogAction::{Create, Drop, Rename};
@@ -20,7 +20,7 @@ use quire_client::wire::response::{self, Digest};
 use quire_client::wire::{self, ImportAction, Request, Response, Text, code};
 use quire_store::pages::{Point, Store};
 
-use super::{DqliteConnection, More, Progress, Refusal, put};
+use super::{DqliteConnection, AnswerRest, SendState, Refusal, put};
 
 pub(super) fn name(text: &Text) -> Result<DatabaseName, Refusal> {
     DatabaseName::new(&text.to_string_lossy()).map_err(|error| Refusal::new(code::ERROR, error))
@@ -70,9 +70,9 @@ impl DqliteConnection {
             let text = target.name.to_string_lossy();
             let (plain, import) = origins::split_name(&text);
             let replace = match (replace, import.source) {
-                (true, _) => Replace::Any,
-                (false, Some(_)) => Replace::Unwritten,
-                (false, None) => Replace::None,
+                (true, _) => ReplacePolicy::Any,
+                (false, Some(_)) => ReplacePolicy::Unwritten,
+                (false, None) => ReplacePolicy::None,
             };
             let name = name(&Text::from(plain))?;
             Ok::<_, Refusal>(ImportTarget { name, page_size, pages, replace, check })
@@ -81,7 +81,7 @@ impl DqliteConnection {
             ImportAction::Begin(target) => {
                 let (_, import) = origins::split_name(&target.name.to_string_lossy());
                 let id = member.begin_import(&checked(target)?).await?;
-                if let Err(failure) = origins::note(member, id, import).await {
+                if let Err(failure) = origins::record(member, id, import).await {
                     // If this fails too, the import is removed after `timeouts.import`.
                     let _ = member.cancel_import(id).await;
                     return Err(failure.into());
@@ -94,7 +94,7 @@ impl DqliteConnection {
             }
             ImportAction::Finish { id, target, digest } => {
                 let target = checked(target)?;
-                if target.replace == Replace::Any {
+                if target.replace == ReplacePolicy::Any {
                     crate::backup::history::requests::wait_for_backup(member, &target.name).await?;
                 }
                 member.finish_import(id, &target, digest, account, cancel).await?;
@@ -110,7 +110,7 @@ impl DqliteConnection {
         name: &Text,
         with_digest: bool,
         out: &mut BytesMut,
-    ) -> Result<Progress, Refusal> {
+    ) -> Result<SendState, Refusal> {
         if with_digest {
             // A removed member has an old copy, whose backup would pass for a current one.
             self.client.check_belongs()?;
@@ -119,13 +119,13 @@ impl DqliteConnection {
         self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));
         let piece = self.record.account().hold(limits::DUMP_PIECE_BYTES as u64);
         let piece = piece.map_err(|why| Refusal::new(code::NOMEM, why))?;
-        let (dumping, head) = Dumping::begin(&self.known_store(name)?)?;
+        let (dumping, head) = DumpStream::begin(&self.known_store(name)?)?;
         if with_digest {
             put(out, &self.digest_of(dumping.snapshot.store(), dumping.snapshot.point()));
         }
         out.extend_from_slice(&head);
-        (self.sending, self.more) = (Some(piece), Some(More::Dump(dumping)));
-        Ok(Progress::Part)
+        (self.sending, self.more) = (Some(piece), Some(AnswerRest::Dump(dumping)));
+        Ok(SendState::Part)
     }
 
     fn known_store(&self, database: &Text) -> Result<Arc<Store>, Refusal> {

@@ -1,11 +1,11 @@
 //! Answers to the requests of a supervisor: `quire run`, which sends the pages of a program's file.
 
 use crate::member::supervisors;
-use crate::server::admin::Operation;
+use crate::server::admin::AdminAction;
 use crate::sqlite::Cancel;
 use quire_base::{DatabaseName, Permission};
 use quire_client::wire::Response;
-use quire_client::wire::supervisor::{Supervise, SupervisorAction};
+use quire_client::wire::supervisor::{SupervisorRequest, SupervisorAction};
 
 use super::stores::name;
 use super::{DqliteConnection, Refusal};
@@ -13,7 +13,7 @@ use super::{DqliteConnection, Refusal};
 impl DqliteConnection {
     pub(super) async fn supervise(
         &mut self,
-        Supervise { supervisor, databases, action }: Supervise,
+        SupervisorRequest { supervisor, databases, action }: SupervisorRequest,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
         self.client.check_belongs()?;
@@ -41,7 +41,7 @@ impl DqliteConnection {
 
     fn audit_each(&self, act: &str, names: &[DatabaseName]) {
         for name in names {
-            self.client.audit(&Operation::on_database(name.as_str(), Permission::Admin, act));
+            self.client.audit(&AdminAction::on_database(name.as_str(), Permission::Admin, act));
         }
     }
 }

@@ -4,20 +4,20 @@
 
 use std::collections::BTreeMap;
 
-use crate::member::session::Outlook;
+use crate::member::session::Lookahead;
 
 use super::super::messages::{Batch, RequestKind, StreamRequest};
-use super::Run;
+use super::StreamRunner;
 
-impl Run {
+impl StreamRunner {
     pub(super) fn announce_requests(&mut self, requests: &[StreamRequest]) {
         let stores = requests.iter().filter(|request| request.kind == RequestKind::StoreSql);
         let new_texts: BTreeMap<i32, &str> =
             stores.filter_map(|request| request.sql_id.zip(request.sql.as_deref())).collect();
         let text = |id| new_texts.get(&id).copied().or_else(|| self.stored_text(id));
 
-        let outlook = Outlook::of(requests.iter().flat_map(|request| request.statements(text)));
-        self.announce(outlook);
+        let lookahead = Lookahead::of(requests.iter().flat_map(|request| request.statements(text)));
+        self.announce(lookahead);
     }
 
     pub(super) fn announce_batch(&mut self, batch: &Batch) {
@@ -25,15 +25,15 @@ impl Run {
         let texts =
             stmts.filter_map(|it| it.sql.as_deref().or_else(|| self.stored_text(it.sql_id?)));
 
-        let outlook = Outlook::of(texts);
-        self.announce(outlook);
+        let lookahead = Lookahead::of(texts);
+        self.announce(lookahead);
     }
 
-    /// [`Run::conclude`] must follow, before the answer is sent.
-    fn announce(&mut self, outlook: Outlook) {
+    /// [`StreamRunner::conclude`] must follow, before the answer is sent.
+    fn announce(&mut self, lookahead: Lookahead) {
         let session = &mut self.stream.session.session;
-        session.set_outlook(outlook);
-        if outlook.may_commit() {
+        session.set_lookahead(lookahead);
+        if lookahead.may_commit() {
             session.hold_answers();
         }
     }

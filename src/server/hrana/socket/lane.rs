@@ -26,27 +26,27 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::server::client::memory::charge_result;
 use crate::server::hrana::messages::{RequestKind, StreamRequest};
 use crate::server::hrana::requests::{cursor, pipeline};
-use crate::server::hrana::run::Run;
-use crate::server::hrana::streams::{Baton, Stream, StreamEnd};
+use crate::server::hrana::run::StreamRunner;
+use crate::server::hrana::streams::{Baton, HranaStream, StreamEnd};
 use crate::server::http::output::{Output, PIECE_BYTES};
 use crate::server::http::problem::{
-    Answer, NOT_LEADER, OUTCOME_UNKNOWN, Problem, TRANSACTION_LOST,
+    HttpResult, NOT_LEADER, OUTCOME_UNKNOWN, Problem, TRANSACTION_LOST,
 };
 use crate::server::http::request::HttpRequest;
 use crate::server::http::statement::JsonSession;
 use crate::server::net::sockets::ConnectionPermit;
 use quire_base::limits;
-use quire_base::memory::{Account, Held};
+use quire_base::memory::{Account, Reservation};
 
 use super::transport::Reply;
-use crate::server::client::lone::late::{CLOSE_WAIT_MAX, Lone};
-use crate::server::client::lone::order::Turn;
+use crate::server::client::lone::late::{CLOSE_WAIT_MAX, StreamLeftover};
+use crate::server::client::lone::order::RequestTurn;
 
 /// Interval of the empty requests that keep a baton valid.
 const RENEW_EVERY: Duration = Duration::from_secs(limits::STREAM_IDLE_MAX.as_secs() / 3);
 
 /// A request in the queue of its stream.
-pub(super) struct Job {
+pub(super) struct LaneJob {
     pub id: i32,
     pub request: StreamRequest,
     /// Has the token that the client had shown when the request arrived.
@@ -54,8 +54,8 @@ pub(super) struct Job {
     /// Counts the request among the socket's unanswered ones, until its answer is sent.
     pub permit: OwnedSemaphorePermit,
     /// The memory that is charged for the request.
-    pub held: Held,
-    pub turn: Turn,
+    pub held: Reservation,
+    pub turn: RequestTurn,
 }
 
 /// Returns the answer to a request that has no result.
@@ -73,16 +73,16 @@ pub(super) fn failed(id: i32, error: &Value) -> Vec<u8> {
 }
 
 /// An error as JSON, because it may come from another member.
-enum Fault {
+enum LaneError {
     /// Only this request has failed, and the stream goes on.
     OfRequest(Value),
     /// The stream ends. Each later request gets the same error.
     OfStream(Value),
 }
 
-impl<E: Into<Problem>> From<E> for Fault {
-    fn from(error: E) -> Fault {
-        Fault::OfStream(json!(error.into()))
+impl<E: Into<Problem>> From<E> for LaneError {
+    fn from(error: E) -> LaneError {
+        LaneError::OfStream(json!(error.into()))
     }
 }
 
@@ -91,7 +91,7 @@ enum State {
     /// There is none. A new session would behave like this stream.
     Blank,
     /// This lane has it, on the leader.
-    Here { run: Box<Run>, _permit: Option<ConnectionPermit> },
+    Here { run: Box<StreamRunner>, _permit: Option<ConnectionPermit> },
     /// It is reached by HTTP requests with this baton.
     Baton(String),
     /// It has ended with this error.
@@ -105,18 +105,18 @@ pub(super) struct Lane {
     state: State,
     /// The lines of an open cursor.
     cursor: Option<AnswerBody>,
-    lone: Lone,
+    one_shot: StreamLeftover,
 }
 
 impl Lane {
-    pub(super) fn new(call: HttpRequest, account: Arc<Account>, lone: Lone) -> Lane {
-        Lane { call, account, state: State::Blank, cursor: None, lone }
+    pub(super) fn new(call: HttpRequest, account: Arc<Account>, one_shot: StreamLeftover) -> Lane {
+        Lane { call, account, state: State::Blank, cursor: None, one_shot }
     }
 
     /// Answers requests until their queue is closed.
     pub(super) async fn run(
         mut self,
-        mut jobs: mpsc::UnboundedReceiver<Job>,
+        mut jobs: mpsc::UnboundedReceiver<LaneJob>,
         replies: mpsc::UnboundedSender<Reply>,
     ) {
         let mut next = None;
@@ -138,8 +138,8 @@ impl Lane {
 
             // If the stream closes later with this state unused, the socket's next write must fail.
             if leaves_state && !closes_next {
-                self.lone.note(&job.turn.leftovers);
-                job.turn.note_open();
+                self.one_shot.record(&job.turn.leftovers);
+                job.turn.mark_open();
             }
 
             let reply = self.answer(job, closes_next).await;
@@ -149,7 +149,7 @@ impl Lane {
     }
 
     /// Waits for the next request. Keeps the stream, within the limits of its transaction.
-    async fn wait(&mut self, jobs: &mut mpsc::UnboundedReceiver<Job>) -> Option<Job> {
+    async fn wait(&mut self, jobs: &mut mpsc::UnboundedReceiver<LaneJob>) -> Option<LaneJob> {
         let idle_max = self.call.member().config().timeouts.idle_transaction;
         let mut idle_at_renewal = RENEW_EVERY;
         loop {
@@ -179,7 +179,7 @@ impl Lane {
                 continue;
             }
             // An empty pipeline renews the baton.
-            if let Err(Fault::OfStream(error)) = Box::pin(self.send(&[])).await {
+            if let Err(LaneError::OfStream(error)) = Box::pin(self.send(&[])).await {
                 self.state = State::Failed(error);
             }
         }
@@ -187,8 +187,8 @@ impl Lane {
 
     /// Runs a request, and returns its answer. `closes_next` is true when the stream's next request
     /// is `close_stream`.
-    async fn answer(&mut self, job: Job, closes_next: bool) -> Reply {
-        let Job { id, request, call, permit, held, mut turn } = job;
+    async fn answer(&mut self, job: LaneJob, closes_next: bool) -> Reply {
+        let LaneJob { id, request, call, permit, held, mut turn } = job;
 
         // After a new hello, the request runs with the rights of the new token.
         if !call.is_same(&self.call) {
@@ -217,13 +217,13 @@ impl Lane {
             }
 
             // A write must not run without the setting that its client has sent before it.
-            _ if refusal.is_some() => Err(Fault::OfRequest(json!(refusal))),
+            _ if refusal.is_some() => Err(LaneError::OfRequest(json!(refusal))),
             // In a new session, the rest of a lost transaction would commit statement by statement.
-            (_, State::Failed(error)) => Err(Fault::OfRequest(error.clone())),
+            (_, State::Failed(error)) => Err(LaneError::OfRequest(error.clone())),
 
             (RequestKind::FetchCursor, _) => Box::pin(self.fetch(&request, &mut out)).await,
             _ if self.cursor.is_some() => {
-                Err(Fault::OfRequest(json!(Problem::bad_request("close the cursor first"))))
+                Err(LaneError::OfRequest(json!(Problem::bad_request("close the cursor first"))))
             }
             (RequestKind::OpenCursor, _) => Box::pin(self.open_cursor(&request, &mut out)).await,
             _ => self.execute(&request, closes_next, &mut out).await,
@@ -234,17 +234,17 @@ impl Lane {
         if ran.is_err() {
             // The client hears of this failure, so no later write has to tell it. But the writes
             // that it has sent already must fail.
-            self.lone.note_use();
-            turn.note_failure();
+            self.one_shot.mark_used();
+            turn.fail_waiting_writes();
         }
 
         out.put(r#""type":"response_ok"}"#);
         // The request may have committed, so a lack of memory must not invite a repeat.
-        let whole = |()| out.into_whole().map_err(|it| Fault::from(Problem::unknown(it.message)));
+        let whole = |()| out.into_whole().map_err(|it| LaneError::from(Problem::unknown(it.message)));
         let (json, held) = match ran.and_then(whole) {
             Ok(whole) => whole,
-            Err(Fault::OfRequest(error)) => (failed(id, &error), None),
-            Err(Fault::OfStream(error)) => {
+            Err(LaneError::OfRequest(error)) => (failed(id, &error), None),
+            Err(LaneError::OfStream(error)) => {
                 let json = failed(id, &error);
                 if let Some(close) = self.close() {
                     quire_base::spawn(close);
@@ -265,7 +265,7 @@ impl Lane {
         request: &StreamRequest,
         closes_next: bool,
         out: &mut Output,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), LaneError> {
         let start = out.bytes.len();
         if matches!(self.state, State::Blank) {
             self.try_open_here().await?;
@@ -276,13 +276,13 @@ impl Lane {
                 // The baton tells the next leader what the session had, such as a transaction.
                 self.state = State::Baton(baton);
             } else {
-                let ran = run.alone(request, closes_next, out).await;
+                let ran = run.socket_request(request, closes_next, out).await;
                 match ran {
                     Ok(Ok(())) => return Ok(()),
-                    Ok(Err(problem)) => return Err(Fault::OfRequest(json!(problem))),
+                    Ok(Err(problem)) => return Err(LaneError::OfRequest(json!(problem))),
                     // Nothing has run, so the request can begin again at the leader.
                     Err(problem) if problem.code == NOT_LEADER => self.state = State::Blank,
-                    Err(problem) => return Err(Fault::from(problem)),
+                    Err(problem) => return Err(LaneError::from(problem)),
                 }
             }
             out.bytes.truncate(start);
@@ -292,7 +292,7 @@ impl Lane {
     }
 
     /// Gives a blank stream a session of its own, if this member can run its requests.
-    async fn try_open_here(&mut self) -> Result<(), Fault> {
+    async fn try_open_here(&mut self) -> Result<(), LaneError> {
         let call = &self.call;
         if !call.is_local() && call.member().leading_term().is_err() {
             return Ok(());
@@ -306,7 +306,7 @@ impl Lane {
         {
             session.serve(call);
             let is_new = true;
-            let run = Box::new(Run::new(Stream::new(session, None), is_new));
+            let run = Box::new(StreamRunner::new(HranaStream::new(session, None), is_new));
             self.state = State::Here { run, _permit: permit };
         }
         Ok(())
@@ -318,7 +318,7 @@ impl Lane {
         request: &StreamRequest,
         closes_next: bool,
         out: &mut Output,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), LaneError> {
         let was_replaceable = match &self.state {
             State::Baton(baton) => is_replaceable(baton),
             _ => true,
@@ -329,14 +329,14 @@ impl Lane {
         let with_close = [request, &close];
         let requests = if closes_next { &with_close[..] } else { &with_close[..1] };
         let (outcome, _held) = self.send(requests).await?;
-        let Outcome { response, error } = outcome.unwrap_or_default();
+        let RequestResult { response, error } = outcome.unwrap_or_default();
 
         if let Some(error) = error {
             // The request may have held a BEGIN, of which the new baton knows nothing. The requests
             // after it would then run outside of a transaction, so the stream must end.
             let lost = [OUTCOME_UNKNOWN, TRANSACTION_LOST, NOT_LEADER];
             let is_fatal = was_replaceable && lost.iter().any(|code| error["code"] == *code);
-            return Err(if is_fatal { Fault::OfStream(error) } else { Fault::OfRequest(error) });
+            return Err(if is_fatal { LaneError::OfStream(error) } else { LaneError::OfRequest(error) });
         }
 
         out.put_json(r#""response":"#, &response, ",");
@@ -347,14 +347,14 @@ impl Lane {
     async fn send(
         &mut self,
         requests: &[&StreamRequest],
-    ) -> Result<(Option<Outcome>, Held), Fault> {
+    ) -> Result<(Option<RequestResult>, Reservation), LaneError> {
         let body = json!({ "baton": self.baton()?, "requests": requests });
         let answer = pipeline(self.call.post("v3/pipeline", &body)).await;
         let mut body = AnswerBody::of(answer, &self.account).await?;
         body.read_to_end().await?;
 
         // Each answer has the next baton, or none if the stream is closed.
-        let Results { baton, results } = parse(&body.unread)?;
+        let PipelineResults { baton, results } = parse(&body.unread)?;
         self.state = baton.map_or(State::Blank, State::Baton);
         Ok((results.into_iter().next(), body.held))
     }
@@ -379,13 +379,13 @@ impl Lane {
         &mut self,
         request: &StreamRequest,
         out: &mut Output,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), LaneError> {
         let body = json!({ "baton": self.baton()?, "batch": request.batch });
         let answer = cursor(self.call.post("v3/cursor", &body)).await;
         let mut entries = AnswerBody::of(answer, &self.account).await?;
 
         // The first line has the next baton, and each later line has an entry.
-        let Results { baton, .. } = parse(entries.line().await?.unwrap_or_default())?;
+        let PipelineResults { baton, .. } = parse(entries.line().await?.unwrap_or_default())?;
         self.state = baton.map_or(State::Blank, State::Baton);
         self.cursor = Some(entries);
 
@@ -394,7 +394,7 @@ impl Lane {
     }
 
     /// Writes the next entries of the open cursor, until they are enough or fill a piece of output.
-    async fn fetch(&mut self, request: &StreamRequest, out: &mut Output) -> Result<(), Fault> {
+    async fn fetch(&mut self, request: &StreamRequest, out: &mut Output) -> Result<(), LaneError> {
         let not_open = || Problem::bad_request("the cursor is not open");
         let entries = self.cursor.as_mut().ok_or_else(not_open)?;
 
@@ -448,14 +448,14 @@ fn is_replaceable(baton: &str) -> bool {
 
 /// The answer to a pipeline, or the first line of a cursor.
 #[derive(Deserialize)]
-struct Results {
+struct PipelineResults {
     baton: Option<String>,
     #[serde(default)]
-    results: Vec<Outcome>,
+    results: Vec<RequestResult>,
 }
 
 #[derive(Default, Deserialize)]
-struct Outcome {
+struct RequestResult {
     response: Option<Box<RawValue>>,
     error: Option<Value>,
 }
@@ -470,12 +470,12 @@ struct AnswerBody {
     unread: Vec<u8>,
     /// Bytes of `unread` that were returned as lines.
     used: usize,
-    held: Held,
+    held: Reservation,
 }
 
 impl AnswerBody {
     /// Fails with the error of an answer that is no success.
-    async fn of(answer: Answer, account: &Arc<Account>) -> Result<AnswerBody, Fault> {
+    async fn of(answer: HttpResult, account: &Arc<Account>) -> Result<AnswerBody, LaneError> {
         let (head, body) = answer?.into_parts();
         let mut body =
             AnswerBody { body, unread: Vec::new(), used: 0, held: account.hold_nothing() };
@@ -483,7 +483,7 @@ impl AnswerBody {
             return Ok(body);
         }
         body.read_to_end().await?;
-        Err(Fault::OfStream(parse(&body.unread)?))
+        Err(LaneError::OfStream(parse(&body.unread)?))
     }
 
     async fn read_to_end(&mut self) -> Result<(), Problem> {

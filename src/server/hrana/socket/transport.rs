@@ -34,7 +34,7 @@ use crate::server::client::memory::request_charge;
 use crate::server::http::problem::Problem;
 use crate::server::http::request::HttpRequest;
 use quire_base::limits;
-use quire_base::memory::{Account, Held};
+use quire_base::memory::{Account, Reservation};
 
 /// RFC 6455 defines this text for the handshake.
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -49,10 +49,10 @@ const REASON_BYTES_MAX: usize = 123;
 const RECEIPT_DELAY_MAX: Duration = Duration::from_millis(1);
 
 type Io = TokioIo<Upgraded>;
-type WebSocket = WebSocketStream<Join<Metered, WriteHalf<Io>>>;
+type WebSocket = WebSocketStream<Join<MeteredReader, WriteHalf<Io>>>;
 
 /// Reason why a socket ends.
-pub(super) enum Closing {
+pub(super) enum SocketEnd {
     /// The client has gone, or does not read.
     Gone,
     /// The client has broken the protocol or a limit.
@@ -63,9 +63,9 @@ pub(super) enum Closing {
     Away(&'static str),
 }
 
-impl Closing {
-    pub(super) fn wrong(why: &str) -> Closing {
-        Closing::Wrong(why.to_owned())
+impl SocketEnd {
+    pub(super) fn wrong(why: &str) -> SocketEnd {
+        SocketEnd::Wrong(why.to_owned())
     }
 }
 
@@ -74,7 +74,7 @@ pub(super) struct Reply {
     json: Vec<u8>,
     is_receipt: bool,
     _permit: Option<OwnedSemaphorePermit>,
-    pub held: Option<Held>,
+    pub held: Option<Reservation>,
 }
 
 impl Reply {
@@ -119,17 +119,17 @@ pub(super) fn accept(call: &HttpRequest) -> Result<(Response, OnUpgrade), Proble
 }
 
 /// Gives the first message to `hello`, and the socket to `serve`. Then closes it.
-pub(super) async fn run<T, F: Future<Output = Closing>>(
+pub(super) async fn run<T, F: Future<Output = SocketEnd>>(
     upgrade: OnUpgrade,
     account: &Arc<Account>,
     bytes_max: usize,
-    hello: impl AsyncFnOnce(Message) -> Result<T, Closing>,
+    hello: impl AsyncFnOnce(Message) -> Result<T, SocketEnd>,
     serve: impl FnOnce(T, Reader, mpsc::UnboundedSender<Reply>) -> F,
 ) -> Option<()> {
     let (from, to) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
     let arrived = Arc::new(AtomicUsize::new(0));
     let held = account.hold_nothing();
-    let io = tokio::io::join(Metered { from, arrived: arrived.clone(), held }, to);
+    let io = tokio::io::join(MeteredReader { from, arrived: arrived.clone(), held }, to);
 
     // Until the hello has shown who the client is, it gets little memory and little time.
     let small = Limits::default().max_payload_len(Some(limits::FRAME_BYTES_BEFORE_OPEN_MAX));
@@ -208,12 +208,12 @@ async fn write(
 }
 
 /// Sends the closing frame with its reason.
-async fn close(mut sink: SplitSink<WebSocket, Message>, closing: Closing) -> Option<()> {
+async fn close(mut sink: SplitSink<WebSocket, Message>, closing: SocketEnd) -> Option<()> {
     let (code, why) = match &closing {
-        Closing::Gone => return sink.flush().await.ok(),
-        Closing::Wrong(why) => (CloseCode::POLICY_VIOLATION, why.as_str()),
-        Closing::Away(why) => (CloseCode::GOING_AWAY, *why),
-        Closing::Refused(last) => {
+        SocketEnd::Gone => return sink.flush().await.ok(),
+        SocketEnd::Wrong(why) => (CloseCode::POLICY_VIOLATION, why.as_str()),
+        SocketEnd::Away(why) => (CloseCode::GOING_AWAY, *why),
+        SocketEnd::Refused(last) => {
             sink.feed(Message::text(last.clone())).await.ok()?;
             (CloseCode::POLICY_VIOLATION, "the hello was refused")
         }
@@ -232,18 +232,18 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Returns the next text, ping or pong.
-    pub(super) async fn next(&mut self) -> Result<Message, Closing> {
-        let message = self.messages.next().await.and_then(Result::ok).ok_or(Closing::Gone)?;
+    pub(super) async fn next(&mut self) -> Result<Message, SocketEnd> {
+        let message = self.messages.next().await.and_then(Result::ok).ok_or(SocketEnd::Gone)?;
         self.arrived.store(0, Ordering::Relaxed);
 
         if message.is_close() {
-            return Err(Closing::Gone);
+            return Err(SocketEnd::Gone);
         }
         if message.is_binary() {
-            return Err(Closing::wrong("messages must be JSON in text frames"));
+            return Err(SocketEnd::wrong("messages must be JSON in text frames"));
         }
         if message.as_payload().len() > self.bytes_max {
-            return Err(Closing::Wrong(format!(
+            return Err(SocketEnd::Wrong(format!(
                 "a message has at most {} bytes (limits.frame_bytes)",
                 self.bytes_max
             )));
@@ -253,13 +253,13 @@ impl Reader {
 }
 
 /// Charges the bytes that have arrived since the last whole message.
-struct Metered {
+struct MeteredReader {
     from: ReadHalf<Io>,
     arrived: Arc<AtomicUsize>,
-    held: Held,
+    held: Reservation,
 }
 
-impl AsyncRead for Metered {
+impl AsyncRead for MeteredReader {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

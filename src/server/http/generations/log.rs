@@ -47,16 +47,16 @@ const STORING_PER_FRAME: Duration = Duration::from_millis(5);
 const LOCKED: Duration = Duration::from_secs(1);
 
 /// Some pages of one version, in ascending order.
-pub(in crate::server::http) struct Part {
+pub(in crate::server::http) struct LogPart {
     pub pages: Vec<PageNo>,
     /// True when these are all pages, because the replica may lack any.
     pub is_whole: bool,
-    pub content: Content,
+    pub content: PartContent,
     pub version: u64,
     pub made: Instant,
 }
 
-pub(in crate::server::http) enum Content {
+pub(in crate::server::http) enum PartContent {
     /// The bytes of the pages, with their share of the node's room for copies.
     Copied {
         bytes: Vec<u8>,
@@ -65,25 +65,25 @@ pub(in crate::server::http) enum Content {
     Snapshot(Arc<Snapshot>),
 }
 
-impl Part {
+impl LogPart {
     fn frames(&self) -> u32 {
         self.pages.len().try_into().unwrap_or(u32::MAX)
     }
 
     fn is_readable(&self) -> bool {
         match &self.content {
-            Content::Copied { .. } => true,
-            Content::Snapshot(snapshot) => snapshot.check().is_ok(),
+            PartContent::Copied { .. } => true,
+            PartContent::Snapshot(snapshot) => snapshot.check().is_ok(),
         }
     }
 }
 
 /// The last frame of an answer.
-struct End {
+struct AnswerEnd {
     version: u64,
     /// Number of frames that the replica had before the answer.
     from: u32,
-    round: Round,
+    round: SyncRound,
     /// When the frame was sent. `None` before that, and once the replica has asked for more.
     sent: Option<Instant>,
 }
@@ -91,13 +91,13 @@ struct End {
 /// One answer of a sync. A replica asks until it gets no frames, which would never happen while
 /// others write. So the leader ends a sync after some rounds, although there are newer commits.
 #[derive(Clone, Copy)]
-pub(in crate::server::http) struct Round {
+pub(in crate::server::http) struct SyncRound {
     /// Counts from 1.
     number: u32,
     connection: ConnectionId,
 }
 
-impl Round {
+impl SyncRound {
     /// True when the sync ends with the next request. If that comes on another connection, it may
     /// begin a new sync, after a crash or an error. Such a sync must have all commits.
     fn is_last(self, next: ConnectionId) -> bool {
@@ -107,16 +107,16 @@ impl Round {
 
 /// Counts the answers that began at one frame, and that no replica seems to have stored: none has
 /// asked for the frames after them.
-struct Unstored {
+struct UnstoredAnswers {
     count: u32,
     /// When the replica should have stored the last one that was counted.
     due: Instant,
 }
 
 /// What a replica lacks of a log.
-pub(in crate::server::http) enum Lack {
+pub(in crate::server::http) enum FrameGap {
     Nothing,
-    Frames(Round),
+    Frames(SyncRound),
     /// Frames that the log no longer has.
     Forgotten,
     /// No answer has ended at its frame.
@@ -124,26 +124,26 @@ pub(in crate::server::http) enum Lack {
 }
 
 #[derive(Default)]
-pub(in crate::server::http) struct Log {
+pub(in crate::server::http) struct FrameLog {
     /// Version that a replica without frames has at least. `None` if it may lack any page.
     base: Option<u64>,
     /// By number of frames.
-    ends: BTreeMap<u32, End>,
+    ends: BTreeMap<u32, AnswerEnd>,
     /// The newest parts, without a gap.
-    parts: VecDeque<Arc<Part>>,
+    parts: VecDeque<Arc<LogPart>>,
     /// Number of frames before `parts`.
     forgotten: u32,
     /// By the number of frames that the replica had.
-    unstored: BTreeMap<u32, Unstored>,
+    unstored: BTreeMap<u32, UnstoredAnswers>,
     /// When a replica has last shown that it stored an answer.
     stored: Option<Instant>,
     /// Number of replicas that were sent on to this log, and have not asked for its frames yet.
     expected: u32,
 }
 
-impl Log {
-    pub(super) fn new(base: Option<u64>) -> Log {
-        Log { base, ..Log::default() }
+impl FrameLog {
+    pub(super) fn new(base: Option<u64>) -> FrameLog {
+        FrameLog { base, ..FrameLog::default() }
     }
 
     pub(super) fn frames(&self) -> u32 {
@@ -156,21 +156,21 @@ impl Log {
     }
 
     /// Returns what a replica with `has` frames lacks of the version `now`.
-    pub(super) fn lack(&mut self, has: u32, now: u64, connection: ConnectionId) -> Lack {
-        let followed = self.note_stored(has);
+    pub(super) fn missing(&mut self, has: u32, now: u64, connection: ConnectionId) -> FrameGap {
+        let followed = self.record_stored(has);
         let version = match self.ends.get(&has) {
             Some(end) => Some(end.version),
             None if has == 0 => self.base,
-            None => return Lack::Unknown,
+            None => return FrameGap::Unknown,
         };
         if version == Some(now) || followed.is_some_and(|round| round.is_last(connection)) {
-            return Lack::Nothing;
+            return FrameGap::Nothing;
         }
 
         if has < self.forgotten || !self.parts_after(has).all(|part| part.is_readable()) {
-            return Lack::Forgotten;
+            return FrameGap::Forgotten;
         }
-        Lack::Frames(Round { number: followed.map_or(1, |round| round.number + 1), connection })
+        FrameGap::Frames(SyncRound { number: followed.map_or(1, |round| round.number + 1), connection })
     }
 
     /// Records that a replica empties its write-ahead log, and will then ask for the first frames.
@@ -187,7 +187,7 @@ impl Log {
 
     /// Records that a replica has stored `has` frames. Returns the round of the answer that brought
     /// them, if it has only just been sent.
-    pub(super) fn note_stored(&mut self, has: u32) -> Option<Round> {
+    pub(super) fn record_stored(&mut self, has: u32) -> Option<SyncRound> {
         let end = self.ends.get_mut(&has)?;
         let sent = end.sent.take()?;
         self.unstored.remove(&end.from);
@@ -205,12 +205,12 @@ impl Log {
     /// frame at which that ends.
     pub(in crate::server::http) fn append(
         &mut self,
-        part: Part,
+        part: LogPart,
         has: u32,
-        round: Round,
-    ) -> (Vec<Arc<Part>>, u32) {
+        round: SyncRound,
+    ) -> (Vec<Arc<LogPart>>, u32) {
         let end = self.frames().saturating_add(part.frames());
-        self.ends.insert(end, End { version: part.version, from: has, round, sent: None });
+        self.ends.insert(end, AnswerEnd { version: part.version, from: has, round, sent: None });
         self.parts.push_back(Arc::new(part));
 
         let mut answer: Vec<_> = self.parts_after(has).cloned().collect();
@@ -220,7 +220,7 @@ impl Log {
     }
 
     /// Records that the last frame of an answer leaves.
-    pub(in crate::server::http) fn note_sent(&mut self, frame: u32) {
+    pub(in crate::server::http) fn record_sent(&mut self, frame: u32) {
         let Some(end) = self.ends.get_mut(&frame) else { return };
         let now = Instant::now();
         end.sent = Some(now);
@@ -230,7 +230,7 @@ impl Log {
         if self.stored.is_some_and(|at| at.elapsed() < LOCKED) {
             return;
         }
-        let unstored = self.unstored.entry(end.from).or_insert(Unstored { count: 0, due: now });
+        let unstored = self.unstored.entry(end.from).or_insert(UnstoredAnswers { count: 0, due: now });
         if unstored.count < UNSTORED_MAX {
             unstored.count += 1;
             unstored.due = now + STORING + STORING_PER_FRAME * (frame - end.from);
@@ -241,10 +241,10 @@ impl Log {
     pub(super) fn forget_old_parts(&mut self) {
         let mut copied = 0;
         let mut snapshots = 0;
-        let fits = |part: &&Arc<Part>| {
+        let fits = |part: &&Arc<LogPart>| {
             match part.content {
-                Content::Copied { .. } => copied += part.pages.len(),
-                Content::Snapshot(_) => snapshots += 1,
+                PartContent::Copied { .. } => copied += part.pages.len(),
+                PartContent::Snapshot(_) => snapshots += 1,
             }
             copied <= COPIED_PAGES_MAX
                 && snapshots <= SNAPSHOTS_MAX
@@ -257,7 +257,7 @@ impl Log {
     }
 
     /// Returns the parts after the first `has` frames, the newest first.
-    fn parts_after(&self, has: u32) -> impl Iterator<Item = &Arc<Part>> {
+    fn parts_after(&self, has: u32) -> impl Iterator<Item = &Arc<LogPart>> {
         let count = self.ends.range(has.saturating_add(1)..).count();
         self.parts.iter().rev().take(count)
     }

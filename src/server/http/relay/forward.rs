@@ -6,7 +6,7 @@
 //! A frozen leader closes no connection. So a request stops waiting for its member when another
 //! member leads, or none has led for some seconds, unless its member still answers `/livez`.
 //!
-//! *Invariant*: [`Unanswered::NotExecuted`] only if the request was not sent, or was refused.
+//! *Invariant*: [`RelayError::NotExecuted`] only if the request was not sent, or was refused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ const NO_LEADER_MAX: Duration =
 
 /// An open connection to a member.
 #[derive(Clone)]
-pub(crate) struct Link {
+pub(crate) struct MemberLink {
     pub to: Recipient,
     pub takes_hrana_keys: bool,
     sender: SendRequest<Full<Bytes>>,
@@ -73,13 +73,13 @@ pub(crate) struct Link {
 
 #[derive(Default)]
 pub(crate) struct Forwarder {
-    links: Mutex<BTreeMap<NodeId, Link>>,
+    links: Mutex<BTreeMap<NodeId, MemberLink>>,
     /// Held while a connection is made, so that waiting requests share that connection. Each member
     /// has its own lock, or a frozen leader would hold up the connection to the next one.
     connecting: Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>,
 }
 
-pub(crate) enum Unanswered {
+pub(crate) enum RelayError {
     NotExecuted,
     /// The member may have executed the request.
     Lost,
@@ -114,7 +114,7 @@ fn is_unheard(context: &ConnectionContext, to: Recipient) -> bool {
     to.is_leader && context.member.time_without_leader().is_some()
 }
 
-async fn is_frozen(mut link: Link) -> bool {
+async fn is_frozen(mut link: MemberLink) -> bool {
     timeout(LIVE_MAX + link.round_trip, link.sender.send_request(livez())).await.is_err()
 }
 
@@ -130,11 +130,11 @@ impl Forwarder {
         &self,
         context: &ConnectionContext,
         to: Recipient,
-    ) -> Result<Link, Unanswered> {
+    ) -> Result<MemberLink, RelayError> {
         if let Some(link) = self.open_link(to) {
             // The outcome of a request to a frozen leader would be unknown.
             if is_unheard(context, to) && Box::pin(is_frozen(link.clone())).await {
-                return Err(Unanswered::NotExecuted);
+                return Err(RelayError::NotExecuted);
             }
             return Ok(link);
         }
@@ -150,25 +150,25 @@ impl Forwarder {
             connected = connect => connected.ok().flatten(),
             () = too_late => None,
         };
-        connected.ok_or(Unanswered::NotExecuted)
+        connected.ok_or(RelayError::NotExecuted)
     }
 
     pub(crate) async fn send(
         &self,
         context: &ConnectionContext,
-        link: Link,
+        link: MemberLink,
         request: Request<Full<Bytes>>,
-    ) -> Result<Response<Incoming>, Unanswered> {
-        let Link { to, mut sender, .. } = link;
+    ) -> Result<Response<Incoming>, RelayError> {
+        let MemberLink { to, mut sender, .. } = link;
         context.member.metrics().forwarded.inc();
         let answer = tokio::select! {
             biased;
             answer = sender.try_send_request(request) => answer,
-            () = self.wait_until_frozen(context, to) => return Err(Unanswered::Lost),
+            () = self.wait_until_frozen(context, to) => return Err(RelayError::Lost),
         };
         answer.map_err(|mut error| match error.take_message() {
-            Some(_) => Unanswered::NotExecuted,
-            None => Unanswered::Lost,
+            Some(_) => RelayError::NotExecuted,
+            None => RelayError::Lost,
         })
     }
 
@@ -187,9 +187,9 @@ impl Forwarder {
         }
     }
 
-    fn open_link(&self, to: Recipient) -> Option<Link> {
+    fn open_link(&self, to: Recipient) -> Option<MemberLink> {
         let link = self.links.lock().get(&to.id).filter(|it| !it.sender.is_closed())?.clone();
-        Some(Link { to, ..link })
+        Some(MemberLink { to, ..link })
     }
 
     fn lock_for_connecting(&self, to: NodeId) -> Arc<tokio::sync::Mutex<()>> {
@@ -198,7 +198,7 @@ impl Forwarder {
         locks.entry(to).or_default().clone()
     }
 
-    async fn connect(&self, context: &ConnectionContext, to: Recipient) -> Option<Link> {
+    async fn connect(&self, context: &ConnectionContext, to: Recipient) -> Option<MemberLink> {
         let _one_at_a_time = self.lock_for_connecting(to.id).lock_owned().await;
         if let Some(link) = self.open_link(to) {
             return Some(link);
@@ -220,7 +220,7 @@ impl Forwarder {
         let live = sender.send_request(livez()).await.ok()?;
         let round_trip = asked.elapsed().min(ROUND_TRIP_MAX);
         let takes_hrana_keys = live.headers().contains_key(HRANA_KEYS_HEADER);
-        let link = Link { to, takes_hrana_keys, sender, round_trip };
+        let link = MemberLink { to, takes_hrana_keys, sender, round_trip };
         let mut links = self.links.lock();
         links.retain(|_, link| !link.sender.is_closed());
         links.insert(to.id, link.clone());

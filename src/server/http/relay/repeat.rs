@@ -1,6 +1,6 @@
 //! Decides whether a follower may send a request again after the leader's answer was lost.
 //!
-//! *Invariant*: a request is [`Repeat::Freely`] only if it cannot commit, and [`Repeat::WithId`]
+//! *Invariant*: a request is [`RepeatRule::Freely`] only if it cannot commit, and [`RepeatRule::WithId`]
 //! only if all its writes are in one transaction. The functions are pure.
 
 use crate::sqlite::pragma;
@@ -10,7 +10,7 @@ use quire_base::sql::{self, Control, Verb};
 use crate::server::client::lone::foreign_keys::ClientKeys;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Repeat {
+pub(crate) enum RepeatRule {
     Never,
     /// The request commits nothing.
     Freely,
@@ -27,7 +27,7 @@ pub(crate) enum Repeat {
 
 /// What must hold for a statement to run.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Needs {
+pub(crate) enum Precondition {
     Nothing,
     /// The statement before it has succeeded.
     Success,
@@ -37,7 +37,7 @@ pub(crate) enum Needs {
 
 /// What a statement means for a repeat.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub(crate) enum SqlEffect {
     Read,
     /// Changes a setting of the session.
     Setting,
@@ -49,23 +49,23 @@ pub(crate) enum Effect {
     Other,
 }
 
-impl Effect {
-    pub(crate) fn of(sql: &str) -> Effect {
+impl SqlEffect {
+    pub(crate) fn of(sql: &str) -> SqlEffect {
         match sql::control(sql) {
-            Some(Control::Begin) => return Effect::Begin,
-            Some(Control::Commit) => return Effect::Commit,
-            Some(Control::Rollback) => return Effect::Rollback,
-            Some(Control::Savepoint | Control::Release) => return Effect::Other,
+            Some(Control::Begin) => return SqlEffect::Begin,
+            Some(Control::Commit) => return SqlEffect::Commit,
+            Some(Control::Rollback) => return SqlEffect::Rollback,
+            Some(Control::Savepoint | Control::Release) => return SqlEffect::Other,
             None => {}
         }
         match Verb::of(sql) {
             Verb::Pragma if pragma::setting(sql).is_some() || pragma::is_harmless(sql) => {
-                Effect::Setting
+                SqlEffect::Setting
             }
-            Verb::Pragma | Verb::Vacuum => Effect::Other,
-            _ if sql::leaves_state(sql) || sql::is_blank(sql) => Effect::Other,
-            _ if sql::is_read_only(sql) => Effect::Read,
-            _ => Effect::Write,
+            Verb::Pragma | Verb::Vacuum => SqlEffect::Other,
+            _ if sql::leaves_state(sql) || sql::is_blank(sql) => SqlEffect::Other,
+            _ if sql::is_read_only(sql) => SqlEffect::Read,
+            _ => SqlEffect::Write,
         }
     }
 }
@@ -78,9 +78,9 @@ enum Phase {
     After,
 }
 
-impl Repeat {
+impl RepeatRule {
     /// Judges the statements that a request runs in a new session.
-    pub(crate) fn of<'a>(statements: impl IntoIterator<Item = (&'a str, Needs)>) -> Repeat {
+    pub(crate) fn of<'a>(statements: impl IntoIterator<Item = (&'a str, Precondition)>) -> RepeatRule {
         let mut phase = Phase::Before;
         let mut may_write = false;
         // True while the last statement can have run only inside the transaction.
@@ -92,57 +92,57 @@ impl Repeat {
         let mut keys = ClientKeys::default();
 
         for (sql, needs) in statements {
-            is_inside = needs == Needs::Transaction || (is_inside && needs == Needs::Success);
+            is_inside = needs == Precondition::Transaction || (is_inside && needs == Precondition::Success);
             forbids_writes |=
                 pragma::setting(sql).is_some_and(|it| it.name() == "query_only" && it.is_on);
             keys.follow(sql, phase == Phase::Inside);
-            match (phase, Effect::of(sql)) {
-                (_, Effect::Setting) | (Phase::Inside, Effect::Read) => {}
-                (_, Effect::Read) => reads_outside = true,
-                (Phase::Before, Effect::Write) => {
+            match (phase, SqlEffect::of(sql)) {
+                (_, SqlEffect::Setting) | (Phase::Inside, SqlEffect::Read) => {}
+                (_, SqlEffect::Read) => reads_outside = true,
+                (Phase::Before, SqlEffect::Write) => {
                     writes = true;
                     commits = true;
                     phase = Phase::After;
                 }
-                (Phase::Before, Effect::Begin) => {
+                (Phase::Before, SqlEffect::Begin) => {
                     may_write = is_plain_begin(sql);
                     is_inside = true;
                     phase = Phase::Inside;
                 }
                 // Any other write would commit by itself if BEGIN failed, or after a rollback.
-                (Phase::Inside, Effect::Write) if is_inside && may_write => writes = true,
+                (Phase::Inside, SqlEffect::Write) if is_inside && may_write => writes = true,
                 // A savepoint within a transaction commits nothing.
-                (Phase::Inside, Effect::Other) if is_inside && sql::control(sql).is_some() => {}
-                (Phase::Inside, Effect::Commit) => {
+                (Phase::Inside, SqlEffect::Other) if is_inside && sql::control(sql).is_some() => {}
+                (Phase::Inside, SqlEffect::Commit) => {
                     commits = true;
                     phase = Phase::After;
                 }
-                (Phase::Inside | Phase::After, Effect::Rollback) => {
+                (Phase::Inside | Phase::After, SqlEffect::Rollback) => {
                     phase = Phase::After;
                 }
-                _ => return Repeat::Never,
+                _ => return RepeatRule::Never,
             }
         }
 
         // The leader stores `PRAGMA foreign_keys` without an id. A late attempt would undo what the
         // client has said since.
         if !(writes && commits) {
-            if keys.has_spoken() { Repeat::Never } else { Repeat::Freely }
-        } else if keys.is_lone() || forbids_writes {
+            if keys.has_sent_pragma() { RepeatRule::Never } else { RepeatRule::Freely }
+        } else if keys.is_one_shot() || forbids_writes {
             // With `query_only`, the session can store an id only at a COMMIT.
-            Repeat::Never
+            RepeatRule::Never
         } else if reads_outside {
             // The answer of such a read is not stored, and a second one would see the write.
-            Repeat::Never
+            RepeatRule::Never
         } else {
-            Repeat::WithId
+            RepeatRule::WithId
         }
     }
 
     /// Judges statements that the node itself runs as one transaction.
-    pub(crate) fn of_transaction<'a>(statements: impl Iterator<Item = &'a str>) -> Repeat {
+    pub(crate) fn of_transaction<'a>(statements: impl Iterator<Item = &'a str>) -> RepeatRule {
         let all = ["BEGIN"].into_iter().chain(statements).chain(["COMMIT"]);
-        Repeat::of(all.map(|sql| (sql, Needs::Success)))
+        RepeatRule::of(all.map(|sql| (sql, Precondition::Success)))
     }
 }
 
@@ -164,40 +164,40 @@ mod tests {
     #[test]
     fn only_one_whole_transaction_gets_an_id() {
         for (script, expected) in [
-            ("SELECT 1 | WITH a AS (SELECT 1) SELECT * FROM a", Repeat::Freely),
-            ("BEGIN TRANSACTION READONLY |>SELECT 1 |>COMMIT | ROLLBACK", Repeat::Freely),
-            ("BEGIN IMMEDIATE |>DELETE FROM t", Repeat::Freely),
-            ("WITH a AS (SELECT 1) DELETE FROM t", Repeat::WithId),
-            ("begin deferred; |>SELECT 1 |>DELETE FROM t |>COMMIT | ROLLBACK", Repeat::WithId),
-            ("PRAGMA foreign_keys=0 | BEGIN |=DROP TABLE t | END", Repeat::WithId),
-            ("DELETE FROM t |>DELETE FROM u", Repeat::Never),
-            ("SELECT count(*) FROM t | DELETE FROM t", Repeat::Never),
-            ("BEGIN | DELETE FROM t", Repeat::Never),
-            ("BEGIN | SELECT 1 |>DELETE FROM t |>COMMIT", Repeat::Never),
-            ("BEGIN |>DELETE FROM t |>COMMIT |>BEGIN |>DELETE FROM u |>COMMIT", Repeat::Never),
-            ("BEGIN |>ROLLBACK |>DELETE FROM t", Repeat::Never),
-            ("BEGIN READONLY |>DELETE FROM t |>COMMIT", Repeat::Never),
-            ("BEGIN |>CREATE TEMP TABLE t(a) |>COMMIT", Repeat::Never),
-            ("SAVEPOINT a |>DELETE FROM t |>RELEASE a", Repeat::Never),
-            ("BEGIN |>SAVEPOINT a", Repeat::Freely),
-            ("BEGIN |>SAVEPOINT a |>DELETE FROM t |>ROLLBACK TO a |>COMMIT", Repeat::WithId),
-            ("BEGIN | SAVEPOINT a |>DELETE FROM t |>RELEASE a", Repeat::Never),
-            ("PRAGMA user_version = 1", Repeat::Never),
-            ("PRAGMA foreign_keys = ON", Repeat::Never),
-            ("PRAGMA foreign_keys = OFF | SELECT 1", Repeat::Never),
-            ("DELETE FROM t | PRAGMA foreign_keys = ON", Repeat::Never),
-            ("PRAGMA foreign_keys = ON | DELETE FROM t", Repeat::WithId),
-            ("BEGIN |>DELETE FROM t |>PRAGMA query_only = 1 |>COMMIT", Repeat::Never),
-            ("PRAGMA query_only = 1 | SELECT 1", Repeat::Freely),
-            ("VACUUM", Repeat::Never),
-            ("COMMIT", Repeat::Never),
+            ("SELECT 1 | WITH a AS (SELECT 1) SELECT * FROM a", RepeatRule::Freely),
+            ("BEGIN TRANSACTION READONLY |>SELECT 1 |>COMMIT | ROLLBACK", RepeatRule::Freely),
+            ("BEGIN IMMEDIATE |>DELETE FROM t", RepeatRule::Freely),
+            ("WITH a AS (SELECT 1) DELETE FROM t", RepeatRule::WithId),
+            ("begin deferred; |>SELECT 1 |>DELETE FROM t |>COMMIT | ROLLBACK", RepeatRule::WithId),
+            ("PRAGMA foreign_keys=0 | BEGIN |=DROP TABLE t | END", RepeatRule::WithId),
+            ("DELETE FROM t |>DELETE FROM u", RepeatRule::Never),
+            ("SELECT count(*) FROM t | DELETE FROM t", RepeatRule::Never),
+            ("BEGIN | DELETE FROM t", RepeatRule::Never),
+            ("BEGIN | SELECT 1 |>DELETE FROM t |>COMMIT", RepeatRule::Never),
+            ("BEGIN |>DELETE FROM t |>COMMIT |>BEGIN |>DELETE FROM u |>COMMIT", RepeatRule::Never),
+            ("BEGIN |>ROLLBACK |>DELETE FROM t", RepeatRule::Never),
+            ("BEGIN READONLY |>DELETE FROM t |>COMMIT", RepeatRule::Never),
+            ("BEGIN |>CREATE TEMP TABLE t(a) |>COMMIT", RepeatRule::Never),
+            ("SAVEPOINT a |>DELETE FROM t |>RELEASE a", RepeatRule::Never),
+            ("BEGIN |>SAVEPOINT a", RepeatRule::Freely),
+            ("BEGIN |>SAVEPOINT a |>DELETE FROM t |>ROLLBACK TO a |>COMMIT", RepeatRule::WithId),
+            ("BEGIN | SAVEPOINT a |>DELETE FROM t |>RELEASE a", RepeatRule::Never),
+            ("PRAGMA user_version = 1", RepeatRule::Never),
+            ("PRAGMA foreign_keys = ON", RepeatRule::Never),
+            ("PRAGMA foreign_keys = OFF | SELECT 1", RepeatRule::Never),
+            ("DELETE FROM t | PRAGMA foreign_keys = ON", RepeatRule::Never),
+            ("PRAGMA foreign_keys = ON | DELETE FROM t", RepeatRule::WithId),
+            ("BEGIN |>DELETE FROM t |>PRAGMA query_only = 1 |>COMMIT", RepeatRule::Never),
+            ("PRAGMA query_only = 1 | SELECT 1", RepeatRule::Freely),
+            ("VACUUM", RepeatRule::Never),
+            ("COMMIT", RepeatRule::Never),
         ] {
             let statements = script.split('|').map(|text| match text.split_at(1) {
-                (">", sql) => (sql, Needs::Success),
-                ("=", sql) => (sql, Needs::Transaction),
-                _ => (text, Needs::Nothing),
+                (">", sql) => (sql, Precondition::Success),
+                ("=", sql) => (sql, Precondition::Transaction),
+                _ => (text, Precondition::Nothing),
             });
-            assert_eq!(Repeat::of(statements), expected, "{script}");
+            assert_eq!(RepeatRule::of(statements), expected, "{script}");
         }
     }
 }

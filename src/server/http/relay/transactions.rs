@@ -31,9 +31,9 @@ const CLOSE_MAX: Duration = Duration::from_secs(1);
 type StreamId = (NodeId, u64);
 
 #[derive(Default)]
-pub(crate) struct RelayedTransactions(Mutex<BTreeMap<StreamId, Relayed>>);
+pub(crate) struct RelayedTransactions(Mutex<BTreeMap<StreamId, RelayedTransaction>>);
 
-struct Relayed {
+struct RelayedTransaction {
     baton: String,
     database: String,
     caller: HeaderValue,
@@ -43,9 +43,9 @@ struct Relayed {
 }
 
 impl RelayedTransactions {
-    pub(crate) fn note(&self, stream: StreamId, baton: &str, call: &HttpRequest) {
+    pub(crate) fn record(&self, stream: StreamId, baton: &str, call: &HttpRequest) {
         let Some(caller) = call.caller_header() else { return };
-        let relayed = Relayed {
+        let relayed = RelayedTransaction {
             baton: baton.to_owned(),
             database: call.database_text().to_owned(),
             caller,
@@ -72,7 +72,7 @@ impl RelayedTransactions {
 
     /// Closes all streams. Call it after the last request of a client.
     pub(crate) async fn close(&self, forwarder: &Forwarder, context: &ConnectionContext) {
-        let close = async |((id, _), relayed): (StreamId, Relayed)| {
+        let close = async |((id, _), relayed): (StreamId, RelayedTransaction)| {
             sleep_until(relayed.used_at + MOVE_WAIT).await;
             // A `close` on its own would also work with a baton that was used already.
             let requests = json!([{ "type": "get_autocommit" }, { "type": "close" }]);

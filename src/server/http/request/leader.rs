@@ -17,20 +17,20 @@ use hyper::http::header::{ACCEPT, CONTENT_TYPE};
 use hyper::http::{HeaderValue, Method, Request};
 use tokio::time::Instant;
 
-use crate::server::http::once::{self, Key, POSITION_HEADER, Position};
+use crate::server::http::once::{self, RequestKey, POSITION_HEADER, TablePosition};
 use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
 use crate::server::http::problem::{
-    Answer, CODE_HEADER, JSON, KEY_FORGOTTEN, NOT_LEADER, OUTCOME_UNKNOWN, Problem,
+    HttpResult, CODE_HEADER, JSON, KEY_FORGOTTEN, NOT_LEADER, OUTCOME_UNKNOWN, Problem,
 };
-use crate::server::http::relay::attempt::{ATTEMPT_HEADER, Attempt, RunningAttempt};
-use crate::server::http::relay::forward::{Link, Recipient, Unanswered};
-use crate::server::http::relay::repeat::Repeat;
+use crate::server::http::relay::attempt::{ATTEMPT_HEADER, RelayAttempt, RunningAttempt};
+use crate::server::http::relay::forward::{MemberLink, Recipient, RelayError};
+use crate::server::http::relay::repeat::RepeatRule;
 use crate::sqlite::Retention;
 use quire_base::{NodeId, limits};
 
 use super::{
-    CALLER_HEADER, CONNECTION_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, REPEAT_HEADER, Resend,
+    CALLER_HEADER, CONNECTION_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, REPEAT_HEADER, ResendRule,
     Services,
 };
 
@@ -49,49 +49,49 @@ fn has_code(answer: &Response, code: &str) -> bool {
 #[derive(Default)]
 struct Attempts {
     /// Set after an attempt that may have been executed. A later error does not rule that out.
-    is_in_doubt: bool,
+    may_have_run: bool,
     /// The follower's request id, if that attempt had one.
-    key_in_doubt: Option<Key>,
+    earlier_key: Option<RequestKey>,
 }
 
 impl Attempts {
-    fn repeat(&self) -> Option<Attempt> {
-        self.key_in_doubt.map(|key| Attempt { key, is_repeat: true })
+    fn repeat(&self) -> Option<RelayAttempt> {
+        self.earlier_key.map(|key| RelayAttempt { key, is_repeat: true })
     }
 
     /// Sends the request to `leader`. Returns `None` if the request may be sent again.
-    async fn send(&mut self, call: &HttpRequest, leader: NodeId, repeat: Repeat) -> Option<Answer> {
+    async fn send(&mut self, call: &HttpRequest, leader: NodeId, repeat: RepeatRule) -> Option<HttpResult> {
         let link = call.link(call.recipient(leader)).await.ok()?;
         let repeat = match repeat {
             // All attempts must have the same id: either the client's key, or that of this member.
-            Repeat::WithHranaKey { .. } if self.key_in_doubt.is_some() => Repeat::WithId,
-            Repeat::WithHranaKey { .. } if link.takes_hrana_keys => repeat,
-            Repeat::WithHranaKey { .. } if self.is_in_doubt => return Some(Err(unknown())),
-            Repeat::WithHranaKey { takes_id: true } => Repeat::WithId,
-            Repeat::WithHranaKey { takes_id: false } => Repeat::Never,
+            RepeatRule::WithHranaKey { .. } if self.earlier_key.is_some() => RepeatRule::WithId,
+            RepeatRule::WithHranaKey { .. } if link.takes_hrana_keys => repeat,
+            RepeatRule::WithHranaKey { .. } if self.may_have_run => return Some(Err(unknown())),
+            RepeatRule::WithHranaKey { takes_id: true } => RepeatRule::WithId,
+            RepeatRule::WithHranaKey { takes_id: false } => RepeatRule::Never,
             repeat => repeat,
         };
-        let has_hrana_key = matches!(repeat, Repeat::WithHranaKey { .. });
+        let has_hrana_key = matches!(repeat, RepeatRule::WithHranaKey { .. });
         let (sent, key) = match self.repeat() {
             Some(attempt) => (call.send(link, Some(attempt)).await, Some(attempt.key)),
-            None if repeat == Repeat::WithId => call.send_with_id(link).await,
+            None if repeat == RepeatRule::WithId => call.send_with_id(link).await,
             None => (call.send(link, None).await, None),
         };
 
         // A leader that is deposed during a commit does not know the outcome either.
-        let can_find_out = key.is_some() || has_hrana_key || repeat == Repeat::Freely;
+        let can_find_out = key.is_some() || has_hrana_key || repeat == RepeatRule::Freely;
         match sent {
             Ok(answer) if can_find_out && has_code(&answer, OUTCOME_UNKNOWN) => {}
             Ok(answer) => return Some(Ok(answer)),
-            Err(Unanswered::NotExecuted) => return None,
-            Err(Unanswered::Lost) => {}
+            Err(RelayError::NotExecuted) => return None,
+            Err(RelayError::Lost) => {}
         }
 
-        if key.is_some() || has_hrana_key || repeat == Repeat::WithKey {
+        if key.is_some() || has_hrana_key || repeat == RepeatRule::WithKey {
             call.has_lost_answer.store(true, Ordering::Relaxed);
-            self.is_in_doubt = true;
-            self.key_in_doubt = key;
-        } else if repeat != Repeat::Freely {
+            self.may_have_run = true;
+            self.earlier_key = key;
+        } else if repeat != RepeatRule::Freely {
             return Some(Err(unknown()));
         }
         None
@@ -103,25 +103,25 @@ impl HttpRequest {
     /// seconds for a leader. `here` must fail with [`NOT_LEADER`] only if it has done nothing.
     ///
     /// Refuses a change if the handler has not read its body.
-    pub(crate) async fn at_leader<F: Future<Output = Answer>>(
+    pub(crate) async fn at_leader<F: Future<Output = HttpResult>>(
         &self,
         here: impl Fn() -> F,
-    ) -> Answer {
+    ) -> HttpResult {
         if !self.head.method.is_safe() && self.body.get().is_none() {
             check_no_body(&self.head, self.read_body().await?)?;
         }
-        self.at_leader_repeating(|| Repeat::Never, here).await
+        self.at_leader_repeating(|| RepeatRule::Never, here).await
     }
 
     /// Like [`HttpRequest::at_leader`], for a request with SQL. `judge` says whether that SQL may
     /// be sent again. The session of `here` must call [`JsonSession::serve`].
     ///
     /// [`JsonSession::serve`]: crate::server::http::statement::JsonSession::serve
-    pub(crate) async fn at_leader_repeating<F: Future<Output = Answer>>(
+    pub(crate) async fn at_leader_repeating<F: Future<Output = HttpResult>>(
         &self,
-        judge: impl Fn() -> Repeat,
+        judge: impl Fn() -> RepeatRule,
         here: impl Fn() -> F,
-    ) -> Answer {
+    ) -> HttpResult {
         let member = self.member();
         let received = self.received_attempt()?;
         let mut attempts = Attempts::default();
@@ -187,7 +187,7 @@ impl HttpRequest {
             }
         };
 
-        if attempts.is_in_doubt && !answer.as_ref().is_ok_and(|it| it.status().is_success()) {
+        if attempts.may_have_run && !answer.as_ref().is_ok_and(|it| it.status().is_success()) {
             return Err(unknown());
         }
         answer
@@ -195,19 +195,19 @@ impl HttpRequest {
 
     /// On a leader that loses its quorum: waits for as long as a request waits for a leader. Never
     /// ends for a request that may commit, because that is not sure to have done nothing.
-    async fn wait_to_give_up(&self, judge: impl Fn() -> Repeat) {
+    async fn wait_to_give_up(&self, judge: impl Fn() -> RepeatRule) {
         self.member().wait_without_leader(limits::HTTP_LEADER_WAIT_MAX).await;
-        if self.repeat_of_route().unwrap_or_else(judge) != Repeat::Freely {
+        if self.repeat_of_route().unwrap_or_else(judge) != RepeatRule::Freely {
             std::future::pending().await
         }
     }
 
     /// Returns `None` if only the request's SQL can tell whether the request may be sent again.
-    fn repeat_of_route(&self) -> Option<Repeat> {
+    fn repeat_of_route(&self) -> Option<RepeatRule> {
         match self.resend {
-            Resend::Always => Some(Repeat::Freely),
-            Resend::WithKey if self.head.headers.contains_key(KEY_HEADER) => Some(Repeat::WithKey),
-            Resend::WithKey | Resend::AsHandlerSays => None,
+            ResendRule::Always => Some(RepeatRule::Freely),
+            ResendRule::WithKey if self.head.headers.contains_key(KEY_HEADER) => Some(RepeatRule::WithKey),
+            ResendRule::WithKey | ResendRule::AsHandlerSays => None,
         }
     }
 
@@ -215,12 +215,12 @@ impl HttpRequest {
 
     /// Returns the attempt that a member has sent. A client cannot name one: it would get the
     /// stored answer of another user.
-    fn received_attempt(&self) -> Result<Option<Attempt>, Problem> {
+    fn received_attempt(&self) -> Result<Option<RelayAttempt>, Problem> {
         if !self.is_forwarded {
             return Ok(None);
         }
         let wrong = || Problem::bad_request("the request id of a member cannot be read");
-        self.header(ATTEMPT_HEADER).map(|text| Attempt::parse(text).ok_or_else(wrong)).transpose()
+        self.header(ATTEMPT_HEADER).map(|text| RelayAttempt::parse(text).ok_or_else(wrong)).transpose()
     }
 
     pub(crate) fn running_attempt(&self) -> Option<Arc<RunningAttempt>> {
@@ -229,7 +229,7 @@ impl HttpRequest {
 
     /// Tells the follower that its attempt has no answer, and names a position for a new id.
     async fn decline(&self) -> Response {
-        let mut response = Problem::from(crate::sqlite::Request::forgotten()).into_response();
+        let mut response = Problem::from(crate::sqlite::OnceRequest::forgotten()).into_response();
         let position = self.position().await.map(|it| HeaderValue::try_from(it.to_string()));
         if let Some(Ok(position)) = position {
             response.headers_mut().insert(POSITION_HEADER, position);
@@ -237,7 +237,7 @@ impl HttpRequest {
         response
     }
 
-    async fn position(&self) -> Option<Position> {
+    async fn position(&self) -> Option<TablePosition> {
         once::position(self, &self.database().ok()?, Retention::OF_FOLLOWERS).await
     }
 
@@ -249,7 +249,7 @@ impl HttpRequest {
     }
 
     /// Passes the request, with the body that was read, on to the member `to`.
-    pub(crate) async fn forward(&self, to: Recipient) -> Result<Response, Unanswered> {
+    pub(crate) async fn forward(&self, to: Recipient) -> Result<Response, RelayError> {
         self.send(self.link(to).await?, None).await
     }
 
@@ -271,25 +271,25 @@ impl HttpRequest {
         HeaderValue::from_maybe_shared(Bytes::from(caller)).ok()
     }
 
-    async fn link(&self, to: Recipient) -> Result<Link, Unanswered> {
+    async fn link(&self, to: Recipient) -> Result<MemberLink, RelayError> {
         if self.is_forwarded {
-            return Err(Unanswered::NotExecuted);
+            return Err(RelayError::NotExecuted);
         }
         let Services { forwarder, context, .. } = self.services();
         let link = self.unless_ended(forwarder.link(context, to)).await;
-        link.unwrap_or(Err(Unanswered::NotExecuted))
+        link.unwrap_or(Err(RelayError::NotExecuted))
     }
 
     /// Sends the request with a new request id. Returns the outcome, and the id that it had.
-    async fn send_with_id(&self, link: Link) -> (Result<Response, Unanswered>, Option<Key>) {
+    async fn send_with_id(&self, link: MemberLink) -> (Result<Response, RelayError>, Option<RequestKey>) {
         // A member that lags, or has no copy of the database, learns a position from the leader.
         let mut position = self.position().await;
         for _ in 0..DECLINED_MAX {
-            let key = Key::random(position.unwrap_or_default());
-            match self.send(link.clone(), Some(Attempt { key, is_repeat: false })).await {
+            let key = RequestKey::random(position.unwrap_or_default());
+            match self.send(link.clone(), Some(RelayAttempt { key, is_repeat: false })).await {
                 Ok(declined) if has_code(&declined, KEY_FORGOTTEN) => {
                     let named = declined.headers().get(POSITION_HEADER);
-                    position = named.and_then(|it| Position::parse(it.to_str().ok()?));
+                    position = named.and_then(|it| TablePosition::parse(it.to_str().ok()?));
                 }
                 sent => return (sent, Some(key)),
             }
@@ -297,7 +297,7 @@ impl HttpRequest {
         (self.send(link, None).await, None)
     }
 
-    fn to_member(&self, attempt: Option<Attempt>) -> Option<Request<Full<Bytes>>> {
+    fn to_member(&self, attempt: Option<RelayAttempt>) -> Option<Request<Full<Bytes>>> {
         let path = self.head.uri.path_and_query().map_or("/", |path| path.as_str());
         let mut request =
             Request::builder().method(&self.head.method).uri(format!("http://member{path}"));
@@ -319,14 +319,14 @@ impl HttpRequest {
         request.header(CALLER_HEADER, self.caller_header()?).body(body).ok()
     }
 
-    async fn send(&self, link: Link, attempt: Option<Attempt>) -> Result<Response, Unanswered> {
-        let request = self.to_member(attempt).ok_or(Unanswered::NotExecuted)?;
+    async fn send(&self, link: MemberLink, attempt: Option<RelayAttempt>) -> Result<Response, RelayError> {
+        let request = self.to_member(attempt).ok_or(RelayError::NotExecuted)?;
         let Services { forwarder, context, .. } = self.services();
         let to = link.to;
         let sent = self.unless_ended(forwarder.send(context, link, request));
-        let (head, mut body) = sent.await.unwrap_or(Err(Unanswered::Lost))?.into_parts();
+        let (head, mut body) = sent.await.unwrap_or(Err(RelayError::Lost))?.into_parts();
         if head.headers.get(CODE_HEADER).is_some_and(|code| code == NOT_LEADER) {
-            return Err(Unanswered::NotExecuted);
+            return Err(RelayError::NotExecuted);
         }
 
         let mut response = if body.size_hint().upper().is_some_and(|it| it <= PIECE_BYTES as u64) {
@@ -338,7 +338,7 @@ impl HttpRequest {
                     () = forwarder.wait_until_frozen(context, to) => None,
                 }
             };
-            let whole = self.unless_ended(whole).await.ok().flatten().ok_or(Unanswered::Lost)?;
+            let whole = self.unless_ended(whole).await.ok().flatten().ok_or(RelayError::Lost)?;
             Response::new(Body::from(whole.to_bytes()))
         } else {
             // A task passes a long answer on. So the request can end while its client does not
@@ -363,7 +363,7 @@ impl HttpRequest {
                 }
                 Ok(out)
             };
-            respond(JSON, pass).await.map_err(|_| Unanswered::Lost)?
+            respond(JSON, pass).await.map_err(|_| RelayError::Lost)?
         };
         (*response.status_mut(), *response.headers_mut()) = (head.status, head.headers);
         Ok(response)

@@ -1,6 +1,6 @@
 //! The database in a request's path, and what the suffixes of its name ask for.
 
-use crate::server::client::{Replica, SessionOptions};
+use crate::server::client::{ReplicaChoice, SessionOptions};
 use crate::server::http::problem::Problem;
 use quire_base::{DatabaseName, ReadLevel};
 
@@ -59,12 +59,12 @@ impl RequestParts {
     /// Returns the options that the path asks for. Only `main` is created by its first use.
     pub(crate) fn session_options(&self) -> SessionOptions {
         let (replica, level) = if self.is_local() {
-            (Replica::ReadOnly, Some(ReadLevel::Local.into()))
+            (ReplicaChoice::ReadOnly, Some(ReadLevel::Local.into()))
         } else {
             let is_named = self.name_without_codes().ends_with(LINEARIZABLE);
-            (Replica::Leader, is_named.then_some(ReadLevel::Linearizable.into()))
+            (ReplicaChoice::Leader, is_named.then_some(ReadLevel::Linearizable.into()))
         };
-        let creates = replica == Replica::Leader && self.database_text() == MAIN;
+        let creates = replica == ReplicaChoice::Leader && self.database_text() == MAIN;
         SessionOptions { replica, level, creates, ..SessionOptions::default() }
     }
 }

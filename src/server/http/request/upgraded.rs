@@ -11,9 +11,9 @@ use serde::de::DeserializeOwned;
 use crate::server::client::Client;
 use crate::server::http::problem::Problem;
 use crate::server::net::sockets::{CLOSED_FOR_ANOTHER, ConnectionPermit};
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 
-use super::{Arrival, HttpRequest, RequestParts, UnreadBody};
+use super::{RequestSource, HttpRequest, RequestParts, UnreadBody};
 
 impl HttpRequest {
     /// Has the connection's task run `work` once the answer has upgraded the connection.
@@ -56,7 +56,7 @@ impl HttpRequest {
 
     fn derive(&self, client: Client, request: Request<Body>) -> HttpRequest {
         let (head, body) = request.into_parts();
-        let arrival = Arrival { connection: self.connection.clone(), body: UnreadBody::new(body) };
+        let arrival = RequestSource { connection: self.connection.clone(), body: UnreadBody::new(body) };
         HttpRequest(Arc::new(RequestParts::new(arrival, head, client, self.name.clone())))
     }
 
@@ -73,7 +73,7 @@ impl HttpRequest {
     pub(crate) async fn parse_message<T: DeserializeOwned + Send + 'static>(
         &self,
         json: &Bytes,
-    ) -> Result<(T, Option<Held>), Problem> {
+    ) -> Result<(T, Option<Reservation>), Problem> {
         let parsed = self.parse(json).await;
         let held = self.held.lock().take();
         Ok((parsed?, held))

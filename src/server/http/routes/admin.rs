@@ -4,12 +4,12 @@ use hyper::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::access::{Accounts, Expected, Need, PEERS_UNCHECKED, TokenScope, UserChange};
+use crate::access::{Accounts, ExpectedUser, AccessNeed, PEERS_UNCHECKED, TokenScope, UserChange};
 use crate::backup::schedule;
 use crate::member::{Failure, copies, losses};
-use crate::server::admin::{Operation, databases};
+use crate::server::admin::{AdminAction, databases};
 use crate::server::http::options::check_no_body;
-use crate::server::http::problem::{Answer, Problem, json};
+use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
 use quire_base::ReadLevel;
@@ -23,11 +23,11 @@ pub(super) async fn act<T: Serialize, F>(
     call: &HttpRequest,
     line: String,
     change: impl Fn() -> F,
-) -> Answer
+) -> HttpResult
 where
     F: Future<Output = Result<T, Failure>>,
 {
-    let operation = Operation::on_cluster(line);
+    let operation = AdminAction::on_cluster(line);
     call.at_leader(|| async {
         call.client.audit(&operation);
         let result = serde_json::to_value(change().await?).unwrap_or_default();
@@ -36,8 +36,8 @@ where
     .await
 }
 
-pub(super) async fn list_schedules(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn list_schedules(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     call.at_leader(|| async {
         let all = schedule::read(call.member(), ReadLevel::Linearizable).await?;
         let describe = |ScheduleStatus { schedule, succeeded_ms, error, .. }| {
@@ -56,9 +56,9 @@ pub(super) async fn list_schedules(call: HttpRequest) -> Answer {
 }
 
 /// Creates a database, unless it exists. So a client may repeat the request.
-pub(super) async fn create_database(call: HttpRequest) -> Answer {
+pub(super) async fn create_database(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
-    let creation = Operation::create_database(name.as_str());
+    let creation = AdminAction::create_database(name.as_str());
     call.client.require(creation.need).await?;
     // Some clients send an object without meaning. Any other body was meant as the content.
     let body = call.read_body().await?;
@@ -81,8 +81,8 @@ pub(super) async fn create_database(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(super) async fn drop_database(call: HttpRequest) -> Answer {
-    let operation = Operation::drop_database(call.database_text());
+pub(super) async fn drop_database(call: HttpRequest) -> HttpResult {
+    let operation = AdminAction::drop_database(call.database_text());
     call.client.require(operation.need).await?;
     let name = call.database_to_destroy()?;
     let drop = || async {
@@ -93,8 +93,8 @@ pub(super) async fn drop_database(call: HttpRequest) -> Answer {
     act(&call, operation.audit_line, drop).await
 }
 
-pub(super) async fn bring_grants_back(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn bring_grants_back(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let name = call.database()?;
     let bring = || async {
         Ok(RestoredGrants { count: databases::bring_grants_back(call.context(), &name).await? })
@@ -102,8 +102,8 @@ pub(super) async fn bring_grants_back(call: HttpRequest) -> Answer {
     act(&call, format!("bring back the roles and tokens of the dropped {name}"), bring).await
 }
 
-pub(super) async fn list_users(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn list_users(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     call.at_leader(|| async {
         let rules = call.context().access.rules();
         Ok(json(&Users { access: rules.access(), users: rules.users() }))
@@ -111,13 +111,13 @@ pub(super) async fn list_users(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(super) async fn export_accounts(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn export_accounts(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     act(&call, "export the users".to_owned(), || call.context().access.export_accounts()).await
 }
 
-pub(super) async fn import_accounts(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn import_accounts(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let (accounts, access): (Accounts, _) = (call.read_json().await?, &call.context().access);
     let is_on = accounts.turns_access_on();
     let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
@@ -129,26 +129,26 @@ pub(super) async fn import_accounts(call: HttpRequest) -> Answer {
     act(&call, format!("import {} users{and}", accounts.users.len()), import).await
 }
 
-pub(super) async fn put_user(Variables(name): Variables<String>, call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn put_user(Variables(name): Variables<String>, call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let change: UserChange = call.read_json().await?;
     let roles = change.roles.as_ref().map(|roles| format!(" with the roles {roles:?}"));
     let line = format!("add or change the user {name}{}", roles.unwrap_or_default());
     let expected = match (call.flag("add")?, call.flag("change")?) {
-        (true, false) => Expected::New,
-        (false, true) => Expected::Existing,
-        _ => Expected::Any,
+        (true, false) => ExpectedUser::New,
+        (false, true) => ExpectedUser::Existing,
+        _ => ExpectedUser::Any,
     };
     act(&call, line, || call.context().access.put_user(&name, &change, expected)).await
 }
 
-pub(super) async fn remove_user(Variables(name): Variables<String>, call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn remove_user(Variables(name): Variables<String>, call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     act(&call, format!("remove the user {name}"), || call.context().access.remove_user(&name)).await
 }
 
-pub(super) async fn add_token(Variables(name): Variables<String>, call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn add_token(Variables(name): Variables<String>, call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let scope: TokenScope = call.read_json().await?;
     let access = &call.context().access;
     let add = || async {
@@ -158,22 +158,22 @@ pub(super) async fn add_token(Variables(name): Variables<String>, call: HttpRequ
     act(&call, format!("make a token for the user {name}"), add).await
 }
 
-pub(super) async fn remove_token(Variables(id): Variables<String>, call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn remove_token(Variables(id): Variables<String>, call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     // An operator may paste the whole token. Only its id may reach the log.
     let id = id.split('_').nth(1).unwrap_or(&id);
     act(&call, format!("remove the token {id}"), || call.context().access.remove_token(id)).await
 }
 
-pub(super) async fn set_access(call: HttpRequest) -> Answer {
+pub(super) async fn set_access(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(tag = "access", rename_all = "lowercase")]
-    enum Setting {
+    enum AccessBody {
         Open,
         Users,
     }
-    call.client.require(Need::ADMIN).await?;
-    let is_on = matches!(call.read_json().await?, Setting::Users);
+    call.client.require(AccessNeed::ADMIN).await?;
+    let is_on = matches!(call.read_json().await?, AccessBody::Users);
     let access = &call.context().access;
     let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
     let turn = || async {
@@ -182,8 +182,8 @@ pub(super) async fn set_access(call: HttpRequest) -> Answer {
     act(&call, format!("turn access control {}", if is_on { "on" } else { "off" }), turn).await
 }
 
-pub(super) async fn invite(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn invite(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let invite = || async { Ok(Invitation { invitation: call.context().access.invite().await? }) };
     act(&call, "invite a node".to_owned(), invite).await
 }
@@ -191,28 +191,28 @@ pub(super) async fn invite(call: HttpRequest) -> Answer {
 pub(super) async fn rename_certificate(
     Variables(id): Variables<String>,
     call: HttpRequest,
-) -> Answer {
+) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Named {
+    struct CertificateBody {
         name: String,
     }
-    call.client.require(Need::ADMIN).await?;
+    call.client.require(AccessNeed::ADMIN).await?;
     let id = id.parse().map_err(|_| Problem::bad_request("a node's id is a number"))?;
-    let Named { name } = call.read_json().await?;
+    let CertificateBody { name } = call.read_json().await?;
     let line = format!("demand a certificate for {name} from node {id}");
     act(&call, line, || call.context().access.rename_certificate(id, &name)).await
 }
 
-pub(super) async fn confirm_copy(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn confirm_copy(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let confirm =
         || async { Ok(ConfirmedCopy { confirmed: copies::confirm(call.member()).await? }) };
     act(&call, "confirm that this copy has replaced its original".to_owned(), confirm).await
 }
 
-pub(super) async fn clear_losses(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn clear_losses(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let clear = || async { Ok(ClearedLoss { cleared: losses::clear(call.member()).await? }) };
     act(&call, "clear the record of lost writes".to_owned(), clear).await
 }

@@ -6,19 +6,19 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::admin::act;
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::backup::history::requests::{self, Details};
-use crate::backup::history::settings::{self, Wish, sets};
+use crate::backup::history::settings::{self, ArchiveRequest, sets};
 use crate::member::archives;
-use crate::server::http::problem::{Answer, Problem, json};
+use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, DatabaseSet, InvalidDatabaseSet, Permission};
-use quire_cli::api::answers::{ArchiveChange, ArchiveRule, Archives, Encryption};
+use quire_cli::api::answers::{ArchiveChange, ArchiveRule, ArchiveList, Encryption};
 
-pub(super) async fn list(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn list(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let member = call.member();
     let only = call.option("database");
     call.at_leader(|| async {
@@ -31,7 +31,7 @@ pub(super) async fn list(call: HttpRequest) -> Answer {
             let every_seconds = intervals.of(&pattern).as_secs();
             rules.push(ArchiveRule { pattern, destination, keep_seconds, every_seconds });
         }
-        Ok(json(&Archives {
+        Ok(json(&ArchiveList {
             archives: statuses,
             rules,
             cluster: cluster_name(member.network().cluster()),
@@ -41,25 +41,25 @@ pub(super) async fn list(call: HttpRequest) -> Answer {
     .await
 }
 
-fn audit_line(what: &str, wish: &Wish) -> String {
+fn audit_line(what: &str, wish: &ArchiveRequest) -> String {
     let keep = wish.keep_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
     let every = wish.every_seconds.map(|seconds| format!(" every {seconds} s")).unwrap_or_default();
     format!("archive {what} to {}{keep}{every}", wish.destination)
 }
 
-pub(super) async fn turn_on(call: HttpRequest) -> Answer {
+pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Setting {
+    struct ArchiveBody {
         destination: String,
         keep_seconds: Option<u64>,
         every_seconds: Option<u64>,
     }
-    call.client.require(Need::ADMIN).await?;
+    call.client.require(AccessNeed::ADMIN).await?;
     let name = call.database()?;
-    let Setting { destination, keep_seconds, every_seconds } = call.read_json().await?;
+    let ArchiveBody { destination, keep_seconds, every_seconds } = call.read_json().await?;
     let keeps_history = call.flag("keep_history")?;
-    let wish = Wish { destination, keep_seconds, every_seconds, keeps_history };
+    let wish = ArchiveRequest { destination, keep_seconds, every_seconds, keeps_history };
     let add = || settings::turn_on(call.member(), &name, &wish);
     act(&call, audit_line(name.as_str(), &wish), add).await
 }
@@ -73,7 +73,7 @@ pub(super) struct SetPath {
 /// Returns the database set of the path, such as `t_*`, if the client may manage archives. A path
 /// without one stands for all databases.
 async fn admit_set(call: &HttpRequest, path: SetPath) -> Result<DatabaseSet, Problem> {
-    call.client.require(Need::ADMIN).await?;
+    call.client.require(AccessNeed::ADMIN).await?;
     let Some(text) = path.set else { return Ok(DatabaseSet::all()) };
     let set = DatabaseSet::parse(&text).and_then(|set| set.ok_or(InvalidDatabaseSet));
     set.map_err(Problem::bad_request)
@@ -83,10 +83,10 @@ fn in_words(set: &DatabaseSet) -> String {
     if set.is_all() { "all databases".to_owned() } else { set.to_string() }
 }
 
-pub(super) async fn add_rule(Variables(path): Variables<SetPath>, call: HttpRequest) -> Answer {
+pub(super) async fn add_rule(Variables(path): Variables<SetPath>, call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Rule {
+    struct RuleBody {
         destination: String,
         keep_seconds: Option<u64>,
         every_seconds: Option<u64>,
@@ -94,19 +94,19 @@ pub(super) async fn add_rule(Variables(path): Variables<SetPath>, call: HttpRequ
         except: Vec<String>,
     }
     let set = admit_set(&call, path).await?;
-    let Rule { destination, keep_seconds, every_seconds, except } = call.read_json().await?;
+    let RuleBody { destination, keep_seconds, every_seconds, except } = call.read_json().await?;
     for pattern in &except {
         set.check_part(pattern).map_err(Problem::bad_request)?;
     }
 
     let keeps_history = call.flag("keep_history")?;
-    let wish = Wish { destination, keep_seconds, every_seconds, keeps_history };
+    let wish = ArchiveRequest { destination, keep_seconds, every_seconds, keeps_history };
     let add = || sets::turn_on(call.member(), &set, &wish, &except);
     act(&call, audit_line(&in_words(&set), &wish), add).await
 }
 
-pub(super) async fn turn_off(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let name = call.database()?;
     let remove = || async {
         Ok(ArchiveChange {
@@ -117,7 +117,7 @@ pub(super) async fn turn_off(call: HttpRequest) -> Answer {
     act(&call, format!("end the archive of {name}"), remove).await
 }
 
-pub(super) async fn end_rule(Variables(path): Variables<SetPath>, call: HttpRequest) -> Answer {
+pub(super) async fn end_rule(Variables(path): Variables<SetPath>, call: HttpRequest) -> HttpResult {
     let set = admit_set(&call, path).await?;
     let remove = || async {
         Ok(ArchiveChange {
@@ -137,20 +137,20 @@ pub(super) async fn end_rule(Variables(path): Variables<SetPath>, call: HttpRequ
 async fn admit_reader(call: &HttpRequest) -> Result<DatabaseName, Problem> {
     let system = DatabaseName::system();
     if call.database_text() == system.as_str() {
-        call.client.require(Need::ADMIN).await?;
+        call.client.require(AccessNeed::ADMIN).await?;
         return Ok(system);
     }
-    call.client.require(Need::On(call.database_text(), Permission::Admin)).await?;
+    call.client.require(AccessNeed::On(call.database_text(), Permission::Admin)).await?;
     call.database()
 }
 
-pub(super) async fn flush(call: HttpRequest) -> Answer {
+pub(super) async fn flush(call: HttpRequest) -> HttpResult {
     let name = admit_reader(&call).await?;
     call.at_leader(|| async { Ok(json(&requests::flush(call.member(), &name).await?)) }).await
 }
 
-pub(super) async fn renew(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn renew(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let name = admit_reader(&call).await?;
     act(&call, format!("renew the archive of {name}"), || async {
         requests::renew(call.member(), &name).await.map(|()| json!({}))
@@ -158,16 +158,16 @@ pub(super) async fn renew(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(super) async fn flush_set(Variables(path): Variables<SetPath>, call: HttpRequest) -> Answer {
+pub(super) async fn flush_set(Variables(path): Variables<SetPath>, call: HttpRequest) -> HttpResult {
     let set = admit_set(&call, path).await?;
     call.at_leader(|| async { Ok(json(&requests::flush_set(call.member(), &set).await?)) }).await
 }
 
-pub(super) async fn describe(call: HttpRequest) -> Answer {
+pub(super) async fn describe(call: HttpRequest) -> HttpResult {
     let name = admit_reader(&call).await?;
     let details = if !call.flag("details")? {
         Details::None
-    } else if call.client.has(Need::ADMIN) {
+    } else if call.client.has(AccessNeed::ADMIN) {
         Details::All
     } else {
         Details::OfCurrentDatabase
@@ -177,8 +177,8 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
 }
 
 /// Whoever may back up a database needs the keys, also from a member without a leader.
-pub(super) async fn list_keys(call: HttpRequest) -> Answer {
-    call.client.require(Need::AnyRole).await?;
+pub(super) async fn list_keys(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::AnyRole).await?;
     let member = call.member();
     let keys = async || Ok(json(&Encryption { recipients: archives::recipients(member).await? }));
     if call.option("local").is_some() {
@@ -192,14 +192,14 @@ pub(super) async fn list_keys(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(super) async fn set_keys(call: HttpRequest) -> Answer {
+pub(super) async fn set_keys(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Keys {
+    struct KeysBody {
         recipients: Vec<String>,
     }
-    call.client.require(Need::ADMIN).await?;
-    let Keys { recipients } = call.read_json().await?;
+    call.client.require(AccessNeed::ADMIN).await?;
+    let KeysBody { recipients } = call.read_json().await?;
     // A wrong key may be a private one, so the log gets none.
     let line = format!("encrypt backups and archives for {} keys", recipients.len());
     act(&call, line, || settings::encrypt(call.member(), &recipients)).await

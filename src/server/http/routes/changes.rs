@@ -13,17 +13,17 @@ use hyper::http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
 use super::admin;
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::member::{Failure, Session};
-use crate::server::admin::{Operation, tables};
-use crate::server::http::once::Position;
+use crate::server::admin::{AdminAction, tables};
+use crate::server::http::once::TablePosition;
 use crate::server::http::output::{Output, respond};
-use crate::server::http::problem::{Answer, CODE_HEADER, EVENTS, Problem, json, typed};
+use crate::server::http::problem::{HttpResult, CODE_HEADER, EVENTS, Problem, json, typed};
 use crate::server::http::request::HttpRequest;
-use crate::server::net::accepted::Counted;
+use crate::server::net::accepted::GaugeGuard;
 use crate::sqlite::{AllRows, CHANGES_TABLES, Cancel, Value, preupdate};
 use quire_base::{DatabaseName, Freshness, Permission, limits};
-use quire_cli::api::answers::KeptChanges;
+use quire_cli::api::answers::ChangeLimits;
 
 /// Interval of the comments that keep an idle stream open.
 pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);
@@ -51,17 +51,17 @@ const EXPIRED: &str = "SELECT position, \
 /// Limits of the kept changes. A missing limit stays as it is.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Kept {
+struct KeepLimits {
     keep_seconds: Option<u32>,
     keep_bytes: Option<u64>,
 }
 
 /// Turns the recording on, or changes how much is kept. Answers with both limits.
-pub(super) async fn turn_on(call: HttpRequest) -> Answer {
+pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
-    let act = Operation::on_database(name.as_str(), Permission::Admin, "record the changes of");
+    let act = AdminAction::on_database(name.as_str(), Permission::Admin, "record the changes of");
     call.client.require(act.need).await?;
-    let Kept { keep_seconds, keep_bytes } = call.read_json().await?;
+    let KeepLimits { keep_seconds, keep_bytes } = call.read_json().await?;
     if !preupdate::IS_BUILT_IN {
         let why = "this node was built without SQLite's preupdate hook: see docs/changes.md";
         return Err(Problem::bad("REFUSED", why));
@@ -88,7 +88,7 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
         let [Value::Integer(seconds), Value::Integer(bytes)] = kept.await?.concat()[..] else {
             return Err(not_recorded(&name));
         };
-        Ok(json(&KeptChanges {
+        Ok(json(&ChangeLimits {
             keep_bytes: Some(bytes.cast_unsigned()),
             keep_seconds: Some(seconds.cast_unsigned()),
         }))
@@ -96,21 +96,21 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(super) async fn turn_off(call: HttpRequest) -> Answer {
+pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let all = CHANGES_TABLES.map(|(name, _)| format!("DROP TABLE IF EXISTS {name}"));
     let drop_tables = || async { tables::change(call.member(), &name, &all).await.map(drop) };
     admin::act(&call, format!("stop recording the changes of {name}"), drop_tables).await
 }
 
-struct Consumer {
+struct ChangeConsumer {
     call: HttpRequest,
     session: Session,
     /// End of the last change that was sent.
-    sent: Position,
+    sent: TablePosition,
 }
 
-pub(super) async fn consume(call: HttpRequest) -> Answer {
+pub(super) async fn consume(call: HttpRequest) -> HttpResult {
     for_event_source(&call, open_stream(&call).await)
 }
 
@@ -119,7 +119,7 @@ pub(super) fn wants_events(call: &HttpRequest) -> bool {
 }
 
 /// Adapts the answer to a request for a stream, so that an EventSource can use it.
-pub(super) fn for_event_source(call: &HttpRequest, answer: Answer) -> Answer {
+pub(super) fn for_event_source(call: &HttpRequest, answer: HttpResult) -> HttpResult {
     let mut response = match answer {
         // After any status but 200, an EventSource never connects again.
         Err(problem) if wants_events(call) && problem.status == StatusCode::SERVICE_UNAVAILABLE => {
@@ -137,7 +137,7 @@ pub(super) fn for_event_source(call: &HttpRequest, answer: Answer) -> Answer {
     Ok(response)
 }
 
-async fn open_stream(call: &HttpRequest) -> Answer {
+async fn open_stream(call: &HttpRequest) -> HttpResult {
     let name = call.admit().await?;
     call.client.check_admitted(name.as_str())?;
     let member = call.member();
@@ -149,8 +149,8 @@ async fn open_stream(call: &HttpRequest) -> Answer {
     else {
         return Err(not_recorded(&name));
     };
-    let end = Position::new(call, session.database_id(), recording, newest);
-    let at = |offset| Position { offset, ..end };
+    let end = TablePosition::new(call, session.database_id(), recording, newest);
+    let at = |offset| TablePosition { offset, ..end };
 
     // Replacements of EventSource that cannot set a header send the option `lastEventId`.
     let last_id = call.option("lastEventId");
@@ -160,7 +160,7 @@ async fn open_stream(call: &HttpRequest) -> Answer {
     let sent = match given {
         None | Some("now") => end,
         Some("0" | "oldest") => at(skip_expired(&mut session, oldest, newest).await?),
-        Some(text) => Position::parse(text).ok_or_else(|| {
+        Some(text) => TablePosition::parse(text).ok_or_else(|| {
             let why = "the position must be the id of an event, `oldest` or `now`";
             Problem::bad_request(why)
         })?,
@@ -171,7 +171,7 @@ async fn open_stream(call: &HttpRequest) -> Answer {
     let is_kept = sent == at(sent.offset)
         && (oldest..=newest).contains(&sent.offset)
         && (is_chosen || end_of_expired(&mut session, sent.offset).await?.is_none());
-    let mut consumer = Consumer { call: call.clone(), sent, session };
+    let mut consumer = ChangeConsumer { call: call.clone(), sent, session };
     if !is_kept || consumer.read_next().await?.is_none() {
         member.metrics().changes_forgotten.inc();
         let message = "the changes after this position are no longer kept, or the database was \
@@ -224,15 +224,15 @@ async fn read(
     }
 }
 
-impl Consumer {
+impl ChangeConsumer {
     /// Returns the next events, and the position after them. `None` if a change is missing.
-    async fn read_next(&mut self) -> Result<Option<(Vec<u8>, Position)>, Problem> {
+    async fn read_next(&mut self) -> Result<Option<(Vec<u8>, TablePosition)>, Problem> {
         let rows = read(&mut self.session, NEXT, vec![self.sent.offset.into()]).await?;
         let Some([Value::Integer(recording), ..]) = rows.first().map(Vec::as_slice) else {
             return Ok(None);
         };
         let mut end =
-            Position::new(&self.call, self.session.database_id(), *recording, self.sent.offset);
+            TablePosition::new(&self.call, self.session.database_id(), *recording, self.sent.offset);
         if end != self.sent {
             return Ok(None);
         }
@@ -252,7 +252,7 @@ impl Consumer {
 
     async fn send_all(mut self, mut out: Output) -> Result<Output, Problem> {
         let call = self.call.clone();
-        let _counted = Counted::new(&call.member().metrics().changes_consumers);
+        let _counted = GaugeGuard::new(&call.member().metrics().changes_consumers);
         // The first event gives the consumer a position, even if no change ever follows.
         out.put(&format!("retry: 500\nevent: ready\nid: {}\ndata: {{}}\n\n", self.sent));
         out.flush().await?;
@@ -272,7 +272,7 @@ impl Consumer {
         let mut comments =
             tokio::time::interval_at(tokio::time::Instant::now() + COMMENT_EVERY, COMMENT_EVERY);
         loop {
-            call.client.check(Need::On(name.as_str(), Permission::Read))?;
+            call.client.check(AccessNeed::On(name.as_str(), Permission::Read))?;
             let next_version = self.session.watched()?.next_version();
             let Some((events, end)) = self.read_next().await? else { return Ok(()) };
             let held = account.hold(events.capacity() as u64)?;

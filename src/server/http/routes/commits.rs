@@ -1,23 +1,23 @@
 //! `/db/NAME/commits`: the archived commits of a database, and the rows that they have changed.
 
-use crate::backup::history::commits::{self, ChangeKind, Filter, Wanted};
-use crate::server::http::problem::{Answer, Problem, json};
+use crate::backup::history::commits::{self, ChangeKind, CommitFilter, CommitQuery};
+use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
 use quire_base::{DatabaseName, Permission};
 
-pub(super) async fn list(call: HttpRequest) -> Answer {
+pub(super) async fn list(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let wanted = match (call.option("until"), call.option("around_ms")) {
-        (None, None) => Wanted::Until(u64::MAX),
-        (Some(version), None) => Wanted::Until(number("until", &version)?),
-        (None, Some(time)) => Wanted::Around { ms: number("around_ms", &time)? },
+        (None, None) => CommitQuery::Until(u64::MAX),
+        (Some(version), None) => CommitQuery::Until(number("until", &version)?),
+        (None, Some(time)) => CommitQuery::Around { ms: number("around_ms", &time)? },
         _ => return Err(Problem::bad_request("give either until or around_ms")),
     };
     answer(&call, &name, wanted, filter_of(&call)?.as_ref()).await
 }
 
-fn filter_of(call: &HttpRequest) -> Result<Option<Filter>, Problem> {
+fn filter_of(call: &HttpRequest) -> Result<Option<CommitFilter>, Problem> {
     let bad = |why| Err(Problem::bad_request(why));
     let rows_min = call.option("rows").map(|rows| number("rows", &rows)).transpose()?;
     let change = match call.option("change").as_deref() {
@@ -31,15 +31,15 @@ fn filter_of(call: &HttpRequest) -> Result<Option<Filter>, Problem> {
         let is_narrowed = rows_min.is_some() || change.is_some();
         return if is_narrowed { bad("rows and change need a table") } else { Ok(None) };
     };
-    Ok(Some(Filter { table: table.to_string(), change, rows_min: rows_min.unwrap_or(1) }))
+    Ok(Some(CommitFilter { table: table.to_string(), change, rows_min: rows_min.unwrap_or(1) }))
 }
 
 pub(super) async fn show(
     Variables((_, version)): Variables<(String, String)>,
     call: HttpRequest,
-) -> Answer {
+) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
-    answer(&call, &name, Wanted::RowsOf(number("a version", &version)?), None).await
+    answer(&call, &name, CommitQuery::RowsOf(number("a version", &version)?), None).await
 }
 
 fn number(what: &str, text: &str) -> Result<u64, Problem> {
@@ -49,9 +49,9 @@ fn number(what: &str, text: &str) -> Result<u64, Problem> {
 async fn answer(
     call: &HttpRequest,
     name: &DatabaseName,
-    wanted: Wanted,
-    filter: Option<&Filter>,
-) -> Answer {
+    wanted: CommitQuery,
+    filter: Option<&CommitFilter>,
+) -> HttpResult {
     let list = || async { Ok(json(&commits::list(call.member(), name, wanted, filter).await?)) };
     call.at_leader(list).await
 }

@@ -13,7 +13,7 @@ use hyper::http::{HeaderValue, StatusCode};
 
 use crate::console::{FILES, PAGE};
 use crate::server::context::ConnectionContext;
-use crate::server::http::problem::{Answer, Problem, typed};
+use crate::server::http::problem::{HttpResult, Problem, typed};
 use crate::server::http::router::FinalSlashes;
 
 /// The page may use only its own node, stands in no frame, and cannot turn a text into HTML.
@@ -27,7 +27,7 @@ const FINAL_SLASHES_MAX: usize = 8;
 pub(super) async fn page(
     context: Arc<ConnectionContext>,
     slashes: Option<Extension<FinalSlashes>>,
-) -> Answer {
+) -> HttpResult {
     // The page must know whether to ask for a token before its first request.
     let access = if context.access.rules().is_open() { "open" } else { "users" };
     let page = PAGE.replace("{access}", access);
@@ -38,7 +38,7 @@ pub(super) async fn page(
     Ok(guarded(typed("text/html; charset=utf-8", page)))
 }
 
-pub(super) async fn file(path: Result<Path<Vec<String>>, PathRejection>) -> Answer {
+pub(super) async fn file(path: Result<Path<Vec<String>>, PathRejection>) -> HttpResult {
     let missing =
         || Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", "the console has no such file");
     let wanted = path.map_err(|_| missing())?.join("/");

@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::state::label_of;
-use crate::access::Need;
-use crate::member::events::lags::Report;
+use crate::access::AccessNeed;
+use crate::member::events::lags::LagReport;
 use crate::metrics::{Gauge, Series, series};
 use crate::server::client::Client;
 use quire_base::Permission;
@@ -16,28 +16,28 @@ use quire_base::Permission;
 /// Series of one metric. Those with the highest values are shown.
 const SERIES_MAX: usize = 100;
 
-struct Sample<'a> {
+struct GaugeSample<'a> {
     database: &'a str,
     /// Value of the second label.
     label: &'a str,
     value: u64,
 }
 
-pub(super) fn set(client: &Client, report: &Report) {
+pub(super) fn set(client: &Client, report: &LagReport) {
     let mut lags = Vec::new();
     let mut without_lag = Vec::new();
     for (database, summary) in &report.databases {
-        let may_read = client.has(Need::On(database.as_str(), Permission::Read));
+        let may_read = client.has(AccessNeed::On(database.as_str(), Permission::Read));
         let database = label_of(client, database.as_str());
         if may_read {
             for (name, lag) in &summary.lags {
-                lags.push(Sample { database, label: name, value: *lag });
+                lags.push(GaugeSample { database, label: name, value: *lag });
             }
         } else if let Some((_, highest)) = summary.lags.first() {
-            lags.push(Sample { database, label: "", value: *highest });
+            lags.push(GaugeSample { database, label: "", value: *highest });
         }
         for (reason, count) in &summary.without_lag {
-            without_lag.push(Sample { database, label: reason, value: *count });
+            without_lag.push(GaugeSample { database, label: reason, value: *count });
         }
     }
 
@@ -51,7 +51,7 @@ pub(super) fn set(client: &Client, report: &Report) {
     metrics.events_unmeasured_databases.set(report.unmeasured as f64);
 }
 
-fn set_first(gauges: &Series<Gauge>, label: &'static str, samples: &[Sample<'_>]) {
+fn set_first(gauges: &Series<Gauge>, label: &'static str, samples: &[GaugeSample<'_>]) {
     gauges.clear();
     // Databases that share a label show the value of the first.
     let mut seen = BTreeSet::new();

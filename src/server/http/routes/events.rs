@@ -16,21 +16,21 @@ use quire_events::http::{self, Call, Follower, Refusal};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::access::Need;
-use crate::member::events::restores::Notes;
+use crate::access::AccessNeed;
+use crate::member::events::restores::ResumeRecords;
 use crate::member::{Failure, Member};
-use crate::server::admin::Operation;
+use crate::server::admin::AdminAction;
 use crate::server::client::memory::charge_result;
 use crate::server::client::records::SessionRecord;
-use crate::server::client::{Replica, SessionOptions};
+use crate::server::client::{ReplicaChoice, SessionOptions};
 use crate::server::http::database::SessionDatabase;
-use crate::server::http::once::Key;
+use crate::server::http::once::RequestKey;
 use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
-use crate::server::http::problem::{Answer, EVENTS, JSON, Problem, json, typed};
+use crate::server::http::problem::{HttpResult, EVENTS, JSON, Problem, json, typed};
 use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
 use crate::server::http::router::Variables;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 use quire_base::{DatabaseId, DatabaseName, Permission, ReadLevel};
 
 use super::changes::{COMMENT_EVERY, READ_PAUSE, for_event_source, wants_events};
@@ -40,7 +40,7 @@ const LEADER_CHECK_EVERY: Duration = Duration::from_millis(400);
 
 /// Time limit of such a check while the member hears no leader, and while it hears one. A distant
 /// leader needs several round trips.
-const LEADER_SILENCE_MAX: Duration = Duration::from_millis(1200);
+const LEADERLESS_MAX: Duration = Duration::from_millis(1200);
 const LEADER_CHECK_MAX: Duration = Duration::from_secs(5);
 
 /// The name of a log, a checkpoint or a lease.
@@ -56,42 +56,42 @@ trait Parse: Fn(&str, &[u8]) -> Result<Call, Refusal> + Clone + Send + Sync + 's
 
 impl<F: Fn(&str, &[u8]) -> Result<Call, Refusal> + Clone + Send + Sync + 'static> Parse for F {}
 
-pub(super) async fn list_logs(call: HttpRequest) -> Answer {
+pub(super) async fn list_logs(call: HttpRequest) -> HttpResult {
     serve(call, Permission::Read, |_: &str, _: &[u8]| Ok(Call::list_logs())).await
 }
 
-pub(super) async fn read_log(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn read_log(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     if wants_events(&call) {
         return for_event_source(&call, Box::pin(open_stream(&call, &id)).await);
     }
     serve(call, Permission::Read, move |query: &str, _: &[u8]| Call::read_log(&id, query)).await
 }
 
-pub(super) async fn create_log(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn create_log(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     change_without_body(call, move |query: &str, _: &[u8]| Call::create_log(&id, query)).await
 }
 
-pub(super) async fn append(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn append(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     let parse = move |query: &str, body: &[u8]| Call::append(&id, query, body);
     serve(call, Permission::Write, parse).await
 }
 
-pub(super) async fn drop_log(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn drop_log(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     let name = call.database()?;
     let what = format!("drop the event log {id:?} of");
-    let act = Operation::on_database(name.as_str(), Permission::Admin, &what);
+    let act = AdminAction::on_database(name.as_str(), Permission::Admin, &what);
     call.client.require(act.need).await?;
     call.take_permit()?;
     if call.is_local() {
         return Err(Problem::local_write());
     }
 
-    let key = Key::of(&call)?;
+    let key = RequestKey::of(&call)?;
     check_no_body(&call.head, call.read_body().await?)?;
     call.at_leader(|| async {
         let query = call.head.uri.query().unwrap_or_default();
         call.catch_up().await?;
-        let last_lost = match Notes::of(call.member(), &name) {
+        let last_lost = match ResumeRecords::of(call.member(), &name) {
             Some(notes) => Box::pin(notes.highest_earlier_number(&id)).await.map_err(unread)?,
             None => 0,
         };
@@ -108,11 +108,11 @@ fn unread(error: anyhow::Error) -> Problem {
 }
 
 /// Lists the logs that the database had when it was restored or imported.
-pub(super) async fn list_restored_logs(call: HttpRequest) -> Answer {
+pub(super) async fn list_restored_logs(call: HttpRequest) -> HttpResult {
     let name = call.admit().await?;
     call.client.check_admitted(name.as_str())?;
     call.catch_up().await?;
-    let notes = Notes::of(call.member(), &name).ok_or(Failure::NoDatabase(name))?;
+    let notes = ResumeRecords::of(call.member(), &name).ok_or(Failure::NoDatabase(name))?;
 
     let mut logs = Vec::new();
     for log in notes.imported_logs().await.map_err(unread)? {
@@ -128,43 +128,43 @@ pub(super) async fn list_restored_logs(call: HttpRequest) -> Answer {
     Ok(json(&RestoredLogs { logs }))
 }
 
-pub(super) async fn list_checkpoints(call: HttpRequest) -> Answer {
+pub(super) async fn list_checkpoints(call: HttpRequest) -> HttpResult {
     serve(call, Permission::Read, |query: &str, _: &[u8]| Call::list_checkpoints(query)).await
 }
 
-pub(super) async fn load_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn load_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     let parse = move |query: &str, _: &[u8]| Call::load_checkpoint(&id, query);
     serve(call, Permission::Read, parse).await
 }
 
-pub(super) async fn save_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn save_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     let parse = move |query: &str, body: &[u8]| Call::save_checkpoint(&id, query, body);
     serve(call, Permission::Write, parse).await
 }
 
-pub(super) async fn remove_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn remove_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     let parse = move |query: &str, _: &[u8]| Call::remove_checkpoint(&id, query);
     change_without_body(call, parse).await
 }
 
-pub(super) async fn list_leases(call: HttpRequest) -> Answer {
+pub(super) async fn list_leases(call: HttpRequest) -> HttpResult {
     serve(call, Permission::Read, |_: &str, _: &[u8]| Ok(Call::list_leases())).await
 }
 
-pub(super) async fn take_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn take_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::take_lease(&id, body)).await
 }
 
-pub(super) async fn renew_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn renew_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::renew_lease(&id, body)).await
 }
 
-pub(super) async fn release_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
+pub(super) async fn release_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
     serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::release_lease(&id, body)).await
 }
 
 /// Like [`serve`], for a write that has all its arguments in the URL.
-async fn change_without_body(call: HttpRequest, parse: impl Parse) -> Answer {
+async fn change_without_body(call: HttpRequest, parse: impl Parse) -> HttpResult {
     call.require_role(Permission::Write).await?;
     call.take_permit()?;
     check_no_body(&call.head, call.read_body().await?)?;
@@ -172,16 +172,16 @@ async fn change_without_body(call: HttpRequest, parse: impl Parse) -> Answer {
 }
 
 /// Admits a caller with `role`, reads the body, and has the right member answer.
-async fn serve(call: HttpRequest, role: Permission, parse: impl Parse) -> Answer {
+async fn serve(call: HttpRequest, role: Permission, parse: impl Parse) -> HttpResult {
     let name = call.require_role(role).await?;
     call.take_permit()?;
     if call.is_local() && role != Permission::Read {
         return Err(Problem::local_write());
     }
 
-    let key = Key::of(&call)?;
+    let key = RequestKey::of(&call)?;
     let body = call.read_body().await?;
-    let body = call.check_json(&*call.unmark(body).await?)?;
+    let body = call.check_json(&*call.decode_if_bom(body).await?)?;
     let here = || async {
         let parsed = parse_request(&call, body.clone(), parse.clone()).await?;
         Box::pin(answer(&call, &name, key.as_ref(), parsed)).await
@@ -210,9 +210,9 @@ async fn parse_request(
 async fn answer(
     call: &HttpRequest,
     name: &DatabaseName,
-    key: Option<&Key>,
+    key: Option<&RequestKey>,
     parsed: Call,
-) -> Answer {
+) -> HttpResult {
     let db = SessionDatabase::open(call, name, call.session_options(), key).await?;
     let (status, mut json) = match parsed.answer(db.clone(), db.write_id()).await {
         Ok(answer) => answer,
@@ -220,7 +220,7 @@ async fn answer(
     };
     json.push('\n');
     if json.len() > PIECE_BYTES {
-        return Sender::start(call, db, json, None).await;
+        return EventSender::start(call, db, json, None).await;
     }
     let mut response = typed(JSON, json);
     *response.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
@@ -232,12 +232,12 @@ fn problem(refusal: &Refusal) -> Problem {
     Problem::new(status, refusal.code, &refusal.message)
 }
 
-async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) -> Answer {
+async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) -> HttpResult {
     if let Some(problem) = db.problem_of(&refusal) {
         return Err(problem);
     }
     if let Some(lost) = &mut refusal.lost
-        && let Some(notes) = Notes::of(call.member(), &call.database()?)
+        && let Some(notes) = ResumeRecords::of(call.member(), &call.database()?)
         && let Ok(resume) = Box::pin(notes.resume(lost)).await
     {
         lost.resume = resume;
@@ -249,14 +249,14 @@ async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) 
     Ok(response)
 }
 
-async fn open_stream(call: &HttpRequest, log: &str) -> Answer {
+async fn open_stream(call: &HttpRequest, log: &str) -> HttpResult {
     let name = call.admit().await?;
     call.client.check_admitted(name.as_str())?;
     // The client may come from a member that was ahead of this one.
     call.catch_up().await?;
     call.unlist();
     let level = Some(ReadLevel::Local.into());
-    let options = SessionOptions { replica: Replica::Any, level, ..SessionOptions::default() };
+    let options = SessionOptions { replica: ReplicaChoice::Any, level, ..SessionOptions::default() };
     let db = SessionDatabase::open(call, &name, options, None).await?;
     let database = db.state.lock().await.json.session.database_id();
 
@@ -268,33 +268,33 @@ async fn open_stream(call: &HttpRequest, log: &str) -> Answer {
     };
     let first = follower.read().await;
     match first {
-        Ok(text) => Sender::start(call, db, text, Some((follower, database))).await,
+        Ok(text) => EventSender::start(call, db, text, Some((follower, database))).await,
         Err(refusal) => refuse(call, &db, refusal).await,
     }
 }
 
 /// Sends a long answer or a stream. Until the end, the request keeps its permit and its session.
-struct Sender {
+struct EventSender {
     call: HttpRequest,
     db: Arc<SessionDatabase>,
     record: Arc<SessionRecord>,
     /// Memory of the text that is being sent.
-    held: Held,
+    held: Reservation,
     out: Output,
 }
 
-impl Sender {
+impl EventSender {
     /// Answers with `text`. With a `follower`, events follow while its database keeps its name.
     async fn start(
         call: &HttpRequest,
         db: Arc<SessionDatabase>,
         text: String,
         follower: Option<(Follower, DatabaseId)>,
-    ) -> Answer {
+    ) -> HttpResult {
         let (call, record) = (call.clone(), db.state.lock().await.json.session.record.clone());
         let content_type = if follower.is_some() { EVENTS } else { JSON };
         let held = record.account().hold_nothing();
-        respond(content_type, move |out| Sender { call, db, record, held, out }.run(text, follower))
+        respond(content_type, move |out| EventSender { call, db, record, held, out }.run(text, follower))
             .await
     }
 
@@ -335,7 +335,7 @@ impl Sender {
         let (name, mut rules) = (call.database().ok()?, call.context().access.watch());
         let mut comments = tokio::time::interval_at(Instant::now() + COMMENT_EVERY, COMMENT_EVERY);
         loop {
-            call.client.check(Need::On(name.as_str(), Permission::Read)).ok()?;
+            call.client.check(AccessNeed::On(name.as_str(), Permission::Read)).ok()?;
             let next_version = db.state.lock().await.json.session.watched().ok()?.next_version();
             let (began, text) = (Instant::now(), follower.read().await.ok()?);
             // A session continues with the database that has its name now.
@@ -367,7 +367,7 @@ async fn leader_lost(member: &Member) {
         let is_confirmed = tokio::select! {
             biased;
             checked = timeout(LEADER_CHECK_MAX, check) => matches!(checked, Ok(Ok(()))),
-            () = member.wait_without_leader(LEADER_SILENCE_MAX) => false,
+            () = member.wait_without_leader(LEADERLESS_MAX) => false,
         };
         if !is_confirmed {
             return;

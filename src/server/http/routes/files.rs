@@ -19,22 +19,22 @@ use hyper::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
 use hyper::http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::backup::job::{add_origin, header_of, pieces};
 use crate::member::{Failure, origins};
-use crate::server::admin::Operation;
+use crate::server::admin::AdminAction;
 use crate::server::http::output::{Output, respond};
-use crate::server::http::problem::{Answer, BACKUP, Problem, json};
+use crate::server::http::problem::{HttpResult, BACKUP, Problem, json};
 use crate::server::http::request::HttpRequest;
-use erasures::Erasures;
+use erasures::UploadErasures;
 use quire_backup::erasures::SavedState;
-use quire_backup::stream::{BackupDecoder, BackupEncoder, Collected};
+use quire_backup::stream::{BackupDecoder, BackupEncoder, StreamBuffer};
 use quire_backup::{self as backup, Header};
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 use quire_base::phrases::NAME_TAKEN;
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use quire_base::{DatabaseName, limits};
-use quire_cli::api::answers::Imported;
+use quire_cli::api::answers::ImportSummary;
 use quire_client::{Client, DriverError, Import, ImportTarget, Options};
 
 /// Memory that one upload or download is assumed to need.
@@ -43,26 +43,26 @@ const TRANSFER_BYTES: u64 = 16 << 20;
 /// Time limit of each step of an upload, including the search for a leader.
 const STEP_MAX: Duration = Duration::from_secs(30);
 
-type Pieces = Pin<Box<dyn Stream<Item = anyhow::Result<Bytes>> + Send>>;
+type PieceStream = Pin<Box<dyn Stream<Item = anyhow::Result<Bytes>> + Send>>;
 
-fn reserve(call: &HttpRequest) -> Result<Held, Problem> {
+fn reserve(call: &HttpRequest) -> Result<Reservation, Problem> {
     call.take_permit()?;
     // A node with little memory for clients can still make one transfer at a time.
     let account = call.member().memory().open_account();
     Ok(account.hold(TRANSFER_BYTES.min(call.member().memory().bytes_max() / 3))?)
 }
 
-pub(super) async fn get_file(call: HttpRequest) -> Answer {
+pub(super) async fn get_file(call: HttpRequest) -> HttpResult {
     download(call, false).await
 }
 
-pub(super) async fn get_backup(call: HttpRequest) -> Answer {
+pub(super) async fn get_backup(call: HttpRequest) -> HttpResult {
     download(call, true).await
 }
 
-async fn download(call: HttpRequest, as_backup: bool) -> Answer {
+async fn download(call: HttpRequest, as_backup: bool) -> HttpResult {
     let name = call.database()?;
-    let copy = Operation::copy_database(name.as_str());
+    let copy = AdminAction::copy_database(name.as_str());
     call.client.require(copy.need).await?;
     let (held, member) = (reserve(&call)?, call.member().clone());
     call.client.check_belongs()?;
@@ -101,20 +101,20 @@ async fn download(call: HttpRequest, as_backup: bool) -> Answer {
 async fn send_pages(
     call: &HttpRequest,
     header: &Header,
-    mut all: Pieces,
+    mut all: PieceStream,
     as_backup: bool,
     mut out: Output,
 ) -> Result<Output, Problem> {
     let failed = |error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "SQLITE_IOERR", error);
     if as_backup {
-        let next = async |mut encoder: BackupEncoder<Pieces>| {
+        let next = async |mut encoder: BackupEncoder<PieceStream>| {
             Ok(encoder.next().await?.map(|frame| (Bytes::from(frame), encoder)))
         };
         let encoder = BackupEncoder::new(header, all).map_err(failed)?;
         all = Box::pin(futures::stream::try_unfold(encoder, next));
     }
     while let Some(piece) = all.try_next().await.map_err(failed)? {
-        call.client.check(Operation::copy_database(&header.database).need)?;
+        call.client.check(AdminAction::copy_database(&header.database).need)?;
         out.bytes = piece.into();
         out.flush().await?;
     }
@@ -122,13 +122,13 @@ async fn send_pages(
 }
 
 /// Imports an SQLite file.
-pub(super) async fn put_file(call: HttpRequest) -> Answer {
+pub(super) async fn put_file(call: HttpRequest) -> HttpResult {
     let (name, _held) = admit_upload(&call, "import").await?;
-    let mut file = Collected::new(body_pieces(&call));
+    let mut file = StreamBuffer::new(body_pieces(&call));
     file.fill(HEADER_BYTES).await.map_err(refused)?;
     let (page_size, pages) = read_header(&call, &file.bytes).map_err(refused)?;
     let total = u64::from(page_size) * u64::from(pages);
-    let next = move |(mut file, sent): (Collected<Pieces>, u64)| async move {
+    let next = move |(mut file, sent): (StreamBuffer<PieceStream>, u64)| async move {
         let bytes = usize::try_from(total - sent)?.min(limits::IMPORT_PIECE_BYTES);
         let is_whole = file.fill(bytes).await?;
         ensure!(
@@ -174,12 +174,12 @@ fn read_header(call: &HttpRequest, start: &[u8]) -> anyhow::Result<(u32, u32)> {
 }
 
 /// Restores a backup. A database that fails the check is restored too, with a warning.
-pub(super) async fn put_backup(call: HttpRequest) -> Answer {
+pub(super) async fn put_backup(call: HttpRequest) -> HttpResult {
     let (name, _held) = admit_upload(&call, "restore").await?;
     let decoder = BackupDecoder::open(body_pieces(&call)).await.map_err(refused)?;
     let Header { page_size, pages, digest, .. } = decoder.header;
     check_grants(&call, &name, &decoder.header).await?;
-    let next = async |mut decoder: BackupDecoder<Pieces>| {
+    let next = async |mut decoder: BackupDecoder<PieceStream>| {
         Ok(decoder.next().await?.map(|it| (it, decoder)))
     };
     let (replace, check) = (call.flag("replace")?, !call.flag("no_check")?);
@@ -210,18 +210,18 @@ async fn check_grants(
 
 /// Makes a new database with the content of one version. This member keeps that version until the
 /// end, so another leader gets the rest of the same one.
-pub(super) async fn copy(call: HttpRequest) -> Answer {
+pub(super) async fn copy(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Copy {
+    struct CopyBody {
         to: String,
     }
-    call.client.require(Need::ADMIN).await?;
+    call.client.require(AccessNeed::ADMIN).await?;
     let from = call.database()?;
     if call.is_local() {
         return Err(Problem::local_write());
     }
-    let Copy { to } = call.read_json().await?;
+    let CopyBody { to } = call.read_json().await?;
     let to = DatabaseName::new(&to).map_err(Problem::bad_request)?;
     let _held = reserve(&call)?;
 
@@ -232,7 +232,7 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     if catalog.by_name(&to).is_some() {
         return Err(taken());
     }
-    call.client.audit(&Operation::on_cluster(format!("copy the database {from} to {to}")));
+    call.client.audit(&AdminAction::on_cluster(format!("copy the database {from} to {to}")));
 
     let snapshot = store.snapshot_applied().map_err(Failure::from)?;
     let Header { page_size, pages, digest, version, .. } =
@@ -253,15 +253,15 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     Ok(json(&copied))
 }
 
-async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Held), Problem> {
-    call.client.require(Need::ADMIN).await?;
+async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Reservation), Problem> {
+    call.client.require(AccessNeed::ADMIN).await?;
     let name = if call.flag("replace")? { call.database_to_destroy()? } else { call.database()? };
     let held = reserve(call)?;
-    call.client.audit(&Operation::on_cluster(format!("{act} the database {name}")));
+    call.client.audit(&AdminAction::on_cluster(format!("{act} the database {name}")));
     Ok((name, held))
 }
 
-fn body_pieces(call: &HttpRequest) -> Pieces {
+fn body_pieces(call: &HttpRequest) -> PieceStream {
     let start = (call.clone(), call.take_body());
     Box::pin(futures::stream::try_unfold(start, |(call, mut body)| async move {
         let piece = call.unless_ended(body.next()).await.and_then(|piece| piece);
@@ -287,8 +287,8 @@ async fn upload(
     target: ImportTarget,
     state: SavedState,
     digest: Option<u128>,
-    pages: Pieces,
-) -> Answer {
+    pages: PieceStream,
+) -> HttpResult {
     let state = (!call.flag("no_erasures")?).then_some(state);
     Ok(json(&import(call, target, state, digest, pages).await?))
 }
@@ -300,8 +300,8 @@ async fn import(
     target: ImportTarget,
     state: Option<SavedState>,
     digest: Option<u128>,
-    pages: Pieces,
-) -> Result<Imported, Problem> {
+    pages: PieceStream,
+) -> Result<ImportSummary, Problem> {
     let call = call.clone();
     // In a task of its own: if the client leaves, an unfinished import is removed at once, and a
     // finished one still gets its erasures.
@@ -314,7 +314,7 @@ async fn import(
         let bytes = u64::from(target.pages) * u64::from(target.page_size);
         let client = Client::new(addresses, options).map_err(explain)?;
         let name = origins::split_name(&target.name.to_string()).0.to_owned();
-        let mut erasures = state.map(|it| Erasures::new(client.clone(), name, target.replace, it));
+        let mut erasures = state.map(|it| UploadErasures::new(client.clone(), name, target.replace, it));
 
         let mut import = client.import(target).await.map_err(explain)?;
         let sent = send(&call, &mut import, erasures.as_mut(), digest, pages).await;
@@ -323,7 +323,7 @@ async fn import(
             let _ = import.cancel().await;
         }
 
-        let mut imported = Imported { bytes, warning: sent?, ..Imported::default() };
+        let mut imported = ImportSummary { bytes, warning: sent?, ..ImportSummary::default() };
         if let Some(erasures) = erasures {
             erasures.repeat(&mut imported).await;
         }
@@ -336,12 +336,12 @@ async fn import(
 async fn send(
     call: &HttpRequest,
     import: &mut Import,
-    mut erasures: Option<&mut Erasures>,
+    mut erasures: Option<&mut UploadErasures>,
     digest: Option<u128>,
-    mut pages: Pieces,
+    mut pages: PieceStream,
 ) -> Result<Option<String>, Problem> {
     while let Some(piece) = pages.try_next().await.map_err(refused)? {
-        call.client.check(Need::ADMIN)?;
+        call.client.check(AccessNeed::ADMIN)?;
         if let Some(erasures) = &mut erasures {
             erasures.inspect(&piece);
         }

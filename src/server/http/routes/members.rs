@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::access::Need;
-use crate::server::http::problem::{Answer, json};
+use crate::access::AccessNeed;
+use crate::server::http::problem::{HttpResult, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::NodeId;
 
@@ -19,39 +19,39 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// A field is `None` if the member has not told it.
 #[derive(Serialize)]
-struct Facts {
+struct MemberReport {
     id: NodeId,
     version: Option<String>,
     disk_free_bytes: Option<u64>,
 }
 
-pub(super) async fn list(call: HttpRequest) -> Answer {
-    call.client.require(Need::AnyRole).await?;
+pub(super) async fn list(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::AnyRole).await?;
     call.at_leader(|| async {
         let members = call.member().leadership().members;
-        let facts = join_all(members.iter().map(|member| facts_of(&call, member.id))).await;
-        Ok(json(&json!({ "members": facts })))
+        let reports = join_all(members.iter().map(|member| report_of(&call, member.id))).await;
+        Ok(json(&json!({ "members": reports })))
     })
     .await
 }
 
-async fn facts_of(call: &HttpRequest, id: NodeId) -> Facts {
+async fn report_of(call: &HttpRequest, id: NodeId) -> MemberReport {
     let member = call.member();
     if id == member.id() {
         let disk_free_bytes = Some(member.catalog().room().beyond_bytes());
-        return Facts { id, version: Some(VERSION.to_owned()), disk_free_bytes };
+        return MemberReport { id, version: Some(VERSION.to_owned()), disk_free_bytes };
     }
 
     // A frozen member would delay each answer by the whole time.
-    let silence = member.core().silences().get(&id).copied();
-    if silence.is_some_and(|time| time.is_none_or(|time| time > ANSWER_MAX)) {
-        return Facts { id, version: None, disk_free_bytes: None };
+    let unheard_for = member.core().answer_ages().get(&id).copied();
+    if unheard_for.is_some_and(|time| time.is_none_or(|time| time > ANSWER_MAX)) {
+        return MemberReport { id, version: None, disk_free_bytes: None };
     }
 
     let both =
         async { tokio::join!(call.ask_member(id, "/version"), call.ask_member(id, "/cluster")) };
     let (versions, cluster) = timeout(ANSWER_MAX, both).await.unwrap_or_default();
-    Facts {
+    MemberReport {
         id,
         version: versions.and_then(|it| Some(it.get("quire")?.as_str()?.to_owned())),
         disk_free_bytes: cluster.and_then(|it| it.get("disk_free_bytes")?.as_u64()),

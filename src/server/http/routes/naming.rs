@@ -3,18 +3,18 @@
 use serde::Deserialize;
 
 use super::admin::act;
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::backup::history::facts;
 use crate::backup::history::origin::Provenance;
 use crate::member::naming;
-use crate::server::http::problem::{Answer, json};
+use crate::server::http::problem::{HttpResult, json};
 use crate::server::http::request::HttpRequest;
 use quire_backup::history::Predecessor;
 use quire_backup::owner::cluster_name;
-use quire_cli::api::answers::Identity;
+use quire_cli::api::answers::ClusterIdentity;
 
-pub(super) async fn describe(call: HttpRequest) -> Answer {
-    call.client.require(Need::AnyRole).await?;
+pub(super) async fn describe(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::AnyRole).await?;
     let member = call.member();
     call.at_leader(|| async {
         member.confirm_by_quorum().await?;
@@ -24,7 +24,7 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
             Some(id) => Some(Provenance::of(member, id).await?),
             None => None,
         };
-        Ok(json(&Identity {
+        Ok(json(&ClusterIdentity {
             cluster,
             name,
             recovered_from: naming::recovered_from(member).await?,
@@ -37,26 +37,26 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(super) async fn set(call: HttpRequest) -> Answer {
+pub(super) async fn set(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Setting {
+    struct NameBody {
         name: String,
     }
-    call.client.require(Need::ADMIN).await?;
-    let Setting { name } = call.read_json().await?;
+    call.client.require(AccessNeed::ADMIN).await?;
+    let NameBody { name } = call.read_json().await?;
     act(&call, format!("name the cluster {name:.128?}"), || facts::set_name(call.member(), &name))
         .await
 }
 
-pub(super) async fn add_predecessors(call: HttpRequest) -> Answer {
+pub(super) async fn add_predecessors(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Restored {
+    struct PredecessorsBody {
         predecessors: Vec<Predecessor>,
     }
-    call.client.require(Need::ADMIN).await?;
-    let Restored { predecessors } = call.read_json().await?;
+    call.client.require(AccessNeed::ADMIN).await?;
+    let PredecessorsBody { predecessors } = call.read_json().await?;
     let line = "note the clusters that this one was restored from".to_owned();
-    act(&call, line, || facts::note_predecessors(call.member(), &predecessors)).await
+    act(&call, line, || facts::record_predecessors(call.member(), &predecessors)).await
 }

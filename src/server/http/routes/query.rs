@@ -17,50 +17,50 @@ use crate::member::Failure;
 use crate::server::client::lone::unused::unused;
 use crate::server::client::memory::charge_result;
 use crate::server::client::{ClientError, SessionOptions};
-use crate::server::http::once::{self, Key, POSITION_HEADER, reused};
+use crate::server::http::once::{self, RequestKey, POSITION_HEADER, reused};
 use crate::server::http::output::{Output, respond};
-use crate::server::http::problem::{Answer, Problem};
-use crate::server::http::relay::repeat::Repeat;
+use crate::server::http::problem::{HttpResult, Problem};
+use crate::server::http::relay::repeat::RepeatRule;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, changes};
-use crate::sqlite::{Ran, Request, Retention, Value, pragma};
+use crate::sqlite::{ExecSummary, OnceRequest, Retention, Value, pragma};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission, limits};
 
-use layout::Layout;
+use layout::JsonLayout;
 
-struct Query {
+struct QueryRequest {
     /// There is at least one.
-    statements: Vec<Statement>,
-    key: Option<Key>,
-    layout: Layout,
+    statements: Vec<BoundStatement>,
+    key: Option<RequestKey>,
+    layout: JsonLayout,
     /// True when the transaction ends with ROLLBACK.
     is_dry_run: bool,
     /// Hash of the body, to notice a key that is used for another request.
     fingerprint: [u8; 16],
 }
 
-struct Statement {
+struct BoundStatement {
     sql: String,
     values: Vec<Value>,
-    expected: Expected,
+    expected: ExpectedChanges,
 }
 
 /// The numbers of rows that a statement must change. Otherwise its request fails.
 #[derive(Clone, Copy, Default)]
-struct Expected {
+struct ExpectedChanges {
     changes: Option<u64>,
     /// With the rows that triggers and foreign keys change.
     total_changes: Option<u64>,
 }
 
-impl Expected {
+impl ExpectedChanges {
     fn is_any(self) -> bool {
         self.changes.is_some() || self.total_changes.is_some()
     }
 
-    fn check(self, sql: &str, ran: &Ran) -> Result<(), Problem> {
+    fn check(self, sql: &str, ran: &ExecSummary) -> Result<(), Problem> {
         let counts = [
             (self.changes, changes(sql, ran), "it"),
             (self.total_changes, ran.total_changes, "with triggers and foreign keys, it"),
@@ -79,13 +79,13 @@ impl Expected {
     }
 }
 
-pub(super) async fn query(call: HttpRequest) -> Answer {
+pub(super) async fn query(call: HttpRequest) -> HttpResult {
     let name = call.admit().await?;
     let query = Arc::new(body::read(&call).await?);
     answer(&call, &name, query).await
 }
 
-async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<Query>) -> Answer {
+async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<QueryRequest>) -> HttpResult {
     let here = || async {
         let call = call.clone();
         let query = query.clone();
@@ -104,11 +104,11 @@ async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<Query>) -> A
         Ok(response)
     };
     let judge =
-        || if query.is_dry_run { Repeat::Freely } else { Repeat::of_transaction(query.texts()) };
+        || if query.is_dry_run { RepeatRule::Freely } else { RepeatRule::of_transaction(query.texts()) };
     if call.is_local() { here().await } else { call.at_leader_repeating(judge, here).await }
 }
 
-impl Query {
+impl QueryRequest {
     fn texts(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.statements.iter().map(|statement| statement.sql.as_str())
     }
@@ -126,9 +126,9 @@ impl Query {
     }
 }
 
-/// Runs a [`Query`] in its session, and writes the answer.
+/// Runs a [`QueryRequest`] in its session, and writes the answer.
 struct QueryRunner<'a> {
-    query: &'a Query,
+    query: &'a QueryRequest,
     call: &'a HttpRequest,
     session: JsonSession,
     out: Output,
@@ -137,7 +137,7 @@ struct QueryRunner<'a> {
 impl QueryRunner<'_> {
     async fn run(mut self) -> Result<Output, Problem> {
         let ran = self.run_statements().await;
-        let stored = self.session.store_keys().await;
+        let stored = self.session.store_foreign_keys().await;
         match ran.and(stored) {
             Err(problem) if self.out.has_begun() => {
                 self.query.layout.put_late_error(&problem, &mut self.out);
@@ -159,7 +159,7 @@ impl QueryRunner<'_> {
             Box::pin(self.session.run(sql)).await?;
         }
 
-        if let Layout::Each(excerpt) = query.layout {
+        if let JsonLayout::Each(excerpt) = query.layout {
             self.session.excerpt = Some(excerpt);
         }
         self.out.put(query.layout.opening());
@@ -215,9 +215,9 @@ impl QueryRunner<'_> {
     }
 
     /// Runs a statement that no COMMIT follows, and ends the answer.
-    async fn send_last(&mut self, statement: &Statement) -> Result<(), Problem> {
+    async fn send_last(&mut self, statement: &BoundStatement) -> Result<(), Problem> {
         let layout = self.query.layout;
-        if matches!(layout, Layout::Each(_)) || statement.expected.is_any() {
+        if matches!(layout, JsonLayout::Each(_)) || statement.expected.is_any() {
             // The rows wait, so that even a late error has its own status.
             let _memory = Box::pin(self.hold_result(statement)).await?;
             self.out.put(layout.closing());
@@ -225,7 +225,7 @@ impl QueryRunner<'_> {
         }
 
         let QueryRunner { session, out, .. } = self;
-        let Statement { sql, values, .. } = statement;
+        let BoundStatement { sql, values, .. } = statement;
         let answer =
             session.start_for_client(sql, values.clone(), layout.row_form(), false).await?;
         layout.put_head(sql, answer.sink(), out);
@@ -236,7 +236,7 @@ impl QueryRunner<'_> {
     }
 
     /// Runs a statement other than the last. Writes its result if the layout has all results.
-    async fn run_earlier(&mut self, statement: &Statement) -> Result<(), Problem> {
+    async fn run_earlier(&mut self, statement: &BoundStatement) -> Result<(), Problem> {
         if !self.query.layout.has_all_results() {
             return self.run_to_end(statement, RowForm::None).await.map(drop);
         }
@@ -247,7 +247,7 @@ impl QueryRunner<'_> {
 
     /// Runs a statement, and writes its result without sending it. The returned sink holds the
     /// charge for the memory of the rows.
-    async fn hold_result(&mut self, statement: &Statement) -> Result<JsonSink, Problem> {
+    async fn hold_result(&mut self, statement: &BoundStatement) -> Result<JsonSink, Problem> {
         let layout = self.query.layout;
         let (ran, mut sink) = self.run_to_end(statement, layout.row_form()).await?;
         layout.put_head(&statement.sql, &sink, &mut self.out);
@@ -259,9 +259,9 @@ impl QueryRunner<'_> {
     /// Reads all rows of a statement. Fails unless it has changed as many rows as it must.
     async fn run_to_end(
         &mut self,
-        Statement { sql, values, expected }: &Statement,
+        BoundStatement { sql, values, expected }: &BoundStatement,
         form: RowForm,
-    ) -> Result<(Ran, JsonSink), Problem> {
+    ) -> Result<(ExecSummary, JsonSink), Problem> {
         let answer = self.session.start_for_client(sql, values.clone(), form, false).await?;
         let (ran, sink) = self.session.hold_rows(answer).await?;
         expected.check(sql, &ran)?;
@@ -289,8 +289,8 @@ impl QueryRunner<'_> {
         match self.session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 let answer = outcome.strip_prefix(&query.outcome_head()[..]).ok_or_else(reused)?;
-                if answer.is_empty() && matches!(query.layout, Layout::Each(_)) {
-                    return Err(Request::unstored().into());
+                if answer.is_empty() && matches!(query.layout, JsonLayout::Each(_)) {
+                    return Err(OnceRequest::unstored().into());
                 }
                 self.out.bytes = answer.to_vec();
                 return Ok(());
@@ -329,7 +329,7 @@ impl QueryRunner<'_> {
             // A list of results grows with its script. Without that list, the key still holds.
             if self.out.bytes.len() + 64 <= limits::REQUEST_RESULT_BYTES_MAX {
                 outcome.extend_from_slice(&self.out.bytes);
-            } else if !matches!(self.query.layout, Layout::Each(_)) {
+            } else if !matches!(self.query.layout, JsonLayout::Each(_)) {
                 let why = "an answer with an Idempotency-Key has at most 64 KiB, so nothing was \
                            done: ask for fewer rows back";
                 return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "SQLITE_TOOBIG", why));

@@ -6,22 +6,22 @@ pub(super) mod pull;
 mod source;
 
 use crate::member::replicas;
-use crate::server::admin::Operation;
-use crate::server::http::problem::{Answer, json};
+use crate::server::admin::AdminAction;
+use crate::server::http::problem::{HttpResult, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::Permission;
 
-pub(super) async fn admit_readers(call: HttpRequest) -> Answer {
+pub(super) async fn admit_readers(call: HttpRequest) -> HttpResult {
     change(call, "let readers keep replicas of", true).await
 }
 
-pub(super) async fn refuse_readers(call: HttpRequest) -> Answer {
+pub(super) async fn refuse_readers(call: HttpRequest) -> HttpResult {
     change(call, "let only admins keep replicas of", false).await
 }
 
-async fn change(call: HttpRequest, what: &str, admits: bool) -> Answer {
+async fn change(call: HttpRequest, what: &str, admits: bool) -> HttpResult {
     let name = call.database()?;
-    let act = Operation::on_database(name.as_str(), Permission::Admin, what);
+    let act = AdminAction::on_database(name.as_str(), Permission::Admin, what);
     call.client.require(act.need).await?;
     call.at_leader(|| async {
         call.member().existing(&name).await?;

@@ -5,12 +5,12 @@
 use hyper::http::StatusCode;
 use serde_json::json;
 
-use crate::access::Need;
-use crate::server::admin::Operation;
-use crate::server::client::records::Ended;
+use crate::access::AccessNeed;
+use crate::server::admin::AdminAction;
+use crate::server::client::records::EndedPart;
 use crate::server::http::options::check_no_body;
-use crate::server::http::problem::{Answer, Problem, json};
-use crate::server::http::relay::forward::{Recipient, Unanswered};
+use crate::server::http::problem::{HttpResult, Problem, json};
+use crate::server::http::relay::forward::{Recipient, RelayError};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
 use quire_base::NodeId;
@@ -23,8 +23,8 @@ use super::state::here_or_at_leader;
 /// No session has this number.
 const NO_SESSION: u64 = 0;
 
-pub(super) async fn list(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn list(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     here_or_at_leader(&call, || async {
         let Sessions { node, total, sessions } =
             call.context().sessions.list(call.member(), NO_SESSION);
@@ -53,8 +53,8 @@ fn describe(session: &SessionInfo) -> serde_json::Value {
 pub(super) async fn end(
     Variables((node, session)): Variables<(String, String)>,
     call: HttpRequest,
-) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     check_no_body(&call.head, call.read_body().await?)?;
     let (Ok(node), Ok(session)) = (node.parse::<NodeId>(), session.parse::<u64>()) else {
         return Err(Problem::bad_request("the ids of a member and a session are numbers"));
@@ -63,17 +63,17 @@ pub(super) async fn end(
         let why = format!("node {node} is no member, or does not answer");
         let to = Recipient { id: node, is_leader: false };
         return call.forward(to).await.map_err(|unanswered| match unanswered {
-            Unanswered::NotExecuted => Problem::unavailable("UNAVAILABLE", why),
-            Unanswered::Lost => Problem::unknown(why),
+            RelayError::NotExecuted => Problem::unavailable("UNAVAILABLE", why),
+            RelayError::Lost => Problem::unknown(why),
         });
     }
 
-    call.client.audit(&Operation::on_cluster(format!("end session {session}")));
+    call.client.audit(&AdminAction::on_cluster(format!("end session {session}")));
     let ended = match call.context().sessions.end(session).await {
-        Some(Ended::Statement) => "statement",
-        Some(Ended::Transaction) => "transaction",
-        Some(Ended::Connection) => "connection",
-        Some(Ended::Later) => "nothing yet",
+        Some(EndedPart::Statement) => "statement",
+        Some(EndedPart::Transaction) => "transaction",
+        Some(EndedPart::Connection) => "connection",
+        Some(EndedPart::Later) => "nothing yet",
         None => {
             let why = format!("node {node} has no session {session}: its client has disconnected");
             return Err(Problem::new(StatusCode::NOT_FOUND, "NO_SESSION", why));

@@ -11,17 +11,17 @@ use axum::response::Response;
 use hyper::http::{HeaderValue, StatusCode, Uri};
 use serde_json::json;
 
-use crate::access::{ALL, Need};
+use crate::access::{ALL, AccessNeed};
 use crate::backup::{history, schedule};
-use crate::member::{Concern, Member};
+use crate::member::{Alarm, Member};
 use crate::metrics::{Gauge, Series, series};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
 use crate::server::http::options;
-use crate::server::http::problem::{Answer, JSON, json, typed};
+use crate::server::http::problem::{HttpResult, JSON, json, typed};
 use crate::server::http::relay::forward;
-use crate::server::http::request::{Arrival, HttpRequest};
-use crate::server::net::accepted::Origin;
+use crate::server::http::request::{RequestSource, HttpRequest};
+use crate::server::net::accepted::CallerOrigin;
 use quire_base::{DatabaseName, NodeId, Permission, ReadLevel, address};
 use quire_cli::api::answers::{self, ClusterState, RoleTargets, SlowStatements};
 use quire_client::wire::CLUSTER_HEADER;
@@ -39,17 +39,17 @@ const OTHER: &str = "other";
 /// Returns the label of a database for `client`, who learns only the names that it may read.
 pub(super) fn label_of<'a>(client: &Client, database: &'a str) -> &'a str {
     let is_own = database == DatabaseName::system().as_str();
-    if is_own || client.has(Need::On(database, Permission::Read)) { database } else { OTHER }
+    if is_own || client.has(AccessNeed::On(database, Permission::Read)) { database } else { OTHER }
 }
 
-pub(super) async fn ok() -> Answer {
+pub(super) async fn ok() -> HttpResult {
     Ok(typed("text/plain", "ok\n"))
 }
 
 /// Answers a probe. A member that asks also learns that this node honours its request ids.
-pub(super) async fn live(Extension(arrival): Extension<Arrival>) -> Answer {
+pub(super) async fn live(Extension(arrival): Extension<RequestSource>) -> HttpResult {
     let mut response = with_cluster(&arrival.connection.services.context, ok().await?);
-    if arrival.connection.origin == Origin::Member {
+    if arrival.connection.origin == CallerOrigin::Member {
         response.headers_mut().insert(forward::HONOURS_HEADER, 1.into());
         response.headers_mut().insert(forward::HRANA_KEYS_HEADER, 1.into());
     }
@@ -57,7 +57,7 @@ pub(super) async fn live(Extension(arrival): Extension<Arrival>) -> Answer {
 }
 
 /// Answers a probe. It is no [`HttpRequest`], because a probe may use any host name and plain text.
-pub(super) async fn ready(context: Arc<ConnectionContext>, uri: Uri) -> Answer {
+pub(super) async fn ready(context: Arc<ConnectionContext>, uri: Uri) -> HttpResult {
     let must_lead = options::flag(&uri, "leader")?;
     // Some proxies cannot take a request back from a frozen leader, but a follower can.
     let must_follow = options::flag(&uri, "follower")?;
@@ -116,44 +116,44 @@ fn why_no_rules(context: &ConnectionContext) -> Option<String> {
     context.access.rules().is_outdated().then(|| "it does not know the users yet".into())
 }
 
-pub(super) async fn openapi() -> Answer {
+pub(super) async fn openapi() -> HttpResult {
     Ok(typed(JSON, include_str!("../openapi.json")))
 }
 
-pub(super) async fn version(call: HttpRequest) -> Answer {
+pub(super) async fn version(call: HttpRequest) -> HttpResult {
     call.client.require_before_token().await?;
     Ok(json(&json!({ "quire": VERSION, "sqlite": rusqlite::version(), "hrana": [1, 2, 3] })))
 }
 
 /// Answers with `here`: on this node, or with `?leader` on the leader.
-pub(super) async fn here_or_at_leader<F: Future<Output = Answer>>(
+pub(super) async fn here_or_at_leader<F: Future<Output = HttpResult>>(
     call: &HttpRequest,
     here: impl Fn() -> F,
-) -> Answer {
-    call.client.require(Need::AnyRole).await?;
+) -> HttpResult {
+    call.client.require(AccessNeed::AnyRole).await?;
     if call.flag("leader")? { call.at_leader(here).await } else { here().await }
 }
 
-pub(super) async fn cluster(call: HttpRequest) -> Answer {
+pub(super) async fn cluster(call: HttpRequest) -> HttpResult {
     here_or_at_leader(&call, || async { Ok(json(&describe_cluster(&call.client))) }).await
 }
 
 fn describe_cluster(client: &Client) -> ClusterState {
     let context = &*client.context;
-    let sees_all = client.has(Need::On(ALL, Permission::Read));
-    let concerns = context.member.concerns();
-    let warnings = if sees_all { concerns.warnings() } else { concerns.warnings_without_names() };
+    let sees_all = client.has(AccessNeed::On(ALL, Permission::Read));
+    let alarms = context.member.alarms();
+    let warnings = if sees_all { alarms.warnings() } else { alarms.warnings_without_names() };
 
     let (status, leads) = (context.member.status(), context.member.leading_term().is_ok());
-    let silences = context.member.core().silences();
+    let unheard = context.member.core().answer_ages();
     let member = |it: &crate::member::diagnosis::MemberStatus| {
-        let silence = silences.iter().find(|(id, _)| leads && **id == it.id).and_then(|it| *it.1);
-        answers::Member {
+        let unheard_for = unheard.iter().find(|(id, _)| leads && **id == it.id).and_then(|it| *it.1);
+        answers::MemberSummary {
             id: it.id,
             address: address::for_clients(&it.address).to_owned(),
             role: it.role.to_string(),
             lag_entries: it.behind,
-            answered_seconds: silence.map(|silence| silence.as_secs_f64()),
+            answered_seconds: unheard_for.map(|unheard_for| unheard_for.as_secs_f64()),
         }
     };
     let roles = &context.member.config().roles;
@@ -166,7 +166,7 @@ fn describe_cluster(client: &Client) -> ClusterState {
         members: status.members.iter().map(member).collect(),
         trouble: why_not_ready(context).or(status.wrong.clone()),
         warnings,
-        unreachable: concerns.text(Concern::Members),
+        unreachable: alarms.text(Alarm::Members),
         roles: RoleTargets {
             automatic: roles.automatic,
             voters: roles.voters as usize,
@@ -178,18 +178,18 @@ fn describe_cluster(client: &Client) -> ClusterState {
     }
 }
 
-pub(super) async fn slow(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+pub(super) async fn slow(call: HttpRequest) -> HttpResult {
+    call.client.require(AccessNeed::ADMIN).await?;
     let here =
         || async { Ok(json(&SlowStatements { statements: call.context().sessions.slow() })) };
     here_or_at_leader(&call, here).await
 }
 
-pub(super) async fn metrics(call: HttpRequest) -> Answer {
+pub(super) async fn metrics(call: HttpRequest) -> HttpResult {
     here_or_at_leader(&call, || scrape(&call)).await
 }
 
-async fn scrape(call: &HttpRequest) -> Answer {
+async fn scrape(call: &HttpRequest) -> HttpResult {
     let client = &call.client;
     let context = &*client.context;
 
@@ -244,19 +244,19 @@ fn set_consensus(context: &ConnectionContext) {
     let leads = is_elected || member.leading_term().is_ok();
     let lags = core.lags().into_iter().filter(|_| leads);
     set_all(&metrics.member_lag_entries, "node", lags.map(|(id, lag)| (id, lag as f64)));
-    let silences = core.silences().into_iter().filter(|(id, _)| leads && *id != member.id());
+    let unheard = core.answer_ages().into_iter().filter(|(id, _)| leads && *id != member.id());
     let seconds = |(id, time): (_, Option<std::time::Duration>)| {
         (id, time.map_or(f64::MAX, |it| it.as_secs_f64()))
     };
-    set_all(&metrics.member_answered_seconds, "node", silences.map(seconds));
+    set_all(&metrics.member_answered_seconds, "node", unheard.map(seconds));
 }
 
 fn set_node(context: &ConnectionContext) {
     let (member, metrics) = (&context.member, context.member.metrics());
     set_all(&metrics.build_info, "version", [(VERSION, 1.0)]);
     metrics.ready.set(f64::from(why_not_ready(context).is_none()));
-    let concerns = Concern::ALL.map(|it| (it.name(), f64::from(member.concerns().has(it))));
-    set_all(&metrics.concerns, "kind", concerns);
+    let alarms = Alarm::ALL.map(|it| (it.name(), f64::from(member.alarms().has(it))));
+    set_all(&metrics.concerns, "kind", alarms);
     let (in_memory, in_files) = member.catalog().overlay_held();
     metrics.pages_overlay_bytes.set((in_memory + in_files) as f64);
     metrics.disk_free_bytes.set(member.catalog().room().beyond_bytes() as f64);

@@ -4,22 +4,22 @@
 use serde::Deserialize;
 
 use super::admin::act;
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::member::supervisors::setting;
 use crate::server::admin::databases;
-use crate::server::http::problem::{Answer, json};
+use crate::server::http::problem::{HttpResult, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::Permission;
 
-pub(super) async fn show(call: HttpRequest) -> Answer {
+pub(super) async fn show(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Read).await?;
     call.at_leader(|| async { Ok(json(&setting::show(call.member(), &name).await?)) }).await
 }
 
 /// This needs the cluster's admin, because a supervisor's pages pass no check.
-pub(super) async fn turn_on(call: HttpRequest) -> Answer {
+pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
-    call.client.require(Need::ADMIN).await?;
+    call.client.require(AccessNeed::ADMIN).await?;
     let turn_on = || async {
         databases::check_not_gated(call.context(), &name)?;
         setting::turn_on(call.member(), &name).await
@@ -27,14 +27,14 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     act(&call, format!("turn supervision on for {name}"), turn_on).await
 }
 
-pub(super) async fn turn_off(call: HttpRequest) -> Answer {
+pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
-    call.client.require(Need::ADMIN).await?;
+    call.client.require(AccessNeed::ADMIN).await?;
     let turn_off = || setting::turn_off(call.member(), &name);
     act(&call, format!("turn supervision off for {name}"), turn_off).await
 }
 
-pub(super) async fn hand_over(call: HttpRequest) -> Answer {
+pub(super) async fn hand_over(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Handover {
@@ -46,7 +46,7 @@ pub(super) async fn hand_over(call: HttpRequest) -> Answer {
     act(&call, format!("move the program of {name}"), hand_over).await
 }
 
-pub(super) async fn clear_alert(call: HttpRequest) -> Answer {
+pub(super) async fn clear_alert(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let clear = || setting::clear_alert(call.member(), &name);
     act(&call, format!("clear the alert of {name}"), clear).await

@@ -21,27 +21,27 @@ const MOVES: &str =
     "Count Found IfEmpty IfNoHope IfSizeBetween Last NoConflict NotExists NotFound Rewind Sort";
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Keyed {
+pub(crate) struct KeyedLookup {
     pub table: TableId,
     /// A query that has a row if the rowid `?1` has the key `?2`.
     pub test: Arc<str>,
-    source: Source,
+    source: KeySource,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Source {
+enum KeySource {
     Integer(i64),
     Text(String),
     Parameter(i64),
 }
 
-impl Keyed {
+impl KeyedLookup {
     /// `program` must be that of a query on one stored table.
     pub(super) fn read(
         raw: &rusqlite::Connection,
         roots: &Roots,
         program: &[Instruction],
-    ) -> rusqlite::Result<Option<Keyed>> {
+    ) -> rusqlite::Result<Option<KeyedLookup>> {
         let Some((root, source)) = only_seek(roots, program) else { return Ok(None) };
 
         // SQLite's update hook does not report the rows of a table WITHOUT ROWID. The column -1 of
@@ -62,15 +62,15 @@ impl Keyed {
             quoted(&column),
             quoted(&collation)
         );
-        Ok(Some(Keyed { table: TableId::of(&table), test: test.into(), source }))
+        Ok(Some(KeyedLookup { table: TableId::of(&table), test: test.into(), source }))
     }
 
     /// Returns the key of one run. `None` if that run counts as a scan.
     pub(in crate::sqlite) fn key(&self, params: &[Value]) -> Option<Key> {
         let value = match &self.source {
-            Source::Integer(integer) => ValueRef::Integer(*integer),
-            Source::Text(text) => ValueRef::Text(text.as_bytes()),
-            Source::Parameter(number) => {
+            KeySource::Integer(integer) => ValueRef::Integer(*integer),
+            KeySource::Text(text) => ValueRef::Text(text.as_bytes()),
+            KeySource::Parameter(number) => {
                 params.get(usize::try_from(number - 1).ok()?)?.as_ref().stored()
             }
         };
@@ -86,7 +86,7 @@ impl Keyed {
 }
 
 /// Returns the root page of an index and a key, if the program finds all its rows by that key.
-fn only_seek(roots: &Roots, program: &[Instruction]) -> Option<(i64, Source)> {
+fn only_seek(roots: &Roots, program: &[Instruction]) -> Option<(i64, KeySource)> {
     let stored: Vec<i64> =
         program.iter().filter(|step| open(step, roots).is_some()).map(|step| step.p1).collect();
     let is_move = |step: &Instruction| {
@@ -110,10 +110,10 @@ fn only_seek(roots: &Roots, program: &[Instruction]) -> Option<(i64, Source)> {
         match step.opcode.as_str() {
             "Affinity" | "Explain" | "IsNull" => {}
             "Integer" | "String8" | "Variable" if step.p2 != seek.p3 => {}
-            "Integer" => sources.push(Source::Integer(step.p1)),
-            "Variable" => sources.push(Source::Parameter(step.p1)),
+            "Integer" => sources.push(KeySource::Integer(step.p1)),
+            "Variable" => sources.push(KeySource::Parameter(step.p1)),
             // A literal that is not UTF-8 reads as empty.
-            "String8" if !step.p4.is_empty() => sources.push(Source::Text(step.p4.clone())),
+            "String8" if !step.p4.is_empty() => sources.push(KeySource::Text(step.p4.clone())),
             _ => return None,
         }
     }

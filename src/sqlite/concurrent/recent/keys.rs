@@ -12,7 +12,7 @@ use super::super::footprint::TableId;
 const USES_MAX: usize = 1024;
 
 /// One run of a keyed query.
-pub(crate) struct Search {
+pub(crate) struct KeySearch {
     pub table: TableId,
     /// A query that has a row if the rowid `?1` has the key `?2`.
     pub test: Arc<str>,
@@ -20,7 +20,7 @@ pub(crate) struct Search {
     pub version: u64,
 }
 
-struct Write {
+struct KeyWrite {
     table: TableId,
     /// `None` for an update or a delete, because the row's former key is gone.
     inserted: Option<i64>,
@@ -29,13 +29,13 @@ struct Write {
 
 #[derive(Default)]
 pub(in crate::sqlite) struct KeyUse {
-    searches: VecDeque<Arc<Search>>,
-    writes: VecDeque<Write>,
+    searches: VecDeque<Arc<KeySearch>>,
+    writes: VecDeque<KeyWrite>,
     forgotten_until: u64,
 }
 
 impl KeyUse {
-    pub(super) fn note_search(&mut self, search: Search) {
+    pub(super) fn record_search(&mut self, search: KeySearch) {
         if self.searches.len() == USES_MAX
             && let Some(oldest) = self.searches.pop_front()
         {
@@ -44,7 +44,7 @@ impl KeyUse {
         self.searches.push_back(Arc::new(search));
     }
 
-    pub(in crate::sqlite) fn note_write(
+    pub(in crate::sqlite) fn record_write(
         &mut self,
         table: TableId,
         inserted: Option<i64>,
@@ -55,7 +55,7 @@ impl KeyUse {
         {
             self.forgotten_until = self.forgotten_until.max(oldest.version);
         }
-        self.writes.push_back(Write { table, inserted, version });
+        self.writes.push_back(KeyWrite { table, inserted, version });
     }
 
     pub(super) fn is_whole_since(&self, snapshot: u64) -> bool {
@@ -69,9 +69,9 @@ impl KeyUse {
         &self,
         snapshot: u64,
         version: u64,
-    ) -> Option<Vec<(Arc<Search>, i64)>> {
+    ) -> Option<Vec<(Arc<KeySearch>, i64)>> {
         let recent = self.writes.iter().filter(|write| write.version > snapshot);
-        let (own, others): (Vec<&Write>, Vec<&Write>) =
+        let (own, others): (Vec<&KeyWrite>, Vec<&KeyWrite>) =
             recent.partition(|write| write.version == version);
 
         let mut pairs = Vec::new();

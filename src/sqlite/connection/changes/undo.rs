@@ -27,7 +27,7 @@ static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     xBestIndex: Some(refuse_read),
     xUpdate: Some(refuse_write),
     xBegin: Some(begin),
-    xRollbackTo: Some(note_undo),
+    xRollbackTo: Some(mark_undone),
     // SAFETY: the other fields are optional function pointers, and zero is `None`.
     ..unsafe { std::mem::zeroed() }
 };
@@ -42,8 +42,8 @@ impl Connection {
             self.recorder.has_undo_table.set(true);
         }
         let counters = self.counters();
-        self.internally(JOIN)?;
-        self.seed(&counters);
+        self.execute_internal(JOIN)?;
+        self.set_counters(&counters);
         IS_UNDONE.set(false);
         let done = work();
         Ok((done, IS_UNDONE.get()))
@@ -86,7 +86,7 @@ extern "C" fn begin(_: *mut ffi::sqlite3_vtab) -> c_int {
     ffi::SQLITE_OK
 }
 
-extern "C" fn note_undo(_: *mut ffi::sqlite3_vtab, _: c_int) -> c_int {
+extern "C" fn mark_undone(_: *mut ffi::sqlite3_vtab, _: c_int) -> c_int {
     IS_UNDONE.set(true);
     ffi::SQLITE_OK
 }

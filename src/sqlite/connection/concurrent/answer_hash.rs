@@ -4,7 +4,7 @@ use rusqlite::ffi;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::sqlite::connection::rows::hash_value;
-use crate::sqlite::connection::{Columns, Delivery, Ran, RowSink, SqlError, ValueRef};
+use crate::sqlite::connection::{Columns, Delivery, ExecSummary, RowSink, SqlError, ValueRef};
 
 /// What a client was told about a statement: its columns, rows, error and counters.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl AnswerHash {
 
 /// How far a statement has come.
 #[derive(Clone, Copy)]
-pub(super) enum Outcome<'a> {
+pub(super) enum StatementProgress<'a> {
     /// The sink is full. The client may or may not ask for the other rows.
     MoreRows,
     Succeeded,
@@ -61,29 +61,29 @@ impl AnswerHasher {
     }
 
     /// Returns the hash of the answer so far. `wrote` has the counters of a statement that writes.
-    pub(super) fn digest(&mut self, outcome: Outcome<'_>, wrote: Option<Ran>) -> AnswerHash {
+    pub(super) fn digest(&mut self, outcome: StatementProgress<'_>, wrote: Option<ExecSummary>) -> AnswerHash {
         // Of an answer without an end, the client knows only the first parts. The error of a read
         // that was stopped is no end either, because it would not happen again in a replay.
         let has_end = match outcome {
-            Outcome::MoreRows => false,
-            Outcome::Succeeded => true,
-            Outcome::Failed(error) => wrote.is_some() || !is_stop(error),
+            StatementProgress::MoreRows => false,
+            StatementProgress::Succeeded => true,
+            StatementProgress::Failed(error) => wrote.is_some() || !is_stop(error),
         };
         if self.is_cut || !has_end {
             let hash = self.hash.digest128();
             return AnswerHash { hash, cut_after: Some(self.parts), has_failed: false };
         }
 
-        if let Outcome::Failed(error) = outcome {
+        if let StatementProgress::Failed(error) = outcome {
             self.hash.update(&error.code.to_le_bytes());
             self.hash.update(error.message.as_bytes());
         }
-        if let Some(Ran { last_insert_rowid, changes, .. }) = wrote {
+        if let Some(ExecSummary { last_insert_rowid, changes, .. }) = wrote {
             self.hash.update(&last_insert_rowid.to_le_bytes());
             self.hash.update(&changes.to_le_bytes());
         }
 
-        let has_failed = matches!(outcome, Outcome::Failed(_));
+        let has_failed = matches!(outcome, StatementProgress::Failed(_));
         AnswerHash { hash: self.hash.digest128(), cut_after: None, has_failed }
     }
 }

@@ -1,6 +1,6 @@
 //! Gives the rows of an INSERT their rowids from the database's [`Rowids`].
 //!
-//! [`Connection::number`] rewrites the INSERT so that it names its rowids, and reserves them.
+//! [`Connection::assign_rowids`] rewrites the INSERT so that it names its rowids, and reserves them.
 //! Before a replay repeats the INSERT, [`Connection::check_claim`] checks that they are still free.
 //!
 //! A statement that runs as the client wrote it is always right: at worst its replay gets other
@@ -16,16 +16,16 @@ use rusqlite::ffi;
 use quire_base::planted::{Bug, planted};
 use quire_base::sql::Verb;
 
-use super::targets::{Claim, Numbered, Plan, Standing, Target, read_target};
-use crate::sqlite::concurrent::insert::{Insert, Rewrite};
+use super::targets::{RowidClaim, NumberedInsert, RowidPlan, ClaimStatus, InsertTarget, read_target};
+use crate::sqlite::concurrent::insert::{InsertOutline, InsertRewrite};
 use crate::sqlite::concurrent::reporter::Reporter;
-use crate::sqlite::concurrent::rowids::{Largest, Rowids};
+use crate::sqlite::concurrent::rowids::{LargestRowids, Rowids};
 use crate::sqlite::connection::{Connection, SqlError, SqlText, Value, with_cause};
 use crate::sqlite::tokens::is_any;
 
 impl Connection {
     /// Makes the connection use `rowids`, and report its rows there.
-    pub(crate) fn counting_in(mut self, rowids: &Arc<Rowids>) -> Result<Connection, SqlError> {
+    pub(crate) fn with_rowids(mut self, rowids: &Arc<Rowids>) -> Result<Connection, SqlError> {
         let reporter = Reporter::hook(&self.raw, self.link.clone(), rowids.clone());
         self.numbering.reporter = Some(reporter.clone());
 
@@ -34,7 +34,7 @@ impl Connection {
         self.raw.commit_hook(Some(move || {
             let refuses = is_vetoed();
             if !refuses {
-                reporter.note_commit();
+                reporter.report_commit();
             }
             refuses
         }))?;
@@ -48,16 +48,16 @@ impl Connection {
 
     /// True when SQLite would choose the statement's rowids, so that a replay would get others.
     pub(crate) fn chooses_rowids(&self, sql: &str, params: &[Value]) -> bool {
-        matches!(self.plan(SqlText::new(sql), params), Ok(Plan::NeedsSlot))
+        matches!(self.plan(SqlText::new(sql), params), Ok(RowidPlan::NeedsSlot))
     }
 
     /// Returns the statement with rowids from the counters. `None` if it should run as written.
     #[inline]
-    pub(crate) fn number(
+    pub(crate) fn assign_rowids(
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-    ) -> Result<Option<Numbered>, SqlError> {
+    ) -> Result<Option<NumberedInsert>, SqlError> {
         let Some(reporter) = &self.numbering.reporter else { return Ok(None) };
 
         // The holder of the slot uses the counters only to keep out of the way of concurrent
@@ -66,45 +66,45 @@ impl Connection {
         let spares_reserved = reporter.is_reporting()
             && (reporter.rowids.is_for_all() || self.numbering.spares_reserved.get());
         if self.link.is_private() || spares_reserved {
-            self.number_from(reporter, sql, params)
+            self.draw_rowids(reporter, sql, params)
         } else {
             Ok(None)
         }
     }
 
     /// Rewrites an INSERT, and draws a rowid for each of its rows.
-    fn number_from(
+    fn draw_rowids(
         &self,
         reporter: &Reporter,
         sql: SqlText<'_>,
         params: &[Value],
-    ) -> Result<Option<Numbered>, SqlError> {
+    ) -> Result<Option<NumberedInsert>, SqlError> {
         let rowids = &reporter.rowids;
         let is_private = self.link.is_private();
-        let Plan::Numbered { table, sql, rows } = self.plan(sql, params)? else { return Ok(None) };
+        let RowidPlan::Numbered { table, sql, rows } = self.plan(sql, params)? else { return Ok(None) };
         if !is_private && !rowids.is_contended(&table.name) {
             // No rowid of this table is reserved, so SQLite's choice can harm no other transaction.
             return Ok(None);
         }
 
-        let (rowid, sequence) = self.ask(|| {
+        let (rowid, sequence) = self.read_internal(|| {
             self.run_own_statement(&table.largest, |query| {
                 query.query_row([], |row| row.try_into())
             })
         })?;
-        let largest = Largest { rowid, sequence, own: reporter.largest_inserted(&table.name) };
+        let largest = LargestRowids { rowid, sequence, own: reporter.largest_inserted(&table.name) };
 
         if !is_private {
             // The holder of the slot is never replayed, so it needs no claim.
             let Some(first_rowid) = rowids.take(&table.name, largest, rows) else {
                 return Ok(None);
             };
-            return Ok(Some(Numbered { sql, first_rowid, claim: None }));
+            return Ok(Some(NumberedInsert { sql, first_rowid, claim: None }));
         }
 
         let Some(reserved) = rowids.reserve(&table.name, largest, rows) else { return Ok(None) };
         let first_rowid = *reserved.numbers.start();
-        Ok(Some(Numbered { sql, first_rowid, claim: Some(Claim { table, reserved }) }))
+        Ok(Some(NumberedInsert { sql, first_rowid, claim: Some(RowidClaim { table, reserved }) }))
     }
 
     /// Checks the reserved numbers of `sql` before a replay inserts its rows. `schema_version`
@@ -112,26 +112,26 @@ impl Connection {
     pub(super) fn check_claim(
         &self,
         sql: SqlText<'_>,
-        claim: &mut Claim,
+        claim: &mut RowidClaim,
         schema_version: &mut Option<i64>,
-    ) -> Result<Standing, SqlError> {
-        let Claim { table, reserved } = claim;
+    ) -> Result<ClaimStatus, SqlError> {
+        let RowidClaim { table, reserved } = claim;
         self.before_statement(sql)?;
         if planted(Bug::RowidTaken) {
-            return Ok(Standing::Largest);
+            return Ok(ClaimStatus::Largest);
         }
 
         // The INSERT was rewritten for one schema. With another, the rewrite may be wrong.
         if schema_version.is_none() {
-            *schema_version = Some(self.ask(|| self.read_schema_version())?);
+            *schema_version = Some(self.read_internal(|| self.read_schema_version())?);
         }
         if *schema_version != Some(table.schema_version) {
-            return Ok(Standing::Lost);
+            return Ok(ClaimStatus::Lost);
         }
 
         // Find the lowest stored rowid that is not below ours.
         let first = *reserved.numbers.start();
-        let (next_stored, sequence): (Option<i64>, i64) = self.ask(|| {
+        let (next_stored, sequence): (Option<i64>, i64) = self.read_internal(|| {
             self.run_own_statement(&table.first_from, |query| {
                 query.query_row([first], |row| row.try_into())
             })
@@ -141,38 +141,38 @@ impl Connection {
         // not reuse those.
         let is_stored = next_stored.is_some_and(|rowid| reserved.numbers.contains(&rowid));
         if is_stored || !reserved.claim(sequence) {
-            return Ok(Standing::Lost);
+            return Ok(ClaimStatus::Lost);
         }
 
         let has_higher = next_stored.is_some() || sequence >= first;
-        Ok(if has_higher { Standing::Overtaken } else { Standing::Largest })
+        Ok(if has_higher { ClaimStatus::Overtaken } else { ClaimStatus::Largest })
     }
 
     /// Returns how the statement gets its rowids. The plan is cached until the schema changes.
-    fn plan(&self, sql: SqlText<'_>, params: &[Value]) -> Result<Plan, SqlError> {
+    fn plan(&self, sql: SqlText<'_>, params: &[Value]) -> Result<RowidPlan, SqlError> {
         if !matches!(sql.verb, Verb::Insert | Verb::With) {
-            return Ok(Plan::AsWritten);
+            return Ok(RowidPlan::AsWritten);
         }
         self.before_statement(sql)?;
         self.numbering.plan(sql.text, params, || self.make_plan(sql.text, params))
     }
 
     /// Rewrites an INSERT so that it names its rowids, if that can change nothing else.
-    fn make_plan(&self, sql: &str, params: &[Value]) -> Result<Plan, SqlError> {
-        let Some(insert) = Insert::parse(sql) else { return Ok(Plan::AsWritten) };
+    fn make_plan(&self, sql: &str, params: &[Value]) -> Result<RowidPlan, SqlError> {
+        let Some(insert) = InsertOutline::parse(sql) else { return Ok(RowidPlan::AsWritten) };
         if insert.schema.as_ref().is_some_and(|schema| !is_any(schema, &["main"])) {
-            return Ok(Plan::AsWritten);
+            return Ok(RowidPlan::AsWritten);
         }
 
         let table = match self.target(&insert.table)? {
-            Target::Table(table) => table,
-            Target::Closed => return Ok(Plan::NeedsSlot),
-            Target::WithoutRowids => return Ok(Plan::AsWritten),
+            InsertTarget::Table(table) => table,
+            InsertTarget::OnlySqliteChooses => return Ok(RowidPlan::NeedsSlot),
+            InsertTarget::WithoutRowids => return Ok(RowidPlan::AsWritten),
         };
         let (sql, rows) = match insert.rewrite(&table.layout, params) {
-            Rewrite::Needless => return Ok(Plan::AsWritten),
-            Rewrite::Impossible => return Ok(Plan::NeedsSlot),
-            Rewrite::Done { sql, rows } => (Arc::<str>::from(sql), rows),
+            InsertRewrite::Needless => return Ok(RowidPlan::AsWritten),
+            InsertRewrite::Impossible => return Ok(RowidPlan::NeedsSlot),
+            InsertRewrite::Done { sql, rows } => (Arc::<str>::from(sql), rows),
         };
 
         // Between the statement's start and a row's insert, a number can be taken: by the triggers
@@ -183,7 +183,7 @@ impl Connection {
             table.is_in_trigger || insert.has_word("UPDATE")
         };
         if may_lose_number {
-            return Ok(Plan::NeedsSlot);
+            return Ok(RowidPlan::NeedsSlot);
         }
 
         // The new text is longer, deeper and wider, so it can exceed a limit of SQLite that the
@@ -191,25 +191,25 @@ impl Connection {
         // one.
         match self.with_prepared(SqlText::new(&sql), |_| Ok(())) {
             Err(error) if matches!(error.code, ffi::SQLITE_ERROR | ffi::SQLITE_TOOBIG) => {
-                return Ok(Plan::AsWritten);
+                return Ok(RowidPlan::AsWritten);
             }
             prepared => prepared?,
         }
-        Ok(Plan::Numbered { table, sql, rows: i64::try_from(rows).unwrap_or(i64::MAX) })
+        Ok(RowidPlan::Numbered { table, sql, rows: i64::try_from(rows).unwrap_or(i64::MAX) })
     }
 
     /// Returns what the schema says about the table that an INSERT names.
-    fn target(&self, name: &str) -> Result<Target, SqlError> {
+    fn target(&self, name: &str) -> Result<InsertTarget, SqlError> {
         let read = || {
             let version = self.read_schema_version()?;
-            Ok(self.unjudged(|| read_target(&self.raw, name, version))?)
+            Ok(self.unguarded(|| read_target(&self.raw, name, version))?)
         };
-        self.numbering.target(name, || self.ask(read))
+        self.numbering.target(name, || self.read_internal(read))
     }
 
     /// Runs a read of the node before a client's statement. The read does not use up the budget of
     /// a short statement, and leaves the client's `PRAGMA defer_foreign_keys` as it is.
-    pub(crate) fn ask<T>(&self, read: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
+    pub(crate) fn read_internal<T>(&self, read: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
         let read = || if self.is_autocommit() { self.keeping_deferral(read) } else { read() };
         self.stop.uncounted(read).map_err(|error| with_cause(&self.link, error))
     }

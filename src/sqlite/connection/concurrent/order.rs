@@ -23,7 +23,7 @@ use quire_base::sql::Verb;
 
 use super::transcript::Transcript;
 use crate::sqlite::concurrent::footprint::{Footprint, Roots};
-use crate::sqlite::concurrent::recent::Search;
+use crate::sqlite::concurrent::recent::KeySearch;
 use crate::sqlite::connection::{Connection, SqlError, SqlText, Value, insert_bounded};
 
 /// Limit of [`Footprints::known`].
@@ -61,7 +61,7 @@ fn uses_rows(sql: SqlText<'_>) -> bool {
 }
 
 /// True if one of the rowids has the key of its search.
-fn finds_any(raw: &rusqlite::Connection, pairs: &[(Arc<Search>, i64)]) -> rusqlite::Result<bool> {
+fn finds_any(raw: &rusqlite::Connection, pairs: &[(Arc<KeySearch>, i64)]) -> rusqlite::Result<bool> {
     for alike in pairs.chunk_by(|(one, _), (next, _)| one.test == next.test) {
         let Some((first, _)) = alike.first() else { continue };
         let mut test = raw.prepare(&first.test)?;
@@ -96,7 +96,7 @@ impl Connection {
         // A statement that is reported without a footprint counts as using every table.
         let is_known = reporter.is_reporting() && uses_rows(sql);
         let footprint = if is_known { self.footprint(sql.text)? } else { None };
-        reporter.note_statement(footprint.as_deref(), params);
+        reporter.report_statement(footprint.as_deref(), params);
         Ok(())
     }
 
@@ -125,7 +125,7 @@ impl Connection {
 
         let pairs = reporter.rowids.recent().keys.pairs(snapshot, version);
         let Some(pairs) = pairs else { return Ok(true) };
-        match self.ask(|| Ok(self.unjudged(|| finds_any(&self.raw, &pairs))?)) {
+        match self.read_internal(|| Ok(self.unguarded(|| finds_any(&self.raw, &pairs))?)) {
             // The table or its column has been renamed meanwhile.
             Err(error) if error.code == ffi::SQLITE_ERROR => Ok(true),
             found => found,
@@ -134,7 +134,7 @@ impl Connection {
 
     /// Returns the footprint of `sql`, or `None` if the statement may use any table in any way.
     pub(crate) fn footprint(&self, sql: &str) -> Result<Option<Arc<Footprint>>, SqlError> {
-        if self.numbering.is_schema_unsure.get() {
+        if self.numbering.has_uncommitted_schema.get() {
             // A rollback could bring back the old schema, and make a cached footprint wrong.
             return Ok(None);
         }
@@ -149,8 +149,8 @@ impl Connection {
 
         // The EXPLAIN of a write sets `changes()` to 0.
         let counters = self.counters();
-        let read = self.ask(|| Ok(self.unjudged(|| footprints.read(&self.raw, sql))?));
-        self.seed(&counters);
+        let read = self.read_internal(|| Ok(self.unguarded(|| footprints.read(&self.raw, sql))?));
+        self.set_counters(&counters);
         let footprint = match read {
             Err(error) if error.code == ffi::SQLITE_ERROR => None,
             read => read?.map(Arc::new),

@@ -14,10 +14,10 @@ use quire_base::planted::{Bug, planted};
 use quire_base::sql::{self, Verb};
 use quire_store::pages::Snapshot;
 
-use super::answer_hash::{AnswerHasher, Outcome, is_stop};
-use super::targets::Standing;
-use super::transcript::{Step, Transcript};
-use crate::sqlite::connection::{Budget, Cancel, Connection, SqlError, SqlText, note_blocking};
+use super::answer_hash::{AnswerHasher, StatementProgress, is_stop};
+use super::targets::ClaimStatus;
+use super::transcript::{TranscriptStep, Transcript};
+use crate::sqlite::connection::{StepBudget, Cancel, Connection, SqlError, SqlText, check_may_block};
 use crate::sqlite::inputs::ReplayTime;
 use crate::sqlite::link::schema_cookie;
 
@@ -32,7 +32,7 @@ pub(crate) enum OtherWriters {
 
 /// Result of a replay.
 #[derive(Debug)]
-pub(crate) enum Replayed {
+pub(crate) enum ReplayResult {
     /// The client would get the same answers, so the transaction goes on at head.
     Equal,
     /// An answer has changed, a reserved rowid is lost, or the order of rowids or times is wrong.
@@ -41,9 +41,9 @@ pub(crate) enum Replayed {
     Violation(SqlError),
 }
 
-impl Replayed {
+impl ReplayResult {
     pub(crate) fn is_equal(&self) -> bool {
-        matches!(self, Replayed::Equal)
+        matches!(self, ReplayResult::Equal)
     }
 }
 
@@ -57,9 +57,9 @@ impl Connection {
     pub(crate) fn replay(
         &self,
         writers: OtherWriters,
-        budget: Budget,
+        budget: StepBudget,
         cancel: &Cancel,
-    ) -> Result<Replayed, SqlError> {
+    ) -> Result<ReplayResult, SqlError> {
         let replayed = self.within(budget, cancel, || self.replay_transcript(writers));
         if replayed.as_ref().is_err_and(SqlError::is_over_budget) {
             return replayed;
@@ -68,16 +68,16 @@ impl Connection {
 
         match replayed {
             // A value that is too large only at head has changed since the first run.
-            Err(error) if error.primary() == ffi::SQLITE_TOOBIG => Ok(Replayed::Conflict),
+            Err(error) if error.primary() == ffi::SQLITE_TOOBIG => Ok(ReplayResult::Conflict),
             replayed => replayed,
         }
     }
 
-    fn replay_transcript(&self, writers: OtherWriters) -> Result<Replayed, SqlError> {
-        note_blocking();
+    fn replay_transcript(&self, writers: OtherWriters) -> Result<ReplayResult, SqlError> {
+        check_may_block();
 
         // The replay takes the transcript, so that its own rollbacks do not end it.
-        let Some(mut transcript) = self.transcriber.take() else { return Ok(Replayed::Conflict) };
+        let Some(mut transcript) = self.transcriber.take() else { return Ok(ReplayResult::Conflict) };
         let replayed = Replay { connection: self, transcript: &mut transcript }.run(writers);
         self.transcriber.put(transcript);
         replayed
@@ -103,7 +103,7 @@ struct Replay<'a> {
 
 /// What is left of a transaction after its replay.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Remains {
+enum TransactionRemains {
     /// It is open: at head, or on its old snapshot again.
     Open,
     /// It must be rolled back.
@@ -112,7 +112,7 @@ enum Remains {
 
 impl Replay<'_> {
     /// Replays the transaction, and undoes the replay unless it is equal.
-    fn run(mut self, writers: OtherWriters) -> Result<Replayed, SqlError> {
+    fn run(mut self, writers: OtherWriters) -> Result<ReplayResult, SqlError> {
         let connection = self.connection;
         debug_assert!(
             !self.transcript.is_concurrent || connection.link.may_write(),
@@ -126,23 +126,23 @@ impl Replay<'_> {
         let counters = connection.counters();
 
         let (replayed, remains) = self.attempt(writers);
-        let replayed = replayed.map_err(|error| connection.explain(error));
-        if remains == Remains::Nothing {
+        let replayed = replayed.map_err(|error| connection.add_details(error));
+        if remains == TransactionRemains::Nothing {
             connection.roll_back();
         }
 
         // The client knows of only one run, so `changes()` and the like must not count the second.
-        connection.seed(&counters);
+        connection.set_counters(&counters);
         connection.has_scanned.set(false);
         replayed
     }
 
     /// Begins the transaction again at head, and runs its statements there.
-    fn attempt(&mut self, writers: OtherWriters) -> (Result<Replayed, SqlError>, Remains) {
+    fn attempt(&mut self, writers: OtherWriters) -> (Result<ReplayResult, SqlError>, TransactionRemains) {
         let was_private = self.connection.link.is_private();
         let old_snapshot = match self.begin_again() {
             Ok(snapshot) => snapshot,
-            Err(error) => return (Err(error), Remains::Nothing),
+            Err(error) => return (Err(error), TransactionRemains::Nothing),
         };
 
         // Only a concurrent transaction is sure to hold the slot, so that head stays as it is.
@@ -151,18 +151,18 @@ impl Replay<'_> {
         }
 
         let replayed = self.run_in_time(writers);
-        if matches!(replayed, Ok(Replayed::Equal)) {
-            return (replayed, Remains::Open);
+        if matches!(replayed, Ok(ReplayResult::Equal)) {
+            return (replayed, TransactionRemains::Open);
         }
         if self.transcript.is_concurrent {
             // Its private writes are gone, and those of the replay must not be kept.
-            return (replayed, Remains::Nothing);
+            return (replayed, TransactionRemains::Nothing);
         }
 
         // As in SQLite, a plain transaction can still read its snapshot after a refused write.
         match self.go_back(old_snapshot) {
-            Ok(()) => (replayed, Remains::Open),
-            Err(error) => (Err(error), Remains::Nothing),
+            Ok(()) => (replayed, TransactionRemains::Open),
+            Err(error) => (Err(error), TransactionRemains::Nothing),
         }
     }
 
@@ -192,14 +192,14 @@ impl Replay<'_> {
 
         self.transcript.defers_foreign_keys |= defers?;
         stop.uncounted(|| connection.defer_foreign_keys(self.transcript.defers_foreign_keys))?;
-        connection.seed(&self.transcript.counters);
+        connection.set_counters(&self.transcript.counters);
         Ok(snapshot)
     }
 
     /// Runs the statements with times that SQLite could have given them. They must not go back in
     /// time behind another writer: a bid would count after the auction has closed, and the newest
     /// row would not be the last.
-    fn run_in_time(&mut self, writers: OtherWriters) -> Result<Replayed, SqlError> {
+    fn run_in_time(&mut self, writers: OtherWriters) -> Result<ReplayResult, SqlError> {
         let transcript = &*self.transcript;
         let mut times = transcript.steps.iter().filter_map(|step| step.inputs.original_time());
         let Some(first_time) = times.next() else {
@@ -226,11 +226,11 @@ impl Replay<'_> {
             }
             self.begin_again()?;
         }
-        if may_use_present { self.run_steps(ReplayTime::Present) } else { Ok(Replayed::Conflict) }
+        if may_use_present { self.run_steps(ReplayTime::Present) } else { Ok(ReplayResult::Conflict) }
     }
 
     /// Runs all statements in order, and stops at the first difference.
-    fn run_steps(&mut self, time: ReplayTime) -> Result<Replayed, SqlError> {
+    fn run_steps(&mut self, time: ReplayTime) -> Result<ReplayResult, SqlError> {
         let connection = self.connection;
         let mut schema_version = None;
         let mut is_overtaken = time == ReplayTime::Backdated;
@@ -257,9 +257,9 @@ impl Replay<'_> {
             // Equal answers do not prove that a rowid is free: REPLACE would overwrite its row.
             if let Some(claim) = &mut step.claim {
                 match connection.check_claim(sql, claim, &mut schema_version)? {
-                    Standing::Largest => {}
-                    Standing::Overtaken => is_overtaken = true,
-                    Standing::Lost => return Ok(Replayed::Conflict),
+                    ClaimStatus::Largest => {}
+                    ClaimStatus::Overtaken => is_overtaken = true,
+                    ClaimStatus::Lost => return Ok(ReplayResult::Conflict),
                 }
             }
 
@@ -273,9 +273,9 @@ impl Replay<'_> {
         // The rows of an overtaken transaction seem older than rows that were committed before
         // them. That is a conflict if a statement may have relied on the order, or still may.
         if is_overtaken && (self.transcript.goes_on || connection.order_matters(self.transcript)?) {
-            return Ok(Replayed::Conflict);
+            return Ok(ReplayResult::Conflict);
         }
-        Ok(Replayed::Equal)
+        Ok(ReplayResult::Equal)
     }
 
     /// Restores the snapshot and the savepoints of a transaction that has not written.
@@ -289,7 +289,7 @@ impl Replay<'_> {
 
             let steps = &self.transcript.steps;
             for step in steps.iter().filter(|step| sql::control(&step.sql).is_some()) {
-                match connection.internally(&step.sql) {
+                match connection.execute_internal(&step.sql) {
                     // The statement names no savepoint, and has failed in its first run too.
                     Err(error) if error.code == ffi::SQLITE_ERROR => {}
                     done => done?,
@@ -305,7 +305,7 @@ impl Replay<'_> {
 fn skip_query(
     connection: &Connection,
     sql: SqlText<'_>,
-    step: &Step,
+    step: &TranscriptStep,
     unchanged_pages: usize,
 ) -> Result<bool, SqlError> {
     let has_same_pages = step.pages.is_some_and(|pages| pages <= unchanged_pages);
@@ -316,7 +316,7 @@ fn skip_query(
     connection.before_statement(sql)?;
     if !connection.link.holds_version() {
         // The query would have taken the transaction's snapshot.
-        connection.ask(|| connection.read_schema_version())?;
+        connection.read_internal(|| connection.read_schema_version())?;
     }
     // A virtual table can answer from the file's header, or from its own memory.
     if connection.footprint(&step.sql)?.is_none_or(|footprint| footprint.has_virtual_table) {
@@ -329,11 +329,11 @@ fn skip_query(
 /// Runs one statement with its recorded inputs, and compares the answer with the client's.
 fn run_step(
     connection: &Connection,
-    step: &mut Step,
+    step: &mut TranscriptStep,
     time: ReplayTime,
     is_compared: bool,
-) -> Result<Replayed, SqlError> {
-    let Step { sql, params, surplus, inputs, answer: original, .. } = step;
+) -> Result<ReplayResult, SqlError> {
+    let TranscriptStep { sql, params, surplus, inputs, answer: original, .. } = step;
     let mut hasher = AnswerHasher::default();
     let mut sink = hasher.repeating(original);
     inputs.rewind(time);
@@ -341,23 +341,23 @@ fn run_step(
         inputs.supply(|| connection.step_text(SqlText::new(sql), params, *surplus, &mut sink));
 
     let outcome = match &ran {
-        Ok(_) => Outcome::Succeeded,
-        Err(error) => Outcome::Failed(error),
+        Ok(_) => StatementProgress::Succeeded,
+        Err(error) => StatementProgress::Failed(error),
     };
-    let answer = hasher.digest(outcome, connection.ran.get());
+    let answer = hasher.digest(outcome, connection.last_write.get());
     let is_equal = answer == *original || !is_compared;
     // If the statement has ended the transaction, the next ones would commit one by one.
     if is_equal && !connection.is_autocommit() {
-        return Ok(Replayed::Equal);
+        return Ok(ReplayResult::Equal);
     }
 
-    let Err(error) = ran else { return Ok(Replayed::Conflict) };
+    let Err(error) = ran else { return Ok(ReplayResult::Conflict) };
     if is_stop(&error) || error.undoes() || error.primary() == ffi::SQLITE_CORRUPT {
         // These errors say nothing about other writers.
         return Err(error);
     }
     if error.primary() == ffi::SQLITE_CONSTRAINT && !original.has_failed() {
-        return Ok(Replayed::Violation(error));
+        return Ok(ReplayResult::Violation(error));
     }
-    Ok(Replayed::Conflict)
+    Ok(ReplayResult::Conflict)
 }

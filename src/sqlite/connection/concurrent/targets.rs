@@ -8,7 +8,7 @@ use quire_base::sql;
 
 use super::order::Footprints;
 use crate::sqlite::concurrent::reporter::Reporter;
-use crate::sqlite::concurrent::rowids::Reserved;
+use crate::sqlite::concurrent::rowids::ReservedRowids;
 use crate::sqlite::connection::insert_bounded;
 use crate::sqlite::layout::Layout;
 use crate::sqlite::tokens::{is_any, quoted, tokens};
@@ -31,11 +31,11 @@ const PLAN_BYTES_MAX: usize = 2 << 10;
 pub(crate) struct Numbering {
     pub reporter: Option<Arc<Reporter>>,
     /// By the name in the statement.
-    targets: RefCell<BTreeMap<String, Target>>,
+    targets: RefCell<BTreeMap<String, InsertTarget>>,
     /// By the statement's text, with a bit for each parameter that has a value other than NULL.
-    plans: RefCell<BTreeMap<Box<str>, (u128, Plan)>>,
+    plans: RefCell<BTreeMap<Box<str>, (u128, RowidPlan)>>,
     /// Set while the open transaction may have changed the schema. A rollback would undo that.
-    pub is_schema_unsure: Cell<bool>,
+    pub has_uncommitted_schema: Cell<bool>,
     pub footprints: Footprints,
     /// Set while the open transaction was to be concurrent, but holds the slot. It must still leave
     /// the reserved rowids of others alone.
@@ -44,15 +44,15 @@ pub(crate) struct Numbering {
 
 /// What the table name of an INSERT stands for.
 #[derive(Clone)]
-pub(super) enum Target {
+pub(super) enum InsertTarget {
     /// Its inserts set no `last_insert_rowid()` that depends on other sessions.
     WithoutRowids,
     /// The node cannot choose its rowids.
-    Closed,
-    Table(Arc<Table>),
+    OnlySqliteChooses,
+    Table(Arc<InsertTable>),
 }
 
-pub(crate) struct Table {
+pub(crate) struct InsertTable {
     pub name: String,
     pub layout: Layout,
     pub schema_version: i64,
@@ -67,32 +67,32 @@ pub(crate) struct Table {
 
 /// How a statement gets its rowids.
 #[derive(Clone)]
-pub(crate) enum Plan {
+pub(crate) enum RowidPlan {
     /// The statement runs unchanged.
     AsWritten,
     /// SQLite will choose rowids, so a concurrent transaction must take the slot first.
     NeedsSlot,
     /// The rewritten `sql` takes `rows` consecutive rowids from the counter of `table`.
-    Numbered { table: Arc<Table>, sql: Arc<str>, rows: i64 },
+    Numbered { table: Arc<InsertTable>, sql: Arc<str>, rows: i64 },
 }
 
 /// A statement with its rowids.
-pub(crate) struct Numbered {
+pub(crate) struct NumberedInsert {
     pub sql: Arc<str>,
     pub first_rowid: i64,
     /// `None` for the holder of the write slot.
-    pub claim: Option<Claim>,
+    pub claim: Option<RowidClaim>,
 }
 
 /// What a replay must check before it uses the rowids.
-pub(crate) struct Claim {
-    pub table: Arc<Table>,
-    pub reserved: Reserved,
+pub(crate) struct RowidClaim {
+    pub table: Arc<InsertTable>,
+    pub reserved: ReservedRowids,
 }
 
 /// What a replay finds of its reserved rowids.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum ClaimStatus {
     /// They are the largest of their table, as in SQLite.
     Largest,
     /// A higher one was committed first: see [`super::order`].
@@ -109,33 +109,33 @@ impl Numbering {
     }
 
     pub(crate) fn end_transaction(&self) {
-        self.note_no_transaction();
+        self.mark_schema_settled();
         self.spares_reserved.set(false);
         if let Some(reporter) = &self.reporter {
             reporter.end_transaction();
         }
     }
 
-    pub(crate) fn note_schema_change(&self) {
+    pub(crate) fn mark_schema_changed(&self) {
         self.forget_tables();
-        self.is_schema_unsure.set(true);
+        self.has_uncommitted_schema.set(true);
     }
 
-    pub(crate) fn note_no_transaction(&self) {
-        self.is_schema_unsure.set(false);
+    pub(crate) fn mark_schema_settled(&self) {
+        self.has_uncommitted_schema.set(false);
     }
 
     /// Calls `read` once for each name and schema.
     pub(super) fn target<E>(
         &self,
         name: &str,
-        read: impl FnOnce() -> Result<Target, E>,
-    ) -> Result<Target, E> {
+        read: impl FnOnce() -> Result<InsertTarget, E>,
+    ) -> Result<InsertTarget, E> {
         if let Some(known) = self.targets.borrow().get(name) {
             return Ok(known.clone());
         }
         let target = read()?;
-        if !self.is_schema_unsure.get() {
+        if !self.has_uncommitted_schema.get() {
             insert_bounded(&self.targets, TARGETS_MAX, name.to_owned(), target.clone());
         }
         Ok(target)
@@ -146,8 +146,8 @@ impl Numbering {
         &self,
         sql: &str,
         params: &[Value],
-        make: impl FnOnce() -> Result<Plan, E>,
-    ) -> Result<Plan, E> {
+        make: impl FnOnce() -> Result<RowidPlan, E>,
+    ) -> Result<RowidPlan, E> {
         if sql.len() > PLAN_BYTES_MAX || params.len() > u128::BITS as usize {
             return make();
         }
@@ -157,7 +157,7 @@ impl Numbering {
             return Ok(plan.clone());
         }
         let plan = make()?;
-        if !self.is_schema_unsure.get() {
+        if !self.has_uncommitted_schema.get() {
             insert_bounded(&self.plans, PLANS_MAX, sql.into(), (given, plan.clone()));
         }
         Ok(plan)
@@ -169,7 +169,7 @@ pub(super) fn read_target(
     raw: &rusqlite::Connection,
     name: &str,
     schema_version: i64,
-) -> rusqlite::Result<Target> {
+) -> rusqlite::Result<InsertTarget> {
     let mut found: Vec<(String, String, String, bool)> = Vec::new();
     raw.pragma(None, "table_list", name, |row| {
         found.push((row.get("schema")?, row.get("name")?, row.get("type")?, row.get("wr")?));
@@ -178,15 +178,15 @@ pub(super) fn read_target(
     // A temporary table comes before the stored one, unless the statement names `main`.
     let is_hidden = found.iter().any(|(schema, ..)| schema == "temp");
     let name = match found.into_iter().find(|(schema, ..)| schema == "main") {
-        None | Some((.., true)) => return Ok(Target::WithoutRowids),
-        Some((_, _, kind, _)) if kind == "view" => return Ok(Target::WithoutRowids),
+        None | Some((.., true)) => return Ok(InsertTarget::WithoutRowids),
+        Some((_, _, kind, _)) if kind == "view" => return Ok(InsertTarget::WithoutRowids),
         // A definition could double the quotes of such a name, and the search would miss it.
         Some((_, name, kind, _))
             if kind == "table" && !is_hidden && !name.contains(['\'', '"', '`']) =>
         {
             name
         }
-        Some(_) => return Ok(Target::Closed),
+        Some(_) => return Ok(InsertTarget::OnlySqliteChooses),
     };
 
     // Triggers and conflict rules can take a rowid while the statement runs.
@@ -199,7 +199,7 @@ pub(super) fn read_target(
         let has = |word| sql::words(&sql).any(|found| is_any(found, &[word]));
         if is_trigger && is_on_table && is_before_insert(&sql) {
             // SQLite gives such a trigger -1 as the rowid.
-            return Ok(Target::Closed);
+            return Ok(InsertTarget::OnlySqliteChooses);
         }
         is_in_trigger |= is_trigger;
         has_replace_rule |= !is_trigger && has("REPLACE");
@@ -207,7 +207,7 @@ pub(super) fn read_target(
     }
 
     let layout = Layout::read(raw, &name)?;
-    let Some(rowid) = layout.rowid() else { return Ok(Target::Closed) };
+    let Some(rowid) = layout.rowid() else { return Ok(InsertTarget::OnlySqliteChooses) };
     let table = format!("main.{}", quoted(&name));
     let sequence = if is_autoincrement {
         format!("SELECT CAST(seq AS INTEGER) FROM main.sqlite_sequence WHERE name = '{name}'")
@@ -215,7 +215,7 @@ pub(super) fn read_target(
         "SELECT 0".to_owned()
     };
     let with_sequence = |first: String| format!("{MARK} SELECT {first}, ifnull(({sequence}), 0)");
-    Ok(Target::Table(Arc::new(Table {
+    Ok(InsertTarget::Table(Arc::new(InsertTable {
         largest: with_sequence(format!("ifnull((SELECT max({rowid}) FROM {table}), 0)")),
         first_from: with_sequence(format!(
             "(SELECT min({rowid}) FROM {table} WHERE {rowid} >= ?1)"

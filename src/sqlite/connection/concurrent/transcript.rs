@@ -11,13 +11,13 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use quire_base::limits;
-use quire_base::memory::Held;
+use quire_base::memory::Reservation;
 use quire_base::sql::{self, Control, Verb};
 
-use super::answer_hash::{AnswerHash, AnswerHasher, Outcome};
-use super::targets::{Claim, Numbered};
+use super::answer_hash::{AnswerHash, AnswerHasher, StatementProgress};
+use super::targets::{RowidClaim, NumberedInsert};
 use crate::sqlite::connection::{
-    Connection, Counters, Ran, RowSink, SqlError, SqlText, Surplus, Value, ValueRef,
+    Connection, SessionCounters, ExecSummary, RowSink, SqlError, SqlText, ExtraParams, Value, ValueRef,
 };
 use crate::sqlite::inputs::Inputs;
 use crate::sqlite::pragma;
@@ -25,7 +25,7 @@ use crate::sqlite::stop::STEPS_BETWEEN_CHECKS;
 
 /// The record of one transaction. Only the fields that a replay needs are visible to it.
 pub(crate) struct Transcript {
-    pub steps: Vec<Step>,
+    pub steps: Vec<TranscriptStep>,
     pub is_concurrent: bool,
     /// Set if more statements will follow the replay. They may rely on the order of rowids.
     pub goes_on: bool,
@@ -36,7 +36,7 @@ pub(crate) struct Transcript {
     /// `PRAGMA defer_foreign_keys`, as a replay has found it. Each rollback resets that setting.
     pub defers_foreign_keys: bool,
     /// The session's counters at BEGIN.
-    pub counters: Counters,
+    pub counters: SessionCounters,
     /// Set before a plain transaction's first write, which is no part of the transcript.
     is_closed: bool,
     /// Value of `Stop::checks` up to which the transcript takes more statements.
@@ -44,21 +44,21 @@ pub(crate) struct Transcript {
     /// Memory that the steps take.
     bytes: usize,
     /// Memory that is charged to the client. It is below `bytes` if the client has no more.
-    held: Held,
+    held: Reservation,
     /// Hashes the answer of the last step. `None` while a statement runs that is not recorded.
     hasher: Option<AnswerHasher>,
 }
 
 /// One statement of a transcript.
-pub(crate) struct Step {
+pub(crate) struct TranscriptStep {
     /// The text as it ran. For an INSERT with reserved rowids, that is the rewritten text.
     pub sql: Arc<str>,
     pub params: Vec<Value>,
-    pub surplus: Surplus,
+    pub surplus: ExtraParams,
     /// The time, random bytes and rowids that the statement got.
     pub inputs: Inputs,
     /// The reserved rowids of an INSERT.
-    pub claim: Option<Claim>,
+    pub claim: Option<RowidClaim>,
     pub answer: AnswerHash,
     /// Number of [loaded pages](crate::sqlite::concurrent::loaded) at its end. `None` if it had no
     /// snapshot.
@@ -83,8 +83,8 @@ impl Transcript {
         &mut self,
         sink: &mut dyn RowSink,
         connection: &Connection,
-        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
-    ) -> Result<Option<Ran>, SqlError> {
+        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<ExecSummary>, SqlError>,
+    ) -> Result<Option<ExecSummary>, SqlError> {
         let Some(hasher) = &mut self.hasher else { return work(sink) };
         debug_assert!(!self.steps.is_empty(), "a hasher is made only together with a step");
         let Some(step) = self.steps.last_mut() else { return work(sink) };
@@ -94,11 +94,11 @@ impl Transcript {
         let ran = step.inputs.supply(|| work(&mut hashing));
 
         let outcome = match &ran {
-            Ok(None) => Outcome::MoreRows,
-            Ok(Some(_)) => Outcome::Succeeded,
-            Err(error) => Outcome::Failed(error),
+            Ok(None) => StatementProgress::MoreRows,
+            Ok(Some(_)) => StatementProgress::Succeeded,
+            Err(error) => StatementProgress::Failed(error),
         };
-        step.answer = hasher.digest(outcome, connection.ran.get());
+        step.answer = hasher.digest(outcome, connection.last_write.get());
         step.pages = connection.link.holds_version().then(|| connection.link.loaded.count());
 
         // The inputs keep the random bytes that the statement has drawn.
@@ -138,8 +138,8 @@ impl Transcriber {
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: Surplus,
-        numbered: Option<&mut Numbered>,
+        surplus: ExtraParams,
+        numbered: Option<&mut NumberedInsert>,
     ) -> bool {
         let mut transcript = self.transcript.borrow_mut();
         let Some(transcript) = transcript.as_mut() else { return false };
@@ -152,7 +152,7 @@ impl Transcriber {
             return false;
         }
 
-        let mut step = Step {
+        let mut step = TranscriptStep {
             sql: numbered.as_ref().map_or_else(|| sql.text.into(), |numbered| numbered.sql.clone()),
             // A copy, because a parameter may keep the buffer of its whole request alive.
             params: params.iter().map(|value| value.as_ref().stored().to_value()).collect(),
@@ -179,8 +179,8 @@ impl Transcriber {
         &self,
         sink: &mut dyn RowSink,
         connection: &Connection,
-        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
-    ) -> Result<Option<Ran>, SqlError> {
+        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<ExecSummary>, SqlError>,
+    ) -> Result<Option<ExecSummary>, SqlError> {
         // The transcript leaves its cell meanwhile, because a rollback in `work` uses that cell.
         let recording = self.transcript.borrow_mut().take_if(|it| it.hasher.is_some());
         let Some(mut transcript) = recording else { return work(sink) };
@@ -191,12 +191,12 @@ impl Transcriber {
     }
 
     /// Records `error` as the answer of a statement that could not begin.
-    pub(crate) fn note_refusal(&self, error: &SqlError) {
+    pub(crate) fn record_refusal(&self, error: &SqlError) {
         if let Some(transcript) = self.transcript.borrow_mut().as_deref_mut()
             && let Some(hasher) = &mut transcript.hasher
             && let Some(step) = transcript.steps.last_mut()
         {
-            step.answer = hasher.digest(Outcome::Failed(error), None);
+            step.answer = hasher.digest(StatementProgress::Failed(error), None);
         }
     }
 }
@@ -205,7 +205,7 @@ impl Transcriber {
 impl Connection {
     /// Begins the transcript of a transaction, directly after its BEGIN. `held` takes the charge
     /// for its memory.
-    pub(crate) fn begin_transcript(&self, is_concurrent: bool, held: Held) {
+    pub(crate) fn begin_transcript(&self, is_concurrent: bool, held: Reservation) {
         self.link.set_private(is_concurrent);
 
         // Other writers wait for a replay, so the work that it repeats has a limit.
@@ -302,5 +302,5 @@ fn bytes_of(sql: &str, params: &[Value]) -> usize {
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => size_of::<Value>() + bytes.len(),
         _ => size_of::<Value>(),
     });
-    size_of::<Step>() + sql.len() + sizes.sum::<usize>()
+    size_of::<TranscriptStep>() + sql.len() + sizes.sum::<usize>()
 }

@@ -11,9 +11,9 @@ use rusqlite::{OptionalExtension as _, params};
 
 use quire_base::limits;
 
-use super::{Last, OF_CLIENTS, OF_FOLLOWERS, Request, Table, UNSTORED, first, millis};
+use super::{NewestRow, OF_CLIENTS, OF_FOLLOWERS, OnceRequest, IdTable, UNSTORED, first, millis};
 use crate::sqlite::connection::{Connection, SqlError};
-use crate::sqlite::stored::{Stored, from_malformed};
+use crate::sqlite::stored::{StoredResult, from_malformed};
 
 /// Maximum number of expired rows that one request deletes. Each request also adds a row, so the
 /// table can shrink only if this number exceeds 1.
@@ -46,7 +46,7 @@ pub struct Retention {
 
 impl Retention {
     /// Limits for the ids that followers add. A follower repeats a request within seconds. These
-    /// limits also select the table of those ids, and need a [`Request::after`].
+    /// limits also select the table of those ids, and need a [`OnceRequest::after`].
     pub(crate) const OF_FOLLOWERS: Retention = Retention {
         bytes_max: 4 << 20,
         kept_at_least: Duration::ZERO,
@@ -59,7 +59,7 @@ impl Retention {
         self.table().name
     }
 
-    pub(super) fn table(self) -> &'static Table {
+    pub(super) fn table(self) -> &'static IdTable {
         if self == Retention::OF_FOLLOWERS { &OF_FOLLOWERS } else { &OF_CLIENTS }
     }
 }
@@ -78,7 +78,7 @@ impl Default for Retention {
 /// The rows beyond the number that may stay. Positions do not tell that number, because they also
 /// count the answers that are gone.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Surplus {
+pub(super) struct ExcessRows {
     /// End of the table when the rows were counted.
     counted_at: i64,
     /// Position of the newest such row.
@@ -90,7 +90,7 @@ impl Connection {
     pub(super) fn forget_old_requests(
         &self,
         retention: Retention,
-        newest: &Last,
+        newest: &NewestRow,
     ) -> Result<(), SqlError> {
         let table = retention.table();
         let start_of =
@@ -113,7 +113,7 @@ impl Connection {
             let may_go = is_older(retention.kept_for) && oldest < start_of(retention.bytes_min)
                 || is_older(retention.kept_at_least)
                     && oldest < window
-                    && Some(oldest) <= self.surplus(retention, newest)?.last;
+                    && Some(oldest) <= self.excess(retention, newest)?.last;
             if !may_go {
                 break;
             }
@@ -129,23 +129,23 @@ impl Connection {
             statement.query_map([from, until, SMALL_BYTES_MAX], |row| row.try_into())?.collect()
         })?;
         for (position, result) in large {
-            let fingerprint = match Stored::decode(&result).map_err(from_malformed)? {
-                Stored::Statement { fingerprint, .. } | Stored::Failure { fingerprint, .. } => {
+            let fingerprint = match StoredResult::decode(&result).map_err(from_malformed)? {
+                StoredResult::Statement { fingerprint, .. } | StoredResult::Failure { fingerprint, .. } => {
                     fingerprint
                 }
-                Stored::Transaction { .. } => Stored::OF_TRANSACTION,
+                StoredResult::Transaction { .. } => StoredResult::OF_TRANSACTION,
             };
-            let (code, message) = (Request::FORGOTTEN, UNSTORED.to_owned());
-            let rest = Stored::Failure { fingerprint, code, message }.encode()?;
+            let (code, message) = (OnceRequest::FORGOTTEN, UNSTORED.to_owned());
+            let rest = StoredResult::Failure { fingerprint, code, message }.encode()?;
             self.run_own_statement(REPLACE_RESULT, |it| it.execute(params![position, rest]))?;
         }
         Ok(())
     }
 
     /// Counts the rows, unless that was done a short while ago. An old count only keeps more rows.
-    fn surplus(&self, retention: Retention, newest: &Last) -> Result<Surplus, SqlError> {
+    fn excess(&self, retention: Retention, newest: &NewestRow) -> Result<ExcessRows, SqlError> {
         let database = self.link.store().id();
-        let known = self.requests.0.lock().get(&database).and_then(|watch| watch.surplus);
+        let known = self.requests.0.lock().get(&database).and_then(|watch| watch.excess);
         let valid_for = retention.bytes_max.cast_signed() / COUNTS_PER_WINDOW;
         if let Some(known) = known.filter(|it| newest.end() - it.counted_at <= valid_for) {
             return Ok(known);
@@ -155,13 +155,13 @@ impl Connection {
         let last = self.run_own_statement(NTH_NEWEST, |statement| {
             statement.query_row([rows_max.max(1)], |row| row.get(0)).optional()
         })?;
-        let surplus = Surplus { counted_at: newest.end(), last };
-        self.requests.0.lock().entry(database).or_default().surplus = Some(surplus);
-        Ok(surplus)
+        let excess = ExcessRows { counted_at: newest.end(), last };
+        self.requests.0.lock().entry(database).or_default().excess = Some(excess);
+        Ok(excess)
     }
 
     /// Deletes the rows up to `position`.
-    fn forget(&self, table: &Table, position: i64) -> Result<(), SqlError> {
+    fn forget(&self, table: &IdTable, position: i64) -> Result<(), SqlError> {
         self.run_own_statement(table.forget, |statement| statement.execute([position])).map(drop)
     }
 }

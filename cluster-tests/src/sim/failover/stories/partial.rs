@@ -5,7 +5,7 @@ use std::time::Duration;
 use quire_base::{NodeId, Randomness as _};
 
 use super::{Leader, Setting, Stage, Story};
-use crate::sim::links::Silence;
+use crate::sim::links::BlackHole;
 
 /// Time within which writes resume, if a majority can all talk to each other.
 const OUTAGE_MAX: Duration = Duration::from_secs(10);
@@ -54,14 +54,14 @@ impl Stage {
         // It may return at any moment of the leader's round.
         let share = (self.dice.next_u64() % 100) as u32;
         self.pass(ROUND * (50 + share) / 100)?;
-        self.run.trace.note(|| format!("node {behind} returns"));
-        self.place(behind).set_vacant(false);
+        self.run.trace.record(|| format!("node {behind} returns"));
+        self.machine(behind).set_vacant(false);
         self.resumes(self.now(), self.partial_outage_max())
     }
 
     pub(super) fn make_undialable(&mut self, leader: Leader) -> Result<(), String> {
         let begun = self.now();
-        self.place(leader.node).set_undialable(true);
+        self.machine(leader.node).set_undialable(true);
         // It keeps a bare quorum, so its successor needs a voter that it does not reach.
         if self.case.story == Story::UndialableAndCut {
             let followers = self.shuffled_without(leader.node);
@@ -70,7 +70,7 @@ impl Stage {
             }
         }
 
-        let member = self.place(leader.node).member().ok_or("the leader is down")?;
+        let member = self.machine(leader.node).member().ok_or("the leader is down")?;
         let says_so = || member.status().wrong.is_some_and(|why| why.contains("can connect to it"));
         self.until("its health to say so", |_| says_so())?;
         self.until("a successor", |stage| {
@@ -104,8 +104,8 @@ impl Stage {
     }
 
     fn cut_link(&mut self, a: NodeId, b: NodeId) {
-        self.run.trace.note(|| format!("cut between the nodes {a} and {b}"));
-        self.silences.push(Silence::between(&self.run.sim, a, b));
+        self.run.trace.record(|| format!("cut between the nodes {a} and {b}"));
+        self.black_holes.push(BlackHole::between(&self.run.sim, a, b));
     }
 
     fn shuffled_without(&self, left_out: NodeId) -> Vec<NodeId> {

@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{printed, refused, run};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
 
-use super::store::{self, PLACE, Store};
-use super::{schedule, wait_for_concern, wait_for_error, wait_for_success};
+use super::store::{self, DESTINATION, Store};
+use super::{schedule, wait_for_alarm, wait_for_error, wait_for_success};
 use crate::cli::import::integer;
 
 async fn start(nodes: usize) -> Result<(Store, Cluster)> {
@@ -34,23 +34,23 @@ async fn a_schedule_succeeds_only_with_a_backup_that_was_read_back() -> Result<(
     let (store, cluster) = start(3).await?;
     store.bucket().changes_a_byte = true;
     store.bucket().refuses_deletes = true;
-    schedule(&cluster, "shop", PLACE, "1h", "1")?;
+    schedule(&cluster, "shop", DESTINATION, "1h", "1")?;
     assert_eq!(wait_for_error(&cluster, "is damaged").await?.succeeded_ms, 0);
     refused(&cluster.quire(&["backup", "schedule", "list"])?, "the last backup of shop")?;
-    wait_for_concern(&cluster, true).await?;
+    wait_for_alarm(&cluster, true).await?;
     let logs = || cluster.all().map(|id| cluster.log(id)).collect::<String>();
     ensure!(logs().matches("a scheduled backup failed on a member").count() >= 3, "{}", logs());
 
     store.bucket().changes_a_byte = false;
-    schedule(&cluster, "shop", PLACE, "1s", "1")?;
+    schedule(&cluster, "shop", DESTINATION, "1s", "1")?;
     ensure!(wait_for_error(&cluster, "old backups cannot be removed").await?.succeeded_ms > 0);
     refused(&cluster.quire(&["backup", "schedule", "list"])?, "removal of old backups")?;
     ensure!(logs().contains("old scheduled backups pile up"));
 
     store.bucket().refuses_deletes = false;
     wait_for_success(&cluster).await?;
-    wait_for_concern(&cluster, false).await?;
-    schedule(&cluster, "shop", PLACE, "1h", "1")?;
+    wait_for_alarm(&cluster, false).await?;
+    schedule(&cluster, "shop", DESTINATION, "1h", "1")?;
     wait_for("one backup to be left", async || Ok((store.keys().len() == 1).then_some(()))).await?;
 
     // Another prefix, because this store mixes two uploads that have one name.
@@ -66,7 +66,7 @@ async fn a_schedule_succeeds_only_with_a_backup_that_was_read_back() -> Result<(
 #[ignore = "long"]
 async fn a_write_that_hangs_is_repeated_within_seconds() -> Result<()> {
     let (store, cluster) = start(1).await?;
-    run(&cluster, &["archive", "on", "shop", PLACE])?;
+    run(&cluster, &["archive", "on", "shop", DESTINATION])?;
     store.bucket().hanging.insert("PUT", 2);
     let began = Instant::now();
     run(&cluster, &["sql", "shop", "UPDATE t SET n = 8"])?;
@@ -116,7 +116,7 @@ fn a_wrong_address_of_a_store_fails_soon() -> Result<()> {
         (format!("{} ", free_address()?), "AWS_ENDPOINT_URL_S3 is"),
     ] {
         let (mut command, began) = (Command::new(program()?), Instant::now());
-        command.args(["backup", "list", PLACE]).envs(store::environment(&address));
+        command.args(["backup", "list", DESTINATION]).envs(store::environment(&address));
         refused(&command.output()?, words)?;
         ensure!(began.elapsed() < Duration::from_secs(60), "{:?}", began.elapsed());
     }

@@ -9,7 +9,7 @@ use cluster_tests::{Cluster, file_names, wait_for};
 use serde_json::Value;
 
 use super::store::damage;
-use super::{length_at, schedule, wait_for_concern, wait_for_error, wait_for_success};
+use super::{length_at, schedule, wait_for_alarm, wait_for_error, wait_for_success};
 use crate::cli::import::integer;
 use crate::protocols::Http;
 
@@ -89,7 +89,7 @@ async fn two_clusters_share_a_directory() -> Result<()> {
 /// A clock was behind for the last backup of `shop`, and that of `books` has rotted. Neither may
 /// be replaced by an older one, and neither keeps the third database away.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_doubtful_backup_is_named_and_the_others_are_restored() -> Result<()> {
+async fn an_ambiguous_backup_is_named_and_the_others_are_restored() -> Result<()> {
     let old = start_with_shop(1).await?;
     let to = old.scratch("backups");
     for name in ["books", "stock"] {
@@ -260,7 +260,7 @@ async fn a_schedule_follows_a_renaming_and_fails_without_a_file() -> Result<()> 
     schedule(&cluster, "store", &to, "1s", "1")?;
     wait_for_error(&cluster, "the database store is empty").await?;
     refused(&cluster.quire(&["backup", "schedule", "list"])?, "no backup was made")?;
-    wait_for_concern(&cluster, true).await?;
+    wait_for_alarm(&cluster, true).await?;
     let health = run(&cluster, &["health"])?;
     ensure!(health.contains("warning: the backup schedule for store fails"), "{health}");
     let metrics = Http::plain(cluster.address(1)).send("GET /metrics", "").await?.text();
@@ -268,7 +268,7 @@ async fn a_schedule_follows_a_renaming_and_fails_without_a_file() -> Result<()> 
     let time = metrics.lines().find_map(|line| line.strip_prefix(series)?.parse::<f64>().ok());
     ensure!(time.is_some_and(|time| time <= dropped), "{metrics}");
     run(&cluster, &["backup", "schedule", "remove", "store", &to])?;
-    wait_for_concern(&cluster, false).await?;
+    wait_for_alarm(&cluster, false).await?;
     schedule(&cluster, "--all", &to, "1h", "1")?;
     wait_for_error(&cluster, "no database has content").await?;
     assert_eq!(files(&to, "store").len(), 1);
@@ -283,11 +283,11 @@ async fn a_schedule_waits_for_its_dropped_database() -> Result<()> {
     let to = cluster.scratch("backups");
     run(&cluster, &["database", "create", "shop"])?;
     schedule(&cluster, "shop", &to, "1s", "9")?;
-    wait_for_concern(&cluster, true).await?;
+    wait_for_alarm(&cluster, true).await?;
 
     let dropped = cluster.quire(&["database", "drop", "shop"])?;
     ensure!(dropped.status.success() && dropped.stderr.is_empty(), "{dropped:?}");
-    wait_for_concern(&cluster, false).await?;
+    wait_for_alarm(&cluster, false).await?;
     run(&cluster, &["backup", "schedule", "list"])?;
     let metrics = Http::plain(cluster.address(1)).send("GET /metrics", "").await?.text();
     ensure!(!metrics.contains("timestamp_seconds{database=\"shop\"}"), "{metrics}");

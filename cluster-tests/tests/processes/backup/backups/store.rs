@@ -20,7 +20,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-pub const PLACE: &str = "s3://b/q";
+pub const DESTINATION: &str = "s3://b/q";
 
 #[derive(Default)]
 pub struct Bucket {

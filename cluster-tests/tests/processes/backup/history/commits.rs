@@ -91,8 +91,8 @@ async fn an_encrypted_archive_shows_its_sql_only_with_the_key() -> Result<()> {
     run(&cluster, &["archive", "on", "shop", &archive])?;
     run(&cluster, &["sql", "shop", "CREATE TABLE layoffs(name)"])?;
 
-    for place in [&[][..], &[archive.as_str()]] {
-        let history = [&["history", "shop"], place].concat();
+    for destination in [&[][..], &[archive.as_str()]] {
+        let history = [&["history", "shop"], destination].concat();
         let without = cluster.quire(&history)?;
         warned(&without, "the archive is encrypted, so give its key")?;
         ensure!(printed(&without)?.contains("schema") && !printed(&without)?.contains("layoffs"));

@@ -13,7 +13,7 @@ use super::{
     Minio, NO_CLUSTER, SECOND, TABLE, ends, kill_leader, quire_with, refused_at_last, restore,
     start,
 };
-use crate::backup::backups::store::{PLACE, Store};
+use crate::backup::backups::store::{DESTINATION, Store};
 use crate::protocols::Http;
 
 const ROW: &str = "INSERT INTO t(x) VALUES('a')";
@@ -183,7 +183,7 @@ async fn kill_leader_of_one(cluster: &mut Cluster) -> Result<()> {
 /// Sound archives are not enough. `verify` must fail if a database or the users have no files at
 /// all.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_whole_place_is_verified_with_its_users_and_settings() -> Result<()> {
+async fn a_whole_destination_is_verified_with_its_users_and_settings() -> Result<()> {
     let (mut cluster, archive) = start(Options::new(1)).await?;
     run(&cluster, &["sql", "books", TABLE])?;
     warned(&cluster.quire(&["archive", "verify", "--all"])?, "not archived to")?;
@@ -230,14 +230,14 @@ async fn an_idle_archive_makes_at_most_ten_requests_an_hour() -> Result<()> {
         store.bucket().requests - before
     };
 
-    run(&cluster, &["archive", "on", "shop", PLACE])?;
+    run(&cluster, &["archive", "on", "shop", DESTINATION])?;
     // The manifest gets the first backup's version up to five seconds later.
     let is_idle = async || Ok((count_for(6 * SECOND).await == 0).then_some(()));
     wait_for("an idle archive", is_idle).await?;
     assert_eq!(count_for(5 * SECOND).await, 0, "requests between two looks");
 
     // Now there is a look every 2 s. Nothing is renewed or removed at one look in four, at least.
-    run(&cluster, &["archive", "on", "shop", PLACE, "--keep", "8s", "--yes"])?;
+    run(&cluster, &["archive", "on", "shop", DESTINATION, "--keep", "8s", "--yes"])?;
     count_for(SECOND).await;
     let mut looks = Vec::new();
     for _ in 0..12 {
@@ -271,7 +271,7 @@ fn remove_by_age(minio: &Minio, age: Duration) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long, needs MinIO"]
 async fn an_idle_cluster_outlasts_a_rule_that_removes_old_files() -> Result<()> {
-    const PLACE: &str = "s3://bucket/idle";
+    const DESTINATION: &str = "s3://bucket/idle";
     let keep = 6 * SECOND;
     let minio = Minio::prepare()?;
     let _server = minio.start().await?;
@@ -287,8 +287,8 @@ async fn an_idle_cluster_outlasts_a_rule_that_removes_old_files() -> Result<()> 
     run(&old, &["user", "add", "ann", "--role", "shop=read"])?;
     let token = run(&old, &["user", "token", "ann"])?;
     // The users and settings must follow the shorter time too.
-    run(&old, &["archive", "on", "shop", PLACE])?;
-    run(&old, &["archive", "on", "shop", PLACE, "--keep", "6s", "--yes"])?;
+    run(&old, &["archive", "on", "shop", DESTINATION])?;
+    run(&old, &["archive", "on", "shop", DESTINATION, "--keep", "6s", "--yes"])?;
 
     let idle_for = async |time: Duration| {
         let began = Instant::now();
@@ -312,7 +312,7 @@ async fn an_idle_cluster_outlasts_a_rule_that_removes_old_files() -> Result<()> 
     let rest = ["--identity", &keys[1], "--server", &new.servers()];
     for command in [&["archive", "verify", "--all"][..], &["restore", "--as-of", "latest", "--all"]]
     {
-        printed(&quire_with(&[command, &[PLACE], &rest].concat(), &environment)?)?;
+        printed(&quire_with(&[command, &[DESTINATION], &rest].concat(), &environment)?)?;
     }
     let mut http = Http::plain(new.address(new.wait_for_leader().await?));
     assert_eq!(http.ok("GET /encryption", "").await?["recipients"], json!([new_public.trim()]));

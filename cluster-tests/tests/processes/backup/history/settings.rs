@@ -13,7 +13,7 @@ use cluster_tests::{Cluster, Options, file_names, program, wait_for};
 use serde_json::{Value, json};
 
 use super::{SECOND, TABLE, kill_leader, quire_with, refused_at_last, restore, start};
-use crate::backup::backups::store::{PLACE, Store};
+use crate::backup::backups::store::{DESTINATION, Store};
 use crate::protocols::Http;
 
 const ROW: &str = "INSERT INTO t(x) VALUES('a')";
@@ -187,7 +187,7 @@ async fn neither_dropped_databases_nor_a_rule_meet_the_limit_of_archives() -> Re
 
 /// Each machine has its own storage under the same name. The next leader would find nothing there.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_place_that_the_members_do_not_share_is_refused() -> Result<()> {
+async fn a_destination_that_the_members_do_not_share_is_refused() -> Result<()> {
     let (first, second) = (Store::start().await?, Store::start().await?);
     let options = Options { environment: first.environment(), ..Options::new(3) };
     let mut cluster = Cluster::start_with(options).await?;
@@ -201,14 +201,14 @@ async fn a_place_that_the_members_do_not_share_is_refused() -> Result<()> {
 
     for name in ["shop", "--all"] {
         refused_at_last(
-            &cluster.quire(&["archive", "on", name, PLACE])?,
+            &cluster.quire(&["archive", "on", name, DESTINATION])?,
             "the same storage on all",
         )?;
     }
     assert_eq!((first.keys(), second.keys()), (vec![], vec![]));
     assert_eq!(archived(&cluster).await?, [""; 0]);
 
-    let add = ["backup", "schedule", "add", "shop", PLACE, "--every", "1h", "--keep", "2"];
+    let add = ["backup", "schedule", "add", "shop", DESTINATION, "--every", "1h", "--keep", "2"];
     refused_at_last(&cluster.quire(&add)?, "the same storage on all")?;
 
     cluster.kill(follower)?;
@@ -221,21 +221,21 @@ async fn a_place_that_the_members_do_not_share_is_refused() -> Result<()> {
 
 /// The archive's storage is full. The undo must not wait for it, and a shorter time makes room.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
+async fn a_full_destination_allows_the_undo_and_a_shorter_time() -> Result<()> {
     let store = Store::start().await?;
     let environment = store.environment();
     let options = Options { environment: environment.clone(), ..Options::new(1) };
     let cluster = Cluster::start_with(options).await?;
     let mut http = leader(&cluster).await?;
     run(&cluster, &["sql", "shop", TABLE])?;
-    run(&cluster, &["archive", "on", "shop", PLACE])?;
+    run(&cluster, &["archive", "on", "shop", DESTINATION])?;
     let first_backup = store.keys().into_iter().find(|it| it.contains("_shop.db."));
     let first_backup = first_backup.context("no backup")?;
 
     // A second timeline makes the first one needless, once the archive has a file that is 1 s
     // younger.
     run(&cluster, &["archive", "off", "shop"])?;
-    run(&cluster, &["archive", "on", "shop", PLACE])?;
+    run(&cluster, &["archive", "on", "shop", DESTINATION])?;
     tokio::time::sleep(SECOND * 5 / 4).await;
     http.rows("shop", ROW).await?;
     http.ok("POST /db/shop/archive", "").await?;
@@ -249,12 +249,12 @@ async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
     warned(&history, "the newest commits may be missing")?;
     ensure!(began.elapsed() < 10 * SECOND, "the leader has waited for the destination");
 
-    let shorter = cluster.quire(&["archive", "on", "shop", PLACE, "--keep", "1s", "--yes"])?;
+    let shorter = cluster.quire(&["archive", "on", "shop", DESTINATION, "--keep", "1s", "--yes"])?;
     warned(&shorter, "the archive fails")?;
     wait_for("the expiry", async || Ok((!store.keys().contains(&first_backup)).then_some(())))
         .await?;
 
-    let undo = ["restore", "shop", PLACE, "--as-of", "2", "--replace", "--server"];
+    let undo = ["restore", "shop", DESTINATION, "--as-of", "2", "--replace", "--server"];
     printed(&quire_with(&[&undo[..], &[&cluster.servers()]].concat(), &environment)?)?;
     assert_eq!(http.rows("shop", "SELECT x FROM t").await?, json!([["a"]]));
     Ok(())

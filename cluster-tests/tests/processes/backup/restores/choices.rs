@@ -10,7 +10,7 @@ use super::*;
 /// The restore must not take that empty history.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_must_choose_between_its_own_archive_and_the_lost_one() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2, 3]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1, 2, 3]).await?;
     says(&old, "cluster name", 0, &["has no name"])?;
     says(&old, "cluster name 0123456789abcdef", 1, &["hexadecimal"])?;
     says(&old, "cluster name production", 0, &["production (cluster "])?;
@@ -19,15 +19,15 @@ async fn a_new_cluster_must_choose_between_its_own_archive_and_the_lost_one() ->
 
     let new = Cluster::start(1).await?;
     create(&new, "shop", []).await?;
-    run(&new, &format!("archive on shop {place}"))?;
-    for command in [format!("shop {place}"), "shop".to_owned(), format!("--all {place}")] {
+    run(&new, &format!("archive on shop {destination}"))?;
+    for command in [format!("shop {destination}"), "shop".to_owned(), format!("--all {destination}")] {
         let command = format!("restore {command} --as-of latest --replace");
         let said = says(&new, &command, 1, &["nothing was changed"])?;
         assert_eq!(options(&said).len(), 2, "{said}");
         ensure!(option(&said, "the cluster production")?.starts_with("--from-cluster"));
     }
 
-    let restore = format!("restore shop {place} --as-of latest --replace --from-cluster");
+    let restore = format!("restore shop {destination} --as-of latest --replace --from-cluster");
     says(&new, &format!("{restore} typo"), 1, &["with typo", "production"])?;
     let planned = ["would replace its version 1 (2 pages) with version 4", "passed over --line"];
     says(&new, &format!("{restore} production --dry-run"), 0, &planned)?;
@@ -40,8 +40,8 @@ async fn a_new_cluster_must_choose_between_its_own_archive_and_the_lost_one() ->
 /// Staging runs on a copy of production's directory, and writes last. Its rows must not replace
 /// production's, and the operator is warned before it matters.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fork_is_a_warning_and_needs_a_line() -> Result<()> {
-    let (mut production, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn a_fork_is_a_warning_and_needs_a_timeline() -> Result<()> {
+    let (mut production, destination) = start_with_shop(Options::new(1), &[1]).await?;
     let mut staging = start_copy(&mut production).await?;
     insert(&production, "shop", [2, 3]).await?;
     settle(&production).await?;
@@ -53,8 +53,8 @@ async fn a_fork_is_a_warning_and_needs_a_line() -> Result<()> {
     production.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    says(&new, &format!("restore shop {place} --as-of latest"), 1, &["two copies"])?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &format!("restore shop {destination} --as-of latest"), 1, &["two copies"])?;
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
     assert_eq!(databases(&new).await?, [""; 0]);
     run(&new, &format!("{all} {}", option(&said, "shop at version 4")?))?;
@@ -65,11 +65,11 @@ async fn a_fork_is_a_warning_and_needs_a_line() -> Result<()> {
 /// The clock is a day ahead for two writes, and is corrected. Later timelines have earlier times,
 /// but they follow. A restart under the wrong clock is no fork.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
+async fn a_wrong_clock_does_not_order_the_timelines() -> Result<()> {
     let clock = Clock::new()?;
-    let (mut cluster, place) = start_with_shop(clock.options(), &[1]).await?;
+    let (mut cluster, destination) = start_with_shop(clock.options(), &[1]).await?;
     let latest = async |cluster: &Cluster, into: &str| {
-        run(cluster, &format!("restore shop {place} --as-of latest --into {into}"))?;
+        run(cluster, &format!("restore shop {destination} --as-of latest --into {into}"))?;
         rows(cluster, into).await
     };
     clock.set(&cluster, Some("day-ahead"))?;
@@ -81,7 +81,7 @@ async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
     assert_eq!(latest(&cluster, "a").await?, [1, 2, 3, 4]);
 
     run(&cluster, "archive off shop")?;
-    run(&cluster, &format!("archive on shop {place}"))?;
+    run(&cluster, &format!("archive on shop {destination}"))?;
     insert(&cluster, "shop", [5]).await?;
     assert_eq!(latest(&cluster, "b").await?, [1, 2, 3, 4, 5]);
 
@@ -93,7 +93,7 @@ async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
     let now = moment().await;
     says(&cluster, &format!("restore shop --as-of {now} --into d"), 1, &["clock was set back"])?;
     let new = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --as-of {now} --no-archives");
+    let all = format!("restore --all {destination} --as-of {now} --no-archives");
     let said = says(&new, &all, 1, &["shop: ", "clock was set back"])?;
     assert_eq!(databases(&new).await?, [""; 0]);
     let flags = option(&said, "an import or a restore")?;
@@ -106,9 +106,9 @@ async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
 /// no sign of a wrong clock.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_time_after_two_renames_means_the_second_database() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&cluster, "next", [7]).await?;
-    run(&cluster, &format!("archive on next {place}"))?;
+    run(&cluster, &format!("archive on next {destination}"))?;
     for rename in ["shop prev", "next shop"] {
         run(&cluster, &format!("database rename {rename}"))?;
         settle(&cluster).await?;
@@ -120,7 +120,7 @@ async fn a_time_after_two_renames_means_the_second_database() -> Result<()> {
     insert(&cluster, "prev", [2]).await?;
     run(&cluster, "history prev")?;
 
-    run(&cluster, &format!("restore shop {place} --as-of {time} --into then"))?;
+    run(&cluster, &format!("restore shop {destination} --as-of {time} --into then"))?;
     assert_eq!(rows(&cluster, "then").await?, [7]);
     Ok(())
 }
@@ -152,7 +152,7 @@ async fn a_dropped_database_is_listed_beside_the_one_that_a_client_made() -> Res
 /// has them, and all times before the recovery.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_history_from_before_a_recovery_is_found() -> Result<()> {
-    let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     let old = id_of(&cluster)?;
     let early = moment().await;
     settle(&cluster).await?;
@@ -173,7 +173,7 @@ async fn the_history_from_before_a_recovery_is_found() -> Result<()> {
     says(&cluster, "restore shop --as-of latest --into x", 1, &["before and after a recovery"])?;
     run(
         &cluster,
-        &format!("restore shop {place} --from-cluster {old} --as-of latest --into lost"),
+        &format!("restore shop {destination} --from-cluster {old} --as-of latest --into lost"),
     )?;
     assert_eq!(rows(&cluster, "lost").await?, [1, 2, 3]);
     Ok(())
@@ -203,13 +203,13 @@ async fn a_database_that_is_idle_through_recoveries_has_one_past() -> Result<()>
 /// The destination takes no more files, as a full disk. What it has can still be read, without a
 /// wait.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_past_is_read_from_a_place_that_cannot_be_written() -> Result<()> {
-    let (mut cluster, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+async fn the_past_is_read_from_a_destination_that_cannot_be_written() -> Result<()> {
+    let (mut cluster, destination) = start_with_shop(Options::new(1), &[1, 2]).await?;
     settle(&cluster).await?;
     cluster.stop(1)?;
     // A new leader writes nothing to a destination without its mark, and cannot replace a
     // directory.
-    let mark = format!("{place}/_archive/mark");
+    let mark = format!("{destination}/_archive/mark");
     fs::remove_file(&mark)?;
     fs::create_dir(&mark)?;
     cluster.restart(1)?;
@@ -232,37 +232,37 @@ async fn the_past_is_read_from_a_place_that_cannot_be_written() -> Result<()> {
 /// that cluster, and not put its rows into production.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_only_files_of_a_name_may_be_another_clusters() -> Result<()> {
-    let (staging, place) = start_with_shop(Options::new(1), &[9]).await?;
+    let (staging, destination) = start_with_shop(Options::new(1), &[9]).await?;
     run(&staging, "cluster name staging")?;
-    run(&staging, &format!("backup shop {place}"))?;
+    run(&staging, &format!("backup shop {destination}"))?;
     settle(&staging).await?;
 
     let production = Cluster::start(1).await?;
     run(&production, "cluster name production")?;
     create(&production, "shop", [1]).await?;
     create(&production, "books", [7]).await?;
-    run(&production, &format!("archive on books {place}"))?;
+    run(&production, &format!("archive on books {destination}"))?;
     settle(&production).await?;
 
     for as_of in ["--as-of latest", ""] {
-        let restore = format!("restore shop {place} {as_of} --replace");
+        let restore = format!("restore shop {destination} {as_of} --replace");
         says(&production, &restore, 1, &["the cluster staging", "nothing was changed"])?;
     }
     assert_eq!(rows(&production, "shop").await?, [1]);
-    run(&production, &format!("restore shop {place} --replace --from-cluster staging"))?;
+    run(&production, &format!("restore shop {destination} --replace --from-cluster staging"))?;
     assert_eq!(rows(&production, "shop").await?, [9]);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backup_of_a_nameless_cluster_replaces_nothing_in_a_named_one() -> Result<()> {
-    let (staging, place) = start_with_shop(Options::new(1), &[9]).await?;
-    run(&staging, &format!("backup shop {place}"))?;
+    let (staging, destination) = start_with_shop(Options::new(1), &[9]).await?;
+    run(&staging, &format!("backup shop {destination}"))?;
     let production = Cluster::start(1).await?;
     run(&production, "cluster name production")?;
     create(&production, "shop", [1]).await?;
 
-    let restore = format!("restore shop {place} --replace");
+    let restore = format!("restore shop {destination} --replace");
     says(&production, &restore, 1, &["this one is production", "nothing was changed"])?;
     assert_eq!(rows(&production, "shop").await?, [1]);
     Ok(())
@@ -271,14 +271,14 @@ async fn the_backup_of_a_nameless_cluster_replaces_nothing_in_a_named_one() -> R
 /// An operator of production names the destination of staging by mistake.
 #[tokio::test(flavor = "multi_thread")]
 async fn another_archive_replaces_nothing_of_a_named_cluster() -> Result<()> {
-    let (staging, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (staging, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&staging, "cluster name staging")?;
     settle(&staging).await?;
 
     let production = Cluster::start(1).await?;
     run(&production, "cluster name production")?;
     create(&production, "shop", [2]).await?;
-    let one = format!("restore shop {place} --as-of latest --replace");
+    let one = format!("restore shop {destination} --as-of latest --replace");
     for words in [&one, &one.replacen("shop", "--all", 1)] {
         says(&production, words, 1, &["this one is production", "--from-cluster staging"])?;
     }
@@ -308,8 +308,8 @@ async fn drop_questions_of_name(listener: TcpListener, address: String) {
 /// As in an election, the restore's question gets no answer, but its import would succeed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_does_not_answer_is_not_taken_for_a_nameless_one() -> Result<()> {
-    let (staging, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&staging, &format!("backup shop {place}"))?;
+    let (staging, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&staging, &format!("backup shop {destination}"))?;
     settle(&staging).await?;
     let production = Cluster::start(1).await?;
     run(&production, "cluster name production")?;
@@ -319,7 +319,7 @@ async fn a_cluster_that_does_not_answer_is_not_taken_for_a_nameless_one() -> Res
     let relay = listener.local_addr()?.to_string();
     tokio::spawn(drop_questions_of_name(listener, production.address(1).to_owned()));
     for which in ["shop", "--as-of latest shop", "--as-of latest --all"] {
-        let words = format!("restore --replace {which} {place}");
+        let words = format!("restore --replace {which} {destination}");
         let output = cluster_tests::quire_on(&relay, &Vec::from_iter(words.split(' ')))?;
         cluster_tests::commands::refused_at_last(&output, "cannot tell which cluster this is")?;
     }
@@ -339,11 +339,11 @@ async fn the_restore_of_a_file_names_another_database() -> Result<()> {
 /// Two databases have had one name, and the destination loses all files of one of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_namesake_does_not_hide_a_lost_archive() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     let directory = async |cluster: &Cluster| {
         settle(cluster).await?;
         let id = cluster.client()?.digest("shop", false).await?.database;
-        anyhow::Ok(format!("{place}/_archive/{}-{id}", id_of(cluster)?))
+        anyhow::Ok(format!("{destination}/_archive/{}-{id}", id_of(cluster)?))
     };
     let first = directory(&old).await?;
     run(&old, "database drop shop")?;
@@ -355,17 +355,17 @@ async fn a_namesake_does_not_hide_a_lost_archive() -> Result<()> {
     let new = Cluster::start(1).await?;
     let aside = old.scratch("aside");
     fs::rename(&second, &aside)?;
-    says(&new, &format!("archive verify shop {place}"), 1, &["only an earlier one"])?;
+    says(&new, &format!("archive verify shop {destination}"), 1, &["only an earlier one"])?;
 
     fs::rename(&aside, &second)?;
     fs::remove_dir_all(&first)?;
-    says(&new, &format!("restore shop {place} --as-of latest"), 0, &["shop began empty"]).map(drop)
+    says(&new, &format!("restore shop {destination} --as-of latest"), 0, &["shop began empty"]).map(drop)
 }
 
 /// A recovery loses the removal of a user. The new leader's own writes take that version's number.
 #[tokio::test(flavor = "multi_thread")]
 async fn new_writes_do_not_hide_what_a_recovery_has_lost() -> Result<()> {
-    let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     let old = id_of(&cluster)?;
     run(&cluster, "user add ada --role read")?;
     settle(&cluster).await?;
@@ -381,7 +381,7 @@ async fn new_writes_do_not_hide_what_a_recovery_has_lost() -> Result<()> {
 
     // The second recovery loses nothing, and must not hide the loss of the first.
     let new = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     for _ in 0..2 {
         recover(&mut cluster).await?;
         says(&new, &all, 1, &["several clusters", "nothing was changed"])?;
@@ -395,7 +395,7 @@ async fn new_writes_do_not_hide_what_a_recovery_has_lost() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrected_clock_is_noticed_for_an_idle_database() -> Result<()> {
     let clock = Clock::new()?;
-    let (mut cluster, place) = start_with_shop(clock.options(), &[1]).await?;
+    let (mut cluster, destination) = start_with_shop(clock.options(), &[1]).await?;
     clock.set(&cluster, Some("day-ahead"))?;
     insert(&cluster, "shop", [2]).await?;
     settle(&cluster).await?;
@@ -406,7 +406,7 @@ async fn a_corrected_clock_is_noticed_for_an_idle_database() -> Result<()> {
     cluster.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    let restore = format!("restore shop {place} --as-of {time}");
+    let restore = format!("restore shop {destination} --as-of {time}");
     says(&new, &restore, 1, &["clock was set back", "--as-of 2", "--as-of 3"]).map(drop)
 }
 
@@ -427,21 +427,21 @@ async fn a_commit_by_a_slow_clock_does_not_pass_for_an_earlier_one() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_line_from_before_a_recovery_does_not_stand_for_a_lost_one() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn the_timeline_from_before_a_recovery_does_not_stand_for_a_lost_one() -> Result<()> {
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     recover(&mut old).await?;
     insert(&old, "shop", [2]).await?;
     settle(&old).await?;
     let id = id_of(&old)?;
     old.kill(1)?;
-    for file in files(&place)?.iter().filter(|it| it.to_string_lossy().contains(&id)) {
+    for file in files(&destination)?.iter().filter(|it| it.to_string_lossy().contains(&id)) {
         fs::remove_file(file)?;
     }
 
     let new = Cluster::start(1).await?;
-    let said = says(&new, &format!("restore shop {place} --as-of latest"), 1, &["outdated", &id])?;
-    run(&new, &format!("restore shop {place} {}", option(&said, "shop of")?))?;
+    let said = says(&new, &format!("restore shop {destination} --as-of latest"), 1, &["outdated", &id])?;
+    run(&new, &format!("restore shop {destination} {}", option(&said, "shop of")?))?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }
@@ -449,12 +449,12 @@ async fn the_line_from_before_a_recovery_does_not_stand_for_a_lost_one() -> Resu
 /// Versions begin again after a replacement, and the new database passes one without an archive.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_version_in_a_gap_is_not_taken_from_a_replaced_database() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1, 2, 3]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1, 2, 3]).await?;
     run(&cluster, "restore shop --as-of 1 --replace")?;
     settle(&cluster).await?;
     run(&cluster, "archive off shop")?;
     insert(&cluster, "shop", [7, 8, 9]).await?;
-    run(&cluster, &format!("archive on shop {place}"))?;
+    run(&cluster, &format!("archive on shop {destination}"))?;
 
     says(&cluster, "restore shop --as-of 3 --replace", 1, &["only an earlier database shop"])?;
     assert_eq!(rows(&cluster, "shop").await?, [7, 8, 9]);
@@ -465,14 +465,14 @@ async fn a_version_in_a_gap_is_not_taken_from_a_replaced_database() -> Result<()
 /// commit.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_just_after_a_merge_has_lost_nothing() -> Result<()> {
-    let (mut cluster, place) = start_with_shop(Options::new(1), &[]).await?;
+    let (mut cluster, destination) = start_with_shop(Options::new(1), &[]).await?;
     settle(&cluster).await?;
     insert(&cluster, "shop", [1]).await?;
     let mut http = http(&cluster);
     wait_for("a merge", async || {
-        let before = files(&place)?.len();
+        let before = files(&destination)?.len();
         http.ok("POST /db/shop/archive", "").await?;
-        Ok((files(&place)?.len() < before).then_some(()))
+        Ok((files(&destination)?.len() < before).then_some(()))
     })
     .await?;
 
@@ -485,28 +485,28 @@ async fn a_recovery_just_after_a_merge_has_lost_nothing() -> Result<()> {
 /// The timeline of a dropped database outlasts `off` and `on`, and is never ignored when it is
 /// named.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dropped_line_stays_listed_and_must_fit_the_time() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+async fn a_dropped_timeline_stays_listed_and_must_fit_the_time() -> Result<()> {
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1, 2]).await?;
     run(&cluster, "database drop shop")?;
     create(&cluster, "shop", []).await?;
     settle(&cluster).await?;
     let said = says(&cluster, "restore shop --as-of latest", 1, &["dropped or replaced"])?;
     let line = option(&said, "then it was dropped")?.split(' ').nth(1).context("a timeline")?;
 
-    let all = format!("restore --all {place} --replace --line {line} --as-of {}", moment().await);
+    let all = format!("restore --all {destination} --replace --line {line} --as-of {}", moment().await);
     says(&cluster, &all, 1, &[&format!("--line {line} does not have")])?;
 
     run(&cluster, "archive off shop")?;
-    run(&cluster, &format!("archive on shop {place}"))?;
+    run(&cluster, &format!("archive on shop {destination}"))?;
     says(&cluster, "history shop --mode csv", 0, &[&format!("dropped,{line}")]).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_older_backup_stands_in_for_a_broken_link() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&cluster, &format!("backup shop {place}"))?;
-    let backups = Path::new(&place).join("shop");
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("backup shop {destination}"))?;
+    let backups = Path::new(&destination).join("shop");
     let later = file_names(&backups)?.pop().context("a backup")?.replace("-v", "-v9");
     std::os::unix::fs::symlink(cluster.scratch("unmounted"), backups.join(&later))?;
-    says(&cluster, &format!("restore shop {place} --replace"), 1, &[&later]).map(drop)
+    says(&cluster, &format!("restore shop {destination} --replace"), 1, &[&later]).map(drop)
 }

@@ -5,19 +5,19 @@ use super::*;
 /// A bucket's rule has removed the users and settings, and the backup of one database.
 #[tokio::test(flavor = "multi_thread")]
 async fn sound_databases_come_back_whatever_else_is_lost() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1, 2]).await?;
     for name in ["books", "gone"] {
         create(&old, name, [7]).await?;
-        run(&old, &format!("archive on {name} {place}"))?;
+        run(&old, &format!("archive on {name} {destination}"))?;
     }
     settle(&old).await?;
     old.kill(1)?;
     for part in ["__quire.", "_books.db.", "_gone."] {
-        remove_files(&place, part)?;
+        remove_files(&destination, part)?;
     }
 
     let new = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --as-of latest");
+    let all = format!("restore --all {destination} --as-of latest");
     let causes = [
         "error: books: the file",
         "error: gone: this place has no file of it",
@@ -36,7 +36,7 @@ async fn sound_databases_come_back_whatever_else_is_lost() -> Result<()> {
 /// name in between. So the live database has none.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_without_an_archive_is_named() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1, 2]).await?;
     run(&old, "restore shop --as-of 2 --into good")?;
     run(&old, "database rename shop bad")?;
     run(&old, "archive off shop")?;
@@ -45,10 +45,10 @@ async fn a_database_without_an_archive_is_named() -> Result<()> {
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    let one = format!("restore shop {place} --as-of latest");
+    let one = format!("restore shop {destination} --as-of latest");
     says(&new, &one, 1, &["the last database shop has no archive here"])?;
-    says(&new, &format!("archive verify --all {place}"), 0, &[&format!("to {place}: shop")])?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &format!("archive verify --all {destination}"), 0, &[&format!("to {destination}: shop")])?;
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     says(&new, &all, 1, &["shop: this place has no file of it, because it had no archive"])?;
     assert_eq!(databases(&new).await?, ["bad"]);
     says(&new, &format!("{all} --allow-unarchived"), 0, &["note: shop: this place has no file"])?;
@@ -59,16 +59,16 @@ async fn a_database_without_an_archive_is_named() -> Result<()> {
 /// exist. Only the last is no failure.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_time_outside_an_archive_is_a_failure_with_its_reason() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&old, "idle", [5]).await?;
-    run(&old, &format!("archive on idle {place}"))?;
+    run(&old, &format!("archive on idle {destination}"))?;
     create(&old, "books", [7]).await?;
     run(&old, "archive off shop")?;
     insert(&old, "shop", [2]).await?;
     let time = moment().await;
     create(&old, "later", [9]).await?;
     for name in ["shop", "books", "later"] {
-        run(&old, &format!("archive on {name} {place}"))?;
+        run(&old, &format!("archive on {name} {destination}"))?;
     }
     settle(&old).await?;
     old.kill(1)?;
@@ -80,7 +80,7 @@ async fn a_time_outside_an_archive_is_a_failure_with_its_reason() -> Result<()> 
         "that database was made later: later of",
         "1 database is restored, but not",
     ];
-    says(&new, &format!("restore --all {place} --as-of {time} --no-archives"), 1, &causes)?;
+    says(&new, &format!("restore --all {destination} --as-of {time} --no-archives"), 1, &causes)?;
     assert_eq!(databases(&new).await?, ["idle"]);
     Ok(())
 }
@@ -88,7 +88,7 @@ async fn a_time_outside_an_archive_is_a_failure_with_its_reason() -> Result<()> 
 /// A recovery that has lost nothing is one history. A time says which of its clusters is meant.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovered_cluster_follows_the_one_before() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     let before = moment().await;
     insert(&old, "shop", [2]).await?;
     settle(&old).await?;
@@ -98,7 +98,7 @@ async fn a_recovered_cluster_follows_the_one_before() -> Result<()> {
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --no-archives --replace --as-of");
+    let all = format!("restore --all {destination} --no-archives --replace --as-of");
     says(&new, &format!("{all} latest"), 0, &["recovered from", "passed over --from-cluster"])?;
     assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
     run(&new, &format!("{all} {before}"))?;
@@ -109,17 +109,17 @@ async fn a_recovered_cluster_follows_the_one_before() -> Result<()> {
 /// `shop` is dropped by mistake, and the application creates it again. A restore of all databases
 /// must not take the empty one by itself, nor keep the others away.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_a_client_created_again_needs_a_line() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+async fn a_database_that_a_client_created_again_needs_a_timeline() -> Result<()> {
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1, 2]).await?;
     run(&old, "database drop shop")?;
     create(&old, "shop", [9]).await?;
     create(&old, "books", [7]).await?;
-    run(&old, &format!("archive on books {place}"))?;
+    run(&old, &format!("archive on books {destination}"))?;
     settle(&old).await?;
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --as-of latest --no-archives --replace");
+    let all = format!("restore --all {destination} --as-of latest --no-archives --replace");
     let said = says(&new, &all, 1, &["shop: ", "created it again"])?;
     assert_eq!(databases(&new).await?, ["books"]);
     for (words, expected) in [("then it was dropped", &[1, 2][..]), ("it is open", &[9])] {
@@ -133,9 +133,9 @@ async fn a_database_that_a_client_created_again_needs_a_line() -> Result<()> {
 /// only, a list of erasures that is missing, and a mistyped destination.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_fails_like_the_restore() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
-    let one = format!("restore shop {place} --as-of latest --replace");
-    let all = format!("restore --all {place} --as-of latest --replace");
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    let one = format!("restore shop {destination} --as-of latest --replace");
+    let all = format!("restore --all {destination} --as-of latest --replace");
     let token = cluster.scratch("token");
     run(&cluster, "user add job --role shop=admin")?;
     fs::write(&token, run(&cluster, "user token job")?)?;
@@ -143,7 +143,7 @@ async fn a_dry_run_fails_like_the_restore() -> Result<()> {
 
     for flag in ["--dry-run", ""] {
         says(&cluster, &format!("{one} --erasures {token}.none {flag}"), 1, &["cannot read"])?;
-        says(&cluster, &format!("{all} --write-to {place}x {flag}"), 1, &["wrote only to"])?;
+        says(&cluster, &format!("{all} --write-to {destination}x {flag}"), 1, &["wrote only to"])?;
         let words = format!("{one} --token-file {token} {flag}");
         let output = cluster.quire(&words.split_whitespace().collect::<Vec<_>>())?;
         ensure!(output.status.code() == Some(1) && said(&output).contains("admin"), "{output:?}");
@@ -156,25 +156,25 @@ async fn a_dry_run_fails_like_the_restore() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand() -> Result<()> {
-    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut first, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&first, "cluster name production")?;
-    run(&first, &format!("backup --all {place}"))?;
+    run(&first, &format!("backup --all {destination}"))?;
     settle(&first).await?;
     first.kill(1)?;
 
-    let all = format!("restore --all {place} --as-of latest --from-cluster");
+    let all = format!("restore --all {destination} --as-of latest --from-cluster");
     let mut second = Cluster::start(1).await?;
     run(&second, &format!("{all} production --no-archives"))?;
-    run(&second, &format!("archive on --all {place}"))?;
+    run(&second, &format!("archive on --all {destination}"))?;
     ensure!(run(&second, "cluster name")?.contains("has no name"));
     insert(&second, "shop", [2]).await?;
     // The names of backups tell only seconds.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    run(&second, &format!("backup --all {place}"))?;
+    run(&second, &format!("backup --all {destination}"))?;
     settle(&second).await?;
     let successor = id_of(&second)?;
     for what in ["--all", "shop", "--all --as-of latest", "shop --as-of latest"] {
-        let restore = format!("restore {what} {place} --replace --from-cluster production");
+        let restore = format!("restore {what} {destination} --replace --from-cluster production");
         says(&second, &restore, 1, &[&format!("--from-cluster {successor}")])?;
     }
     // The first cluster is kept as a fallback, and starts once more.
@@ -185,7 +185,7 @@ async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand()
     let third = Cluster::start(1).await?;
     for restore in ["--all", "shop"] {
         for as_of in ["--as-of latest", ""] {
-            let words = format!("restore {restore} {place} {as_of} --from-cluster production");
+            let words = format!("restore {restore} {destination} {as_of} --from-cluster production");
             says(&third, &words, 1, &[&format!("--from-cluster {successor}")])?;
         }
     }
@@ -198,13 +198,13 @@ async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand()
 /// Backups and archives share a destination, and the operator forgets `--as-of`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_of_backups_names_what_only_the_archives_have() -> Result<()> {
-    let (old, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&old, &format!("backup --all {place}"))?;
+    let (old, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, &format!("backup --all {destination}"))?;
     create(&old, "later", [2]).await?;
-    run(&old, &format!("archive on later {place}"))?;
+    run(&old, &format!("archive on later {destination}"))?;
     settle(&old).await?;
 
-    let restore = format!("restore --all --replace {place}");
+    let restore = format!("restore --all --replace {destination}");
     says(&old, &restore, 0, &["later stays as it is", "--as-of latest"])?;
 
     let new = Cluster::start(1).await?;
@@ -218,15 +218,15 @@ async fn a_restore_of_backups_names_what_only_the_archives_have() -> Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_orderly_stop_finishes_the_archives() -> Result<()> {
     let mut old = Cluster::start(1).await?;
-    let place = old.scratch("place");
+    let destination = old.scratch("place");
     create(&old, "shop", []).await?;
-    run(&old, &format!("archive on --all {place}"))?;
+    run(&old, &format!("archive on --all {destination}"))?;
     insert(&old, "shop", 1..=20).await?;
     create(&old, "last", [7]).await?;
     assert_eq!(old.stop(1)?, Some(0));
 
     let new = Cluster::start(1).await?;
-    run(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    run(&new, &format!("restore --all {destination} --as-of latest --no-archives"))?;
     assert_eq!(rows(&new, "shop").await?, Vec::from_iter(1..=20));
     assert_eq!(rows(&new, "last").await?, [7]);
     Ok(())
@@ -235,26 +235,26 @@ async fn an_orderly_stop_finishes_the_archives() -> Result<()> {
 /// A cluster with two destinations needs a restore from each. A client is faster than the second
 /// one, or a script that imports the schema.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn a_database_of_another_destination_is_back_only_after_its_restore() -> Result<()> {
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     let other = old.scratch("other");
     create(&old, "books", [7]).await?;
     run(&old, &format!("archive on books {other}"))?;
-    run(&old, &format!("backup shop {place}"))?;
+    run(&old, &format!("backup shop {destination}"))?;
     settle(&old).await?;
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
     create(&new, "books", []).await?;
-    let all = |place| format!("restore --all {place} --as-of latest --no-archives");
-    says(&new, &all(&place), 1, &["books: it has no archive here"])?;
+    let all = |destination| format!("restore --all {destination} --as-of latest --no-archives");
+    says(&new, &all(&destination), 1, &["books: it has no archive here"])?;
 
     let schema = new.scratch("schema.sql");
     fs::write(&schema, format!("{TABLE};"))?;
     run(&new, &format!("import --replace books {schema}"))?;
     run(&new, "database drop shop")?;
-    says(&new, &all(&place), 1, &["books: it has no archive here"])?;
-    let backups = format!("restore --all {place} --replace");
+    says(&new, &all(&destination), 1, &["books: it has no archive here"])?;
+    let backups = format!("restore --all {destination} --replace");
     says(&new, &backups, 1, &["books: it has no archive here"])?;
 
     run(&new, "database drop books")?;
@@ -267,12 +267,12 @@ async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<
 /// Even in the cluster that wrote the archives, the name alone does not count as the database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_was_created_again_is_not_back() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     let other = cluster.scratch("other");
     create(&cluster, "books", [7]).await?;
     run(&cluster, &format!("archive on books {other}"))?;
     settle(&cluster).await?;
-    let all = format!("restore --all {place} --as-of {} --no-archives", moment().await);
+    let all = format!("restore --all {destination} --as-of {} --no-archives", moment().await);
 
     run(&cluster, "database drop shop")?;
     says(&cluster, &all, 0, &["books stays as it is"])?;
@@ -290,22 +290,22 @@ async fn a_database_that_was_created_again_is_not_back() -> Result<()> {
 /// for them.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     old.kill(1)?;
     let mut new = Cluster::start(1).await?;
-    run(&new, &format!("restore --all {place} --as-of latest"))?;
+    run(&new, &format!("restore --all {destination} --as-of latest"))?;
     settle(&new).await?;
     let id = id_of(&new)?;
     new.kill(1)?;
-    for file in files(&place)?.iter().filter(|it| it.to_string_lossy().contains(&id)) {
+    for file in files(&destination)?.iter().filter(|it| it.to_string_lossy().contains(&id)) {
         fs::remove_file(file)?;
     }
 
     let third = Cluster::start(1).await?;
     let loss = format!("the cluster {id} archives shop here, but it has no files");
     for which in ["shop", "--all"] {
-        says(&third, &format!("archive verify {which} {place}"), 1, &[&loss])?;
+        says(&third, &format!("archive verify {which} {destination}"), 1, &[&loss])?;
     }
     Ok(())
 }
@@ -317,7 +317,7 @@ async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<(
 #[ignore = "long"]
 async fn a_database_that_may_be_created_again_needs_a_choice() -> Result<()> {
     for is_recovered in [false, true] {
-        let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+        let (mut old, destination) = start_with_shop(Options::new(1), &[1, 2]).await?;
         run(&old, "database drop shop")?;
         create(&old, "shop", []).await?;
         settle(&old).await?;
@@ -327,24 +327,24 @@ async fn a_database_that_may_be_created_again_needs_a_choice() -> Result<()> {
         }
         old.kill(1)?;
         if !is_recovered {
-            remove_files_of_facts(&place)?;
+            remove_manifests(&destination)?;
         }
 
         let new = Cluster::start(1).await?;
-        let all = format!("restore --all {place} --as-of latest --no-archives");
+        let all = format!("restore --all {destination} --as-of latest --no-archives");
         let said = says(&new, &all, 1, &["created it again"])?;
         assert_eq!(databases(&new).await?, [""; 0]);
         if is_recovered {
             let advice = said.split("alone, with ").nth(1).and_then(|rest| rest.lines().next());
-            run(&new, &format!("restore shop {place} {}", advice.unwrap_or_default()))?;
+            run(&new, &format!("restore shop {destination} {}", advice.unwrap_or_default()))?;
             assert_eq!(rows(&new, "shop").await?, [1, 2]);
         }
     }
     Ok(())
 }
 
-fn remove_files_of_facts(place: &str) -> Result<()> {
-    for entry in std::fs::read_dir(format!("{place}/_archive"))? {
+fn remove_manifests(destination: &str) -> Result<()> {
+    for entry in std::fs::read_dir(format!("{destination}/_archive"))? {
         let path = entry?.path();
         if path.to_string_lossy().ends_with("-facts.json") {
             std::fs::remove_file(path)?;

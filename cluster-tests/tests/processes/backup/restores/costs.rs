@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::super::backups::store::{PLACE, Store};
+use super::super::backups::store::{DESTINATION, Store};
 use super::*;
 
 const TENANTS: usize = 30;
@@ -21,7 +21,7 @@ impl Tenants {
         for number in 0..TENANTS {
             create(&tenants.cluster, &format!("t_{number}"), []).await?;
         }
-        printed(&tenants.quire(&format!("archive on --all {PLACE} {words}"))?)?;
+        printed(&tenants.quire(&format!("archive on --all {DESTINATION} {words}"))?)?;
         // The first look at each archive ends with the check of its keys.
         tenants.wait_for_each("has_current_keys", true.into()).await?;
         Ok(tenants)
@@ -72,9 +72,9 @@ async fn a_commit_lists_no_directory_and_work_on_one_tenant_lists_no_other() -> 
 
     for words in ["history t_5", "archive verify t_5", "restore t_5 --as-of 2 --replace --dry-run"]
     {
-        for place in ["", PLACE] {
-            printed(&tenants.quire(&format!("{words} {place}"))?)?;
-            assert_eq!(tenants.take_listed(), 1, "{words} {place}");
+        for destination in ["", DESTINATION] {
+            printed(&tenants.quire(&format!("{words} {destination}"))?)?;
+            assert_eq!(tenants.take_listed(), 1, "{words} {destination}");
         }
     }
     let status = said(&tenants.quire("archive status")?);
@@ -111,7 +111,7 @@ async fn only_commits_wait_for_the_interval() -> Result<()> {
     printed(&tenants.quire("restore t_2 --as-of latest --into copy")?)?;
     assert_eq!(rows(&tenants.cluster, "copy").await?, [1, 1]);
 
-    printed(&tenants.quire(&format!("archive on --all {PLACE} --every 1s"))?)?;
+    printed(&tenants.quire(&format!("archive on --all {DESTINATION} --every 1s"))?)?;
     wait_for("the commits", async || Ok((waiting().await? == 0).then_some(()))).await
 }
 

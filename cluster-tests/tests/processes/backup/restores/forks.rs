@@ -7,19 +7,19 @@ use super::*;
 /// too.
 async fn start_production() -> Result<(Cluster, String)> {
     let cluster = Cluster::start(1).await?;
-    let place = cluster.scratch("place");
+    let destination = cluster.scratch("place");
     for name in ["conf", "pii", "shop"] {
         create(&cluster, name, [1]).await?;
     }
-    run(&cluster, &format!("archive on --all {place} --except notes"))?;
-    Ok((cluster, place))
+    run(&cluster, &format!("archive on --all {destination} --except notes"))?;
+    Ok((cluster, destination))
 }
 
 /// Staging drops a database, changes another and adds an admin. Production never touches those, and
 /// makes a database without an archive. With production chosen, nothing of staging may come back.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_idle_databases_follow_the_chosen_copy() -> Result<()> {
-    let (mut production, place) = start_production().await?;
+    let (mut production, destination) = start_production().await?;
     let mut staging = start_copy(&mut production).await?;
     insert(&production, "shop", [2]).await?;
     create(&production, "notes", [5]).await?;
@@ -35,10 +35,10 @@ async fn the_idle_databases_follow_the_chosen_copy() -> Result<()> {
     production.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    says(&new, &format!("archive verify --all {place}"), 1, &["has a fork"])?;
-    says(&new, &format!("archive verify shop {place}"), 0, &["has a fork"])?;
+    says(&new, &format!("archive verify --all {destination}"), 1, &["has a fork"])?;
+    says(&new, &format!("archive verify shop {destination}"), 0, &["has a fork"])?;
 
-    let all = format!("restore --all {place} --as-of latest --no-archives --replace");
+    let all = format!("restore --all {destination} --as-of latest --no-archives --replace");
     let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
     let flag = option(&said, "shop at version 3")?;
     says(&new, &format!("{all} {flag}"), 0, &["notes: it is not restored"])?;
@@ -78,18 +78,18 @@ async fn change_snapshot(
 async fn fork_by_snapshot(
     change: impl AsyncFnOnce(&Cluster) -> Result<()>,
 ) -> Result<(Cluster, String)> {
-    let (mut production, place) = start_production().await?;
+    let (mut production, destination) = start_production().await?;
     change_snapshot(&mut production, change).await?;
     insert(&production, "shop", [2]).await?;
     run(&production, "history shop")?;
     wait_for("the manifests of both copies", async || {
-        let mut names = file_names(&Path::new(&place).join("_archive"))?;
+        let mut names = file_names(&Path::new(&destination).join("_archive"))?;
         names.retain(|it| it.ends_with("-facts.json"));
         Ok((names.len() == 2).then_some(()))
     })
     .await?;
     production.kill(1)?;
-    Ok((production, place))
+    Ok((production, destination))
 }
 
 /// The copy is a snapshot of a machine that goes on running. So production has no new leader, and
@@ -97,12 +97,12 @@ async fn fork_by_snapshot(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
-    let (_production, place) = fork_by_snapshot(async |it| insert(it, "conf", [-1]).await).await?;
+    let (_production, destination) = fork_by_snapshot(async |it| insert(it, "conf", [-1]).await).await?;
 
     let new = Cluster::start(1).await?;
-    let one = format!("restore conf {place} --as-of latest");
+    let one = format!("restore conf {destination} --as-of latest");
     says(&new, &one, 1, &["one side of a fork", "--as-of 2: the last version that all copies"])?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
     run(&new, &format!("{all} {}", option(&said, "shop at version 3")?))?;
     assert_eq!(rows(&new, "conf").await?, [1]);
@@ -114,15 +114,15 @@ async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_copy_removes_nothing_that_the_original_keeps() -> Result<()> {
-    let (mut production, place) = start_production().await?;
+    let (mut production, destination) = start_production().await?;
     let staging = start_copy(&mut production).await?;
-    let before = files(&place)?;
+    let before = files(&destination)?;
 
     run(&staging, "cluster confirm-copy")?;
-    run(&staging, &format!("archive on --all {place} --keep 1s --yes"))?;
+    run(&staging, &format!("archive on --all {destination} --keep 1s --yes"))?;
     // Each look renews the backup, and then removes what has expired.
     wait_for("several looks", async || {
-        let mut new = files(&place)?;
+        let mut new = files(&destination)?;
         new.retain(|it| !before.contains(it) && it.to_string_lossy().contains("_conf.db."));
         Ok((new.len() >= 4).then_some(()))
     })
@@ -136,16 +136,16 @@ async fn a_copy_removes_nothing_that_the_original_keeps() -> Result<()> {
 /// and archives the same commit again. The late segments then arrive, and are no fork.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_late_segment_of_a_deposed_leader_is_no_fork() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(3), &[1]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(3), &[1]).await?;
     let first = cluster.wait_for_leader().await?;
     run(&cluster, "cluster transfer")?;
     settle(&cluster).await?;
-    let before = files(&place)?;
+    let before = files(&destination)?;
     insert(&cluster, "shop", [2]).await?;
     settle(&cluster).await?;
 
     let mut late = Vec::new();
-    for file in files(&place)? {
+    for file in files(&destination)? {
         if !before.contains(&file) && file.to_string_lossy().contains("_shop.log.") {
             late.push((fs::read(&file)?, file.clone()));
             fs::remove_file(file)?;
@@ -154,11 +154,11 @@ async fn the_late_segment_of_a_deposed_leader_is_no_fork() -> Result<()> {
     assert!(!late.is_empty());
 
     // While the destination is away, the commits of both leaders gather for one segment.
-    let away = format!("{place}-away");
-    fs::rename(&place, &away)?;
+    let away = format!("{destination}-away");
+    fs::rename(&destination, &away)?;
     run(&cluster, &format!("cluster transfer {first}"))?;
     insert(&cluster, "shop", [3]).await?;
-    fs::rename(&away, &place)?;
+    fs::rename(&away, &destination)?;
     settle(&cluster).await?;
     for (bytes, file) in late {
         fs::write(file, bytes)?;
@@ -179,11 +179,11 @@ async fn a_database_that_only_the_copy_has_replaced_is_offered() -> Result<()> {
         fs::write(&file, format!("{TABLE}; INSERT INTO t VALUES(-1);"))?;
         run(staging, &format!("import conf {file} --replace")).map(drop)
     };
-    let (_production, place) = fork_by_snapshot(replace).await?;
+    let (_production, destination) = fork_by_snapshot(replace).await?;
 
     let new = Cluster::start(1).await?;
-    let said = says(&new, &format!("restore conf {place} --as-of latest"), 1, &["two copies"])?;
-    run(&new, &format!("restore conf {place} {}", option(&said, "all copies have")?))?;
+    let said = says(&new, &format!("restore conf {destination} --as-of latest"), 1, &["two copies"])?;
+    run(&new, &format!("restore conf {destination} {}", option(&said, "all copies have")?))?;
     assert_eq!(rows(&new, "conf").await?, [1]);
     Ok(())
 }
@@ -192,14 +192,14 @@ async fn a_database_that_only_the_copy_has_replaced_is_offered() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn the_drop_by_the_copy_of_an_idle_cluster_is_no_success() -> Result<()> {
-    let (mut production, place) = start_production().await?;
+    let (mut production, destination) = start_production().await?;
     change_snapshot(&mut production, async |it| run(it, "database drop pii").map(drop)).await?;
-    let verify = format!("archive verify --all {place}");
+    let verify = format!("archive verify --all {destination}");
     wait_for("a fault", async || Ok(says(&production, &verify, 1, &["has a fork"]).ok())).await?;
     production.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     let refusal = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
     // A pause can cost production its term, and the new one tells the copies apart.
     if let Ok(flag) = option(&refusal, "pii dropped") {

@@ -28,20 +28,20 @@ pub(super) async fn start_another_with(options: Options) -> Result<Cluster> {
 /// for a destination, which is returned too.
 async fn lose(schema: &TempDir, save: &str) -> Result<(Cluster, String)> {
     let mut old = Cluster::start_with(gated(1, schema)?).await?;
-    let place = old.scratch("place");
+    let destination = old.scratch("place");
     wait_for_gate(&old).await?;
     insert(&old, "main", [1]).await?;
     create(&old, "crm", [2]).await?;
-    run(&old, &format!("{save} --all {place}"))?;
+    run(&old, &format!("{save} --all {destination}"))?;
     settle(&old).await?;
     old.kill(1)?;
-    Ok((old, place))
+    Ok((old, destination))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_manuals_command_fills_a_gated_cluster_after_a_change_of_leader() -> Result<()> {
     let schema = tempfile::tempdir()?;
-    let (_old, place) = lose(&schema, "archive on").await?;
+    let (_old, destination) = lose(&schema, "archive on").await?;
     let mut new = start_another_with(gated(3, &schema)?).await?;
     ensure!(rows(&new, "crm").await.is_err(), "a client comes back, and creates the database");
     // The gate of a starting node commits, and handovers come in between.
@@ -51,7 +51,7 @@ async fn the_manuals_command_fills_a_gated_cluster_after_a_change_of_leader() ->
         new.transfer(Some(to)).await?;
     }
 
-    let all = format!("restore --all {place} --as-of latest");
+    let all = format!("restore --all {destination} --as-of latest");
     says(&new, &all, 0, &["main: restored", "crm: restored"])?;
     assert_eq!(wait_for_gate(&new).await?, [0, 1]);
     assert_eq!(rows(&new, "crm").await?, [2]);
@@ -66,12 +66,12 @@ async fn the_manuals_command_fills_a_gated_cluster_after_a_change_of_leader() ->
 #[tokio::test(flavor = "multi_thread")]
 async fn backups_and_sets_fill_unwritten_databases_too() -> Result<()> {
     let schema = tempfile::tempdir()?;
-    let (_old, place) = lose(&schema, "backup").await?;
+    let (_old, destination) = lose(&schema, "backup").await?;
     for words in
         ["--all DESTINATION --as-of latest", "* DESTINATION --only-missing", "main DESTINATION"]
     {
         let new = start_another_with(gated(1, &schema)?).await?;
-        run(&new, &format!("restore {}", words.replace("DESTINATION", &place)))?;
+        run(&new, &format!("restore {}", words.replace("DESTINATION", &destination)))?;
         assert_eq!(wait_for_gate(&new).await?, [0, 1], "{words}");
     }
     Ok(())
@@ -82,13 +82,13 @@ async fn backups_and_sets_fill_unwritten_databases_too() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clients_commit_is_replaced_only_on_request() -> Result<()> {
     let schema = tempfile::tempdir()?;
-    let (_old, place) = lose(&schema, "archive on").await?;
+    let (_old, destination) = lose(&schema, "archive on").await?;
     let new = start_another_with(gated(3, &schema)?).await?;
     new.transfer(Some(2)).await?;
     run(&new, "sql main PRAGMA/**/user_version=7")?;
     create(&new, "crm", []).await?;
 
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     says(&new, &all, 1, &["exists: use --replace", "nothing was changed"])?;
     says(&new, &format!("{all} --only-missing"), 1, &["crm: it exists here", "main: it exists"])?;
     assert_eq!(rows(&new, "main").await?, [0]);
@@ -102,11 +102,11 @@ async fn a_clients_commit_is_replaced_only_on_request() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_later_restore_hides_a_database_that_was_left_behind() -> Result<()> {
     let schema = tempfile::tempdir()?;
-    let (_old, place) = lose(&schema, "archive on").await?;
+    let (_old, destination) = lose(&schema, "archive on").await?;
     let new = start_another_with(gated(1, &schema)?).await?;
     create(&new, "crm", []).await?;
 
-    let all = format!("restore --all {place} --as-of latest");
+    let all = format!("restore --all {destination} --as-of latest");
     let said = says(&new, &format!("{all} --only-missing"), 1, &["restore it alone, with "])?;
     insert(&new, "main", [5]).await?;
     for _ in 0..2 {
@@ -116,7 +116,7 @@ async fn no_later_restore_hides_a_database_that_was_left_behind() -> Result<()> 
     }
 
     let advice = said.split("alone, with ").nth(1).and_then(|it| it.split(';').next());
-    run(&new, &format!("restore crm {place} --as-of latest {}", advice.context("flags")?))?;
+    run(&new, &format!("restore crm {destination} --as-of latest {}", advice.context("flags")?))?;
     settle(&new).await?;
     let rehearsal = Cluster::start(1).await?;
     run(&rehearsal, &format!("{all} --no-archives"))?;
@@ -127,16 +127,16 @@ async fn no_later_restore_hides_a_database_that_was_left_behind() -> Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_new_clusters_own_backups_hide_no_database_that_was_left_behind() -> Result<()> {
     let schema = tempfile::tempdir()?;
-    let (_old, place) = lose(&schema, "backup").await?;
+    let (_old, destination) = lose(&schema, "backup").await?;
     let new = Cluster::start(1).await?;
     create(&new, "crm", []).await?;
-    let all = format!("restore --all {place} --only-missing");
+    let all = format!("restore --all {destination} --only-missing");
     says(&new, &all, 1, &["crm: it exists here"])?;
-    run(&new, &format!("backup --all {place}"))?;
+    run(&new, &format!("backup --all {destination}"))?;
 
     let said = says(&new, &all, 1, &["crm: this cluster was restored without it"])?;
     let advice = said.split("alone, with ").nth(1).and_then(|it| it.split(',').next());
-    run(&new, &format!("restore crm {place} {}", advice.context("flags")?))?;
+    run(&new, &format!("restore crm {destination} {}", advice.context("flags")?))?;
     assert_eq!(rows(&new, "crm").await?, [2]);
     run(&new, &all).map(drop)
 }
@@ -161,11 +161,11 @@ async fn the_leader_keeps_a_commit_that_comes_during_the_restore() -> Result<()>
 #[ignore = "long"]
 async fn nothing_proves_what_the_last_release_has_written() -> Result<()> {
     let schema = tempfile::tempdir()?;
-    let (_old, place) = lose(&schema, "archive on").await?;
+    let (_old, destination) = lose(&schema, "archive on").await?;
     let options = Options { program: Some(last_release()?), ..gated(1, &schema)? };
     let mut new = start_another_with(options).await?;
 
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     for _ in ["under the last release", "after the upgrade"] {
         says(&new, &all, 1, &["main exists: use --replace"])?;
         says(&new, &format!("{all} --only-missing"), 1, &["main: it exists here", "--replace"])?;

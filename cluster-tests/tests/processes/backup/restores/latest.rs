@@ -15,20 +15,20 @@ async fn state(cluster: &Cluster) -> Result<String> {
 }
 
 /// Restores all into a new cluster, by each form of the command.
-async fn check_all(place: &str, expected: &str) -> Result<()> {
+async fn check_all(destination: &str, expected: &str) -> Result<()> {
     for form in FORMS {
         let new = Cluster::start(1).await?;
-        let said = says(&new, &format!("restore --all {place} {form} --no-archives"), 0, &[])?;
+        let said = says(&new, &format!("restore --all {destination} {form} --no-archives"), 0, &[])?;
         ensure!(!said.contains("warning:"), "{form}: {said}");
         assert_eq!(state(&new).await?, expected, "{form}: {said}");
     }
     Ok(())
 }
 
-async fn check_shop(place: &str, expected: &[i64]) -> Result<()> {
+async fn check_shop(destination: &str, expected: &[i64]) -> Result<()> {
     let new = Cluster::start(1).await?;
     for form in FORMS {
-        run(&new, &format!("restore shop {place} {form}"))?;
+        run(&new, &format!("restore shop {destination} {form}"))?;
         assert_eq!(rows(&new, "shop").await?, expected, "{form}");
         run(&new, "database drop shop")?;
     }
@@ -37,12 +37,12 @@ async fn check_shop(place: &str, expected: &[i64]) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_archive_has_what_came_after_the_backups() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&old, &format!("archive on --all {place} --except cache"))?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, &format!("archive on --all {destination} --except cache"))?;
     for name in ["cache", "gone", "before"] {
         create(&old, name, [7]).await?;
     }
-    run(&old, &format!("backup --all {place}"))?;
+    run(&old, &format!("backup --all {destination}"))?;
     insert(&old, "shop", [2]).await?;
     run(&old, "database drop gone")?;
     run(&old, "database rename before after")?;
@@ -50,19 +50,19 @@ async fn the_archive_has_what_came_after_the_backups() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    check_all(&place, "after [7], cache [7], new [8], shop [1, 2]").await?;
-    check_shop(&place, &[1, 2]).await?;
+    check_all(&destination, "after [7], cache [7], new [8], shop [1, 2]").await?;
+    check_shop(&destination, &[1, 2]).await?;
     let new = Cluster::start(1).await?;
-    says(&new, &format!("restore --all {place} --allow-stale"), 1, &["not after, new"])?;
+    says(&new, &format!("restore --all {destination} --allow-stale"), 1, &["not after, new"])?;
     assert_eq!(state(&new).await?, "before [7], cache [7], gone [7], shop [1]");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_does_not_pass_for_an_archive_at_another_place() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn a_backup_does_not_pass_for_an_archive_at_another_destination() -> Result<()> {
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&old, "far", [7]).await?;
-    run(&old, &format!("backup --all {place}"))?;
+    run(&old, &format!("backup --all {destination}"))?;
     run(&old, &format!("archive on far {}", old.scratch("elsewhere")))?;
     insert(&old, "far", [8]).await?;
     settle(&old).await?;
@@ -70,7 +70,7 @@ async fn a_backup_does_not_pass_for_an_archive_at_another_place() -> Result<()> 
 
     for form in FORMS {
         let new = Cluster::start(1).await?;
-        let all = format!("restore --all {place} {form} --no-archives");
+        let all = format!("restore --all {destination} {form} --no-archives");
         says(&new, &all, 1, &["It was archived to", "--allow-stale restores its backup"])?;
         run(&new, &format!("{all} --allow-stale --only-missing"))?;
         assert_eq!(state(&new).await?, "far [7], shop [1]", "{form}");
@@ -79,7 +79,7 @@ async fn a_backup_does_not_pass_for_an_archive_at_another_place() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn backups_name_the_place_of_their_archives() -> Result<()> {
+async fn backups_name_the_destination_of_their_archives() -> Result<()> {
     let (old, archive) = start_with_shop(Options::new(1), &[1]).await?;
     let (by_hand, scheduled) = (old.scratch("by_hand"), old.scratch("scheduled"));
     run(&old, &format!("backup --all {by_hand}"))?;
@@ -87,9 +87,9 @@ async fn backups_name_the_place_of_their_archives() -> Result<()> {
     let list = Path::new(&scheduled).join(format!("_lists/{}-all.json", id_of(&old)?));
     wait_for("the schedule", async || Ok(list.exists().then_some(()))).await?;
 
-    for place in [by_hand, scheduled] {
+    for destination in [by_hand, scheduled] {
         let note = format!("also archived to {archive}");
-        says(&Cluster::start(1).await?, &format!("restore --all {place}"), 0, &[&note])?;
+        says(&Cluster::start(1).await?, &format!("restore --all {destination}"), 0, &[&note])?;
     }
     Ok(())
 }
@@ -97,17 +97,17 @@ async fn backups_name_the_place_of_their_archives() -> Result<()> {
 /// That is also the state of a healthy cluster, for one interval after each run of its schedule.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_has_what_came_after_the_archive() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&cluster, &format!("archive on --all {place} --every 10m"))?;
-    run(&cluster, &format!("archive on shop {place} --every 10m"))?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("archive on --all {destination} --every 10m"))?;
+    run(&cluster, &format!("archive on shop {destination} --every 10m"))?;
     settle(&cluster).await?;
     insert(&cluster, "shop", [2, 3]).await?;
-    run(&cluster, &format!("backup --all {place}"))?;
+    run(&cluster, &format!("backup --all {destination}"))?;
 
-    check_all(&place, "shop [1, 2, 3]").await?;
-    check_shop(&place, &[1, 2, 3]).await?;
+    check_all(&destination, "shop [1, 2, 3]").await?;
+    check_shop(&destination, &[1, 2, 3]).await?;
     let (new, file) = (Cluster::start(1).await?, cluster.scratch("shop.db"));
-    run(&new, &format!("restore shop {place} --as-of latest --file {file}"))?;
+    run(&new, &format!("restore shop {destination} --as-of latest --file {file}"))?;
     run(&new, &format!("import shop {file}"))?;
     assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
     Ok(())
@@ -115,8 +115,8 @@ async fn a_backup_has_what_came_after_the_archive() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backups_go_on_from_archives_that_were_turned_off() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&old, &format!("archive on --all {place}"))?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, &format!("archive on --all {destination}"))?;
     create(&old, "gone", [7]).await?;
     create(&old, "before", [7]).await?;
     settle(&old).await?;
@@ -125,17 +125,17 @@ async fn backups_go_on_from_archives_that_were_turned_off() -> Result<()> {
     run(&old, "database drop gone")?;
     run(&old, "database rename before after")?;
     create(&old, "new", [8]).await?;
-    run(&old, &format!("backup --all {place}"))?;
+    run(&old, &format!("backup --all {destination}"))?;
     old.kill(1)?;
 
-    check_all(&place, "after [7], new [8], shop [1, 2]").await?;
-    check_shop(&place, &[1, 2]).await
+    check_all(&destination, "after [7], new [8], shop [1, 2]").await?;
+    check_shop(&destination, &[1, 2]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_who_goes_back_gets_the_backup() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&cluster, &format!("backup --all {place}"))?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("backup --all {destination}"))?;
     for (words, name) in [
         ("shop DESTINATION --into before", "before"),
         ("--all DESTINATION --replace", "shop"),
@@ -144,7 +144,7 @@ async fn an_operator_who_goes_back_gets_the_backup() -> Result<()> {
         insert(&cluster, "shop", [-1]).await?;
         settle(&cluster).await?;
         let said =
-            says(&cluster, &format!("restore {}", words.replace("DESTINATION", &place)), 0, &[])?;
+            says(&cluster, &format!("restore {}", words.replace("DESTINATION", &destination)), 0, &[])?;
         assert_eq!(rows(&cluster, name).await?, [1], "{words}: {said}");
     }
     Ok(())
@@ -169,69 +169,69 @@ async fn the_databases_are_those_of_the_last_run_of_backups() -> Result<()> {
     run(&cluster, &format!("backup schedule remove --all {scheduled}"))?;
     back_up(2).await?;
 
-    for place in [&by_hand, &scheduled] {
+    for destination in [&by_hand, &scheduled] {
         create(&cluster, "t_later", [2]).await?;
-        run(&cluster, &format!("backup t_later {place}"))?;
+        run(&cluster, &format!("backup t_later {destination}"))?;
         run(&cluster, "database drop t_later")?;
-        check_all(place, "t_after [1], t_later [2], t_lost [1]").await?;
+        check_all(destination, "t_after [1], t_later [2], t_lost [1]").await?;
 
-        fs::remove_dir_all(format!("{place}/t_lost"))?;
+        fs::remove_dir_all(format!("{destination}/t_lost"))?;
         let new = Cluster::start(1).await?;
         let said =
             ["t_gone is left out", "t_before is left out", "t_lost: its backups are missing"];
-        says(&new, &format!("restore --all {place}"), 1, &said)?;
-        run(&new, &format!("restore --all {place} --allow-unarchived"))?;
-        run(&new, &format!("restore t_gone {place}"))?;
+        says(&new, &format!("restore --all {destination}"), 1, &said)?;
+        run(&new, &format!("restore --all {destination} --allow-unarchived"))?;
+        run(&new, &format!("restore t_gone {destination}"))?;
         assert_eq!(state(&new).await?, "t_after [1], t_gone [1], t_later [2]");
     }
     Ok(())
 }
 
 /// True once the schedule has left the list of the first or the second run.
-fn has_list(place: &str, cluster: &Cluster, run: usize) -> bool {
-    let file = format!("{place}/_lists/{}-all.json", id_of(cluster).unwrap_or_default());
+fn has_list(destination: &str, cluster: &Cluster, run: usize) -> bool {
+    let file = format!("{destination}/_lists/{}-all.json", id_of(cluster).unwrap_or_default());
     fs::read_to_string(file).is_ok_and(|list| list.contains(["t_before", "t_after"][run - 1]))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_that_sees_only_some_databases_leaves_the_others_alone() -> Result<()> {
     let cluster = Cluster::start(1).await?;
-    let place = cluster.scratch("place");
+    let destination = cluster.scratch("place");
     for name in ["shop", "t_a", "t_b"] {
         create(&cluster, name, [1]).await?;
     }
-    run(&cluster, &format!("backup --all {place}"))?;
+    run(&cluster, &format!("backup --all {destination}"))?;
     run(&cluster, "user add ann --role t_a=admin")?;
     let token = cluster.scratch("token");
     fs::write(&token, run(&cluster, "user token ann")?)?;
     run(&cluster, "access on")?;
 
-    run(&cluster, &format!("backup t_* {place}"))?;
+    run(&cluster, &format!("backup t_* {destination}"))?;
     for which in ["--all", "t_*"] {
-        printed(&cluster.quire(&["backup", which, &place, "--token-file", &token])?)?;
+        printed(&cluster.quire(&["backup", which, &destination, "--token-file", &token])?)?;
     }
-    check_all(&place, "shop [1], t_a [1], t_b [1]").await
+    check_all(&destination, "shop [1], t_a [1], t_b [1]").await
 }
 
 /// The list of databases has reached the destination, and the first file of a new tenant has not.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rehearsal_waits_for_the_file_of_a_new_tenant() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&old, &format!("archive on --all {place}"))?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, &format!("archive on --all {destination}"))?;
     settle(&old).await?;
     run(&old, "database copy shop t_new")?;
     settle(&old).await?;
     old.kill(1)?;
 
-    let root = Path::new(&place).join("_archive");
+    let root = Path::new(&destination).join("_archive");
     let name = file_names(&root)?.into_iter().find(|it| it.ends_with("-facts.json"));
     let list = root.join(name.context("the manifest")?);
-    let mut facts: Value = serde_json::from_slice(&fs::read(&list)?)?;
+    let mut manifest: Value = serde_json::from_slice(&fs::read(&list)?)?;
     let id =
-        facts["databases"].as_array().and_then(|all| all.last()).context("t_new")?["id"].clone();
-    facts["archived"][id.to_string()] = 0.into();
-    fs::write(&list, facts.to_string())?;
-    let directory = root.join(format!("{}-{id}", facts["cluster"].as_str().context("a cluster")?));
+        manifest["databases"].as_array().and_then(|all| all.last()).context("t_new")?["id"].clone();
+    manifest["archived"][id.to_string()] = 0.into();
+    fs::write(&list, manifest.to_string())?;
+    let directory = root.join(format!("{}-{id}", manifest["cluster"].as_str().context("a cluster")?));
     let on_its_way = old.scratch("on_its_way");
     fs::rename(&directory, &on_its_way)?;
 
@@ -242,7 +242,7 @@ async fn a_rehearsal_waits_for_the_file_of_a_new_tenant() -> Result<()> {
             std::thread::sleep(Duration::from_secs(1));
             fs::rename(&on_its_way, &directory)
         });
-        run(&new, &format!("restore --all {place} --as-of latest --no-archives"))
+        run(&new, &format!("restore --all {destination} --as-of latest --no-archives"))
     })?;
     assert_eq!(state(&new).await?, "shop [1], t_new [1]");
     Ok(())
@@ -250,7 +250,7 @@ async fn a_rehearsal_waits_for_the_file_of_a_new_tenant() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_discarded_restore_is_no_rival_of_the_next_one() -> Result<()> {
-    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut first, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&first, "cluster name production")?;
     let time = moment().await;
     insert(&first, "shop", [-1]).await?;
@@ -258,16 +258,16 @@ async fn a_discarded_restore_is_no_rival_of_the_next_one() -> Result<()> {
     first.kill(1)?;
 
     let discarded = Cluster::start(1).await?;
-    run(&discarded, &format!("restore --all {place} --as-of latest"))?;
+    run(&discarded, &format!("restore --all {destination} --as-of latest"))?;
     settle(&discarded).await?;
     drop(discarded);
     let kept = Cluster::start(1).await?;
-    run(&kept, &format!("restore --all {place} --as-of {time}"))?;
+    run(&kept, &format!("restore --all {destination} --as-of {time}"))?;
     insert(&kept, "shop", [2]).await?;
     settle(&kept).await?;
 
     let trial = Cluster::start(1).await?;
-    run(&trial, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    run(&trial, &format!("restore --all {destination} --as-of latest --no-archives"))?;
     assert_eq!(state(&trial).await?, "shop [1, 2]");
     run(&kept, "restore shop --as-of latest --into now")?;
     run(&kept, &format!("restore shop --as-of {time} --into then"))?;

@@ -62,7 +62,7 @@ struct World {
     random: SplitMix,
     cluster: Cluster,
     clock: Clock,
-    place: String,
+    destination: String,
     identity: String,
     next_row: i64,
 
@@ -98,7 +98,7 @@ impl World {
         run(&cluster, &format!("backup keygen {identity}"))?;
         Ok(World {
             random: SplitMix::new(seed),
-            place: cluster.scratch("place"),
+            destination: cluster.scratch("place"),
             cluster,
             clock,
             identity,
@@ -142,7 +142,7 @@ impl World {
     }
 
     fn archive(&self, name: &str) -> Result<()> {
-        run(&self.cluster, &format!("archive on {name} {}", self.place)).map(drop)
+        run(&self.cluster, &format!("archive on {name} {}", self.destination)).map(drop)
     }
 
     async fn write(&mut self, name: &'static str) -> Result<()> {
@@ -205,7 +205,7 @@ impl World {
     /// Removes a backup, or a segment that later commits follow. No restore can tell that the last
     /// file of a timeline is gone.
     fn remove_file(&mut self) -> Result<()> {
-        let all = files(&self.place)?;
+        let all = files(&self.destination)?;
         let field = |file: &Path, at: usize| {
             let name = file.file_name()?.to_str()?;
             Some(name.split('_').nth(at)?.to_owned())
@@ -249,9 +249,9 @@ impl World {
                 self.import(name, rows)?;
             }
             Step::Restore if exists => {
-                let (place, identity) = (&self.place, &self.identity);
+                let (destination, identity) = (&self.destination, &self.identity);
                 let restore =
-                    format!("restore {name} {place} --as-of latest --identity {identity}");
+                    format!("restore {name} {destination} --as-of latest --identity {identity}");
                 let output =
                     at_control(&self.cluster, &format!("{restore} --into {other} --replace"))?;
                 if output.status.success() {
@@ -286,7 +286,7 @@ impl World {
                 self.was_clock_behind |= self.is_clock_wrong && error == "day-behind";
                 self.clock.set(&self.cluster, self.is_clock_wrong.then_some(error))?;
             }
-            Step::BackUp => drop(run(&self.cluster, &format!("backup --all {}", self.place))?),
+            Step::BackUp => drop(run(&self.cluster, &format!("backup --all {}", self.destination))?),
             Step::RemoveFile => self.remove_file()?,
             Step::NoteTime if !self.is_clock_wrong => {
                 self.times.push((moment().await, self.living.clone()));
@@ -298,10 +298,10 @@ impl World {
 
     /// Restores one database into a file, without a cluster.
     fn restore_file(&self, name: &str, flags: &str) -> Result<Output> {
-        let World { cluster, place, identity, .. } = self;
+        let World { cluster, destination, identity, .. } = self;
         let file = cluster.scratch("restored.db");
         let _ = fs::remove_file(&file);
-        let words = format!("restore {name} {place} {flags} --identity {identity} --file {file}");
+        let words = format!("restore {name} {destination} {flags} --identity {identity} --file {file}");
         let mut command = Command::new(program()?);
         Ok(command.args(words.split(' ')).args(["--server", "127.0.0.1:1"]).output()?)
     }
@@ -397,9 +397,9 @@ impl World {
         for name in databases(new).await? {
             new.client()?.drop_database(&name).await?;
         }
-        let World { place, identity, .. } = self;
+        let World { destination, identity, .. } = self;
         let all =
-            format!("restore --all {place} --as-of {as_of} --identity {identity} --no-archives");
+            format!("restore --all {destination} --as-of {as_of} --identity {identity} --no-archives");
         let copy = if self.has_fork { self.choose_original(&all, new)? } else { String::new() };
         if let Some(name) = expected.keys().next() {
             self.check_written_stays(new, name, &format!("{all} {copy}")).await?;

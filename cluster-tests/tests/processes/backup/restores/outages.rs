@@ -10,20 +10,20 @@ use super::*;
 async fn start_with_short_log() -> Result<(Cluster, String)> {
     let options = Options::new(1).set("limits.log_keep_bytes", "1 KiB");
     let options = options.set("limits.log_segment_bytes", "64 KiB");
-    let (cluster, place) = start_with_shop(options, &[1]).await?;
+    let (cluster, destination) = start_with_shop(options, &[1]).await?;
     create(&cluster, "next", [7]).await?;
-    run(&cluster, &format!("archive on next {place}"))?;
+    run(&cluster, &format!("archive on next {destination}"))?;
     settle(&cluster).await?;
-    Ok((cluster, place))
+    Ok((cluster, destination))
 }
 
 /// Puts a file in the place of the directory, or the directory back.
-fn toggle(place: &str) -> Result<()> {
-    let aside = format!("{place}-aside");
+fn toggle(destination: &str) -> Result<()> {
+    let aside = format!("{destination}-aside");
     if !Path::new(&aside).exists() {
         fs::write(&aside, "")?;
     }
-    Ok(renameat_with(CWD, place, CWD, &aside, RenameFlags::EXCHANGE)?)
+    Ok(renameat_with(CWD, destination, CWD, &aside, RenameFlags::EXCHANGE)?)
 }
 
 /// Writes to another database until the log has lost all that it has now.
@@ -44,8 +44,8 @@ pub(super) async fn outlast_log(cluster: &Cluster) -> Result<()> {
 }
 
 /// Waits until a file of the archives has this end.
-async fn wait_for_file(place: &str, end: &str) -> Result<()> {
-    let is_there = || Ok(files(place)?.iter().any(|it| it.to_string_lossy().ends_with(end)));
+async fn wait_for_file(destination: &str, end: &str) -> Result<()> {
+    let is_there = || Ok(files(destination)?.iter().any(|it| it.to_string_lossy().ends_with(end)));
     wait_for(end, async || is_there().map(|it| it.then_some(()))).await
 }
 
@@ -58,14 +58,14 @@ fn swap_in_next(cluster: &Cluster) -> Result<()> {
 /// dropped at a time when it existed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drop_does_not_hide_the_gap_before_it() -> Result<()> {
-    let (mut old, place) = start_with_short_log().await?;
-    toggle(&place)?;
+    let (mut old, destination) = start_with_short_log().await?;
+    toggle(&destination)?;
     insert(&old, "shop", [2]).await?;
     let before_drop = moment().await;
     run(&old, "database drop shop")?;
     outlast_log(&old).await?;
-    toggle(&place)?;
-    wait_for_file(&place, "_shop.last.zst").await?;
+    toggle(&destination)?;
+    wait_for_file(&destination, "_shop.last.zst").await?;
 
     let said = says(&old, "restore shop --as-of latest", 1, &["has a gap between version 2"])?;
     run(&old, &format!("restore shop --into last {}", option(&said, "then came a gap")?))?;
@@ -73,7 +73,7 @@ async fn a_drop_does_not_hide_the_gap_before_it() -> Result<()> {
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --as-of {before_drop} --no-archives");
+    let all = format!("restore --all {destination} --as-of {before_drop} --no-archives");
     says(&new, &all, 1, &["shop: the time", "is in a gap"]).map(drop)
 }
 
@@ -81,13 +81,13 @@ async fn a_drop_does_not_hide_the_gap_before_it() -> Result<()> {
 /// database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rename_without_a_time_is_a_gap() -> Result<()> {
-    let (cluster, place) = start_with_short_log().await?;
-    toggle(&place)?;
+    let (cluster, destination) = start_with_short_log().await?;
+    toggle(&destination)?;
     swap_in_next(&cluster)?;
     let after_renames = moment().await;
     outlast_log(&cluster).await?;
-    toggle(&place)?;
-    wait_for_file(&place, "_bad.log.zst").await?;
+    toggle(&destination)?;
+    wait_for_file(&destination, "_bad.log.zst").await?;
     settle(&cluster).await?;
 
     let restore = |as_of: &str| format!("restore shop --as-of {as_of} --into then");
@@ -101,15 +101,15 @@ async fn a_rename_without_a_time_is_a_gap() -> Result<()> {
 /// so. The bad database must not come back under the live name.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_rename_is_noticed() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&old, "next", [7]).await?;
-    run(&old, &format!("archive on next {place}"))?;
+    run(&old, &format!("archive on next {destination}"))?;
     settle(&old).await?;
-    let before = files(&place)?;
+    let before = files(&destination)?;
     swap_in_next(&old)?;
     settle(&old).await?;
     old.kill(1)?;
-    for file in files(&place)? {
+    for file in files(&destination)? {
         if !before.contains(&file) && !file.to_string_lossy().contains("__quire.") {
             fs::remove_file(file)?;
         }
@@ -117,8 +117,8 @@ async fn a_lost_rename_is_noticed() -> Result<()> {
 
     let new = Cluster::start(1).await?;
     let renamed = ["was renamed from shop to bad", "was renamed from next to shop"];
-    says(&new, &format!("archive verify --all {place}"), 1, &renamed)?;
-    says(&new, &format!("restore --all {place} --as-of latest --no-archives"), 1, &renamed)?;
+    says(&new, &format!("archive verify --all {destination}"), 1, &renamed)?;
+    says(&new, &format!("restore --all {destination} --as-of latest --no-archives"), 1, &renamed)?;
     assert_eq!(databases(&new).await?, [""; 0]);
     Ok(())
 }
@@ -127,16 +127,16 @@ async fn a_lost_rename_is_noticed() -> Result<()> {
 /// copy know the newest database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_only_the_settings_know_is_named() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     let mirror = old.scratch("mirror");
-    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    copy_dir(Path::new(&destination), Path::new(&mirror))?;
     create(&old, "orders", [7]).await?;
-    run(&old, &format!("archive on orders {place}"))?;
+    run(&old, &format!("archive on orders {destination}"))?;
     settle(&old).await?;
     old.kill(1)?;
-    for file in files(&place)? {
-        let copy = Path::new(&mirror).join(file.strip_prefix(&place)?);
+    for file in files(&destination)? {
+        let copy = Path::new(&mirror).join(file.strip_prefix(&destination)?);
         if copy.parent().is_some_and(Path::exists) {
             fs::copy(file, copy)?;
         }

@@ -6,12 +6,12 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<()> {
     let cluster = Cluster::start(1).await?;
-    let place = cluster.scratch("place");
+    let destination = cluster.scratch("place");
     create(&cluster, "t_acme", [1]).await?;
     run(&cluster, "user add app --role t_*=write")?;
     run(&cluster, "user token app --database t_acme")?;
-    run(&cluster, &format!("backup t_acme {place}"))?;
-    let restore = format!("restore t_acme {place}");
+    run(&cluster, &format!("backup t_acme {destination}"))?;
+    let restore = format!("restore t_acme {destination}");
     let backup = http(&cluster).send("GET /db/t_acme/backup", "").await?.body;
     let upload = async |options: &str| {
         let line = format!("PUT /db/t_acme/backup?replace{options}");
@@ -31,7 +31,7 @@ async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<
     refused(&restore)?;
     create(&cluster, "t_acme", [2]).await?;
     refused(&format!("{restore} --replace"))?;
-    refused(&format!("restore --all {place} --replace"))?;
+    refused(&format!("restore --all {destination} --replace"))?;
     upload("").await?.refuses(400, "REFUSED")?;
     assert_eq!(rows(&cluster, "t_acme").await?, [2]);
 
@@ -42,16 +42,16 @@ async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<
     // A new cluster may get its users first.
     let new = Cluster::start(1).await?;
     run(&new, "user add app --role t_acme=write")?;
-    run(&new, &format!("restore --all {place}")).map(drop)
+    run(&new, &format!("restore --all {destination}")).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovered_database_keeps_its_tokens_without_an_archive_too() -> Result<()> {
     let mut cluster = Cluster::start(2).await?;
-    let place = cluster.scratch("place");
+    let destination = cluster.scratch("place");
     create(&cluster, "shop", [1]).await?;
     run(&cluster, "user add app --role shop=write")?;
-    run(&cluster, &format!("backup shop {place}"))?;
+    run(&cluster, &format!("backup shop {destination}"))?;
     insert(&cluster, "shop", [2]).await?;
     let before = id_of(&cluster)?;
     cluster.kill_all()?;
@@ -66,7 +66,7 @@ async fn a_recovered_database_keeps_its_tokens_without_an_archive_too() -> Resul
     let is_noted =
         async || Ok(run(&cluster, "cluster name --json").ok().filter(|it| it.contains(&before)));
     wait_for("the record of the recovery", is_noted).await?;
-    run(&cluster, &format!("restore shop {place} --replace"))?;
+    run(&cluster, &format!("restore shop {destination} --replace"))?;
     assert_eq!(rows(&cluster, "shop").await?, [1]);
     Ok(())
 }
@@ -75,13 +75,13 @@ async fn a_recovered_database_keeps_its_tokens_without_an_archive_too() -> Resul
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_of_users_gives_no_token_another_database() -> Result<()> {
     let old = Cluster::start(1).await?;
-    let [place, first, second] = ["place", "first", "second"].map(|it| old.scratch(it));
+    let [destination, first, second] = ["place", "first", "second"].map(|it| old.scratch(it));
     run(&old, "user add app --role t_*=write")?;
     for name in ["t_acme", "t_stays"] {
         create(&old, name, [1]).await?;
         run(&old, &format!("user token app --database {name}"))?;
     }
-    run(&old, &format!("backup --all {place}"))?;
+    run(&old, &format!("backup --all {destination}"))?;
     run(&old, &format!("user export {first}"))?;
     run(&old, "database drop t_acme")?;
     create(&old, "t_acme", [2]).await?;
@@ -91,7 +91,7 @@ async fn an_import_of_users_gives_no_token_another_database() -> Result<()> {
     says(&old, &format!("user import {first}"), 1, &refusal)?;
 
     let new = Cluster::start(1).await?;
-    run(&new, &format!("restore --all {place}"))?;
+    run(&new, &format!("restore --all {destination}"))?;
     says(&new, &format!("user import {second}"), 1, &refusal)?;
     let tokens = async || {
         let users = http(&new).ok("GET /accounts", "").await?;
@@ -119,8 +119,8 @@ async fn the_stored_export_with_lineages_is_read() -> Result<()> {
     says(&new, &format!("user import {SAMPLE}"), 1, &["roles of shop are left out"]).map(drop)
 }
 
-fn is_encrypted(place: &str) -> Result<bool> {
-    let names = file_names(&Path::new(place).join("shop"))?;
+fn is_encrypted(destination: &str) -> Result<bool> {
+    let names = file_names(&Path::new(destination).join("shop"))?;
     Ok(!names.is_empty() && names.iter().all(|it| it.ends_with(".zst.age")))
 }
 
@@ -158,24 +158,24 @@ async fn a_backup_by_hand_has_the_clusters_keys() -> Result<()> {
 async fn encrypted_backups_reach_no_plain_archive() -> Result<()> {
     let old = Cluster::start(1).await?;
     create(&old, "shop", [1]).await?;
-    let (identity, place) = (old.scratch("identity"), old.scratch("place"));
+    let (identity, destination) = (old.scratch("identity"), old.scratch("place"));
     let given_up = change_key(&old, &identity)?;
     let key = change_key(&old, &identity)?;
-    run(&old, &format!("backup --all {place}"))?;
+    run(&old, &format!("backup --all {destination}"))?;
 
     let other = Cluster::start(1).await?;
     run(&other, &format!("archive on --all {} --except scratch", other.scratch("plain")))?;
-    let one = format!("restore shop {place} --identity {identity}");
+    let one = format!("restore shop {destination} --identity {identity}");
     says(&other, &one, 1, &["--allow-plain", "nothing was changed"])?;
     run(&other, &format!("{one} --into scratch"))?;
     run(&other, &format!("{one} --allow-plain"))?;
 
     let new = Cluster::start(1).await?;
-    run(&new, &format!("restore --all {place} --identity {identity}"))?;
+    run(&new, &format!("restore --all {destination} --identity {identity}"))?;
     let keys = says(&new, "backup encrypt", 0, &[&key])?;
     ensure!(!keys.contains(&given_up), "{keys}");
 
-    run(&old, &format!("archive on shop {place}"))?;
+    run(&old, &format!("archive on shop {destination}"))?;
     for words in [one.clone(), format!("{one} --as-of latest")] {
         let new = Cluster::start(1).await?;
         create(&new, "sessions", [1]).await?;

@@ -4,8 +4,8 @@ use super::*;
 
 /// The cluster moves to another destination, and the old runbook still names the first one.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_place_that_the_cluster_has_left_is_refused() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn a_destination_that_the_cluster_has_left_is_refused() -> Result<()> {
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&old, "user add bob --role write")?;
     run(&old, "archive off --all")?;
     insert(&old, "shop", [2]).await?;
@@ -13,9 +13,9 @@ async fn a_place_that_the_cluster_has_left_is_refused() -> Result<()> {
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    says(&new, &format!("archive verify --all {place}"), 1, &["were turned off"])?;
-    let one = format!("restore shop {place} --as-of latest");
-    let all = format!("restore --all {place} --no-archives --as-of");
+    says(&new, &format!("archive verify --all {destination}"), 1, &["were turned off"])?;
+    let one = format!("restore shop {destination} --as-of latest");
+    let all = format!("restore --all {destination} --no-archives --as-of");
     says(&new, &format!("{all} latest"), 1, &["turned off its archives", "--allow-stale"])?;
     says(&new, &format!("{all} {later}"), 1, &["shop: its archive here was turned off"])?;
     assert_eq!(databases(&new).await?, [""; 0]);
@@ -35,11 +35,11 @@ async fn a_place_that_the_cluster_has_left_is_refused() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_whose_archive_was_off_stays_away() -> Result<()> {
     let mut old = Cluster::start(1).await?;
-    let [place, second] = ["place", "second"].map(|name| old.scratch(name));
+    let [destination, second] = ["place", "second"].map(|name| old.scratch(name));
     for name in ["dropped", "moved", "shop", "written"] {
         create(&old, name, [1]).await?;
     }
-    run(&old, &format!("archive on --all {place}"))?;
+    run(&old, &format!("archive on --all {destination}"))?;
     for name in ["dropped", "moved", "written"] {
         run(&old, &format!("archive off {name}"))?;
         insert(&old, name, [2]).await?;
@@ -55,7 +55,7 @@ async fn a_database_whose_archive_was_off_stays_away() -> Result<()> {
         &format!("It was archived to {second}"),
         "1 database is restored",
     ];
-    says(&new, &format!("restore --all {place} --as-of latest"), 1, &causes)?;
+    says(&new, &format!("restore --all {destination} --as-of latest"), 1, &causes)?;
     assert_eq!(databases(&new).await?, ["shop"]);
 
     let own = [&format!("set the archive of moved to {second}")[..]];
@@ -67,22 +67,22 @@ async fn a_database_whose_archive_was_off_stays_away() -> Result<()> {
 /// The newest file of the users is lost. It had the removal of a user, who must not come back.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_last_file_is_noticed() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&old, "user add bob --role write")?;
     settle(&old).await?;
-    let earlier = files(&place)?;
+    let earlier = files(&destination)?;
     run(&old, "user remove bob")?;
     settle(&old).await?;
     old.kill(1)?;
-    for file in files(&place)?.iter().filter(|it| !earlier.contains(it)) {
+    for file in files(&destination)?.iter().filter(|it| !earlier.contains(it)) {
         if file.to_string_lossy().contains("__quire.") {
             fs::remove_file(file)?;
         }
     }
 
     let new = Cluster::start(1).await?;
-    says(&new, &format!("archive verify --all {place}"), 1, &["a file is missing"])?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &format!("archive verify --all {destination}"), 1, &["a file is missing"])?;
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     says(&new, &all, 1, &["the users and settings: a file is missing"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     ensure!(!run(&new, "user list")?.contains("bob"));
@@ -93,9 +93,9 @@ async fn a_lost_last_file_is_noticed() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
-    let own = files(&place)?.into_iter().find(|it| it.to_string_lossy().contains("_shop."));
+    let own = files(&destination)?.into_iter().find(|it| it.to_string_lossy().contains("_shop."));
     let directory = own.as_deref().and_then(Path::parent).context("a file of shop")?;
     let id = directory.to_string_lossy().rsplit('-').next().context("an id")?.to_owned();
     let aside = old.scratch("aside");
@@ -103,17 +103,17 @@ async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
     fs::write(directory, "no directory")?;
 
     insert(&old, "shop", [2]).await?;
-    let root = Path::new(&place).join("_archive");
+    let root = Path::new(&destination).join("_archive");
     wait_for("the version in the manifest", async || {
         let name = file_names(&root)?.into_iter().find(|it| it.ends_with("facts.json"));
-        let facts: Value =
+        let manifest: Value =
             serde_json::from_slice(&fs::read(root.join(name.context("a manifest")?))?)?;
-        Ok((facts["archived"][&id] == 3).then_some(()))
+        Ok((manifest["archived"][&id] == 3).then_some(()))
     })
     .await?;
     for which in ["shop", "--all"] {
         let mut verify = cluster_tests::commands::quire()?;
-        verify.current_dir(&place).args(["archive", "verify", which, ".", "--control"]);
+        verify.current_dir(&destination).args(["archive", "verify", which, ".", "--control"]);
         let output = verify.arg(old.dir(1)).output()?;
         ensure!(said(&output).contains("error: the archive of shop fails"), "{output:?}");
     }
@@ -122,7 +122,7 @@ async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
     fs::rename(&aside, directory)?;
 
     let new = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     says(&new, &all, 1, &["shop: a file is missing, or was never written", "--allow-stale"])?;
     assert_eq!(databases(&new).await?, [""; 0]);
     Ok(())
@@ -132,18 +132,18 @@ async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
 /// staging's rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gap_is_not_filled_by_a_database_that_took_the_name_later() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&cluster, "staging", [9]).await?;
-    run(&cluster, &format!("archive on staging {place}"))?;
+    run(&cluster, &format!("archive on staging {destination}"))?;
     run(&cluster, "archive off shop")?;
     insert(&cluster, "shop", [2]).await?;
     let time = moment().await;
-    run(&cluster, &format!("archive on shop {place}"))?;
+    run(&cluster, &format!("archive on shop {destination}"))?;
     run(&cluster, "database rename shop old")?;
     run(&cluster, "database rename staging shop")?;
     settle(&cluster).await?;
 
-    let restore = format!("restore shop {place} --as-of {time} --into copy");
+    let restore = format!("restore shop {destination} --as-of {time} --into copy");
     says(&cluster, &restore, 1, &["was called staging then", "nothing was changed"])?;
     Ok(())
 }
@@ -152,7 +152,7 @@ async fn a_gap_is_not_filled_by_a_database_that_took_the_name_later() -> Result<
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_without_an_archive_is_not_mistaken_for_its_successor() -> Result<()> {
     for command in ["database drop books", "database rename books old"] {
-        let (cluster, place) = start_with_shop(Options::new(1), &[9]).await?;
+        let (cluster, destination) = start_with_shop(Options::new(1), &[9]).await?;
         create(&cluster, "books", [1]).await?;
         settle(&cluster).await?;
         let time = moment().await;
@@ -160,7 +160,7 @@ async fn a_database_without_an_archive_is_not_mistaken_for_its_successor() -> Re
         run(&cluster, "database rename shop books")?;
         settle(&cluster).await?;
 
-        let restore = format!("restore books {place} --as-of {time} --into copy");
+        let restore = format!("restore books {destination} --as-of {time} --into copy");
         says(&cluster, &restore, 1, &["was called shop then", "nothing was changed"])?;
     }
     Ok(())
@@ -184,10 +184,10 @@ async fn a_backup_of_an_older_state_removes_no_newer_one() -> Result<()> {
 /// older than the wanted time, and the running cluster knows that.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_cluster_is_not_set_back_to_the_start_of_an_outage() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&cluster).await?;
     let away = cluster.scratch("away");
-    fs::rename(&place, &away)?;
+    fs::rename(&destination, &away)?;
     insert(&cluster, "shop", [2]).await?;
     let time = moment().await;
     wait_for("the failure", async || {
@@ -205,10 +205,10 @@ async fn a_running_cluster_is_not_set_back_to_the_start_of_an_outage() -> Result
 /// The operator names a mirror of the destination, which lacks the last commits and a new database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_cluster_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&cluster).await?;
     let mirror = cluster.scratch("mirror");
-    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    copy_dir(Path::new(&destination), Path::new(&mirror))?;
     insert(&cluster, "shop", [2]).await?;
     create(&cluster, "late", [7]).await?;
     settle(&cluster).await?;
@@ -240,10 +240,10 @@ async fn a_running_cluster_is_not_set_back_to_the_end_of_a_mirror() -> Result<()
 /// The database was replaced after the copy, so its id is unknown there.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_database_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&cluster).await?;
     let mirror = cluster.scratch("mirror");
-    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    copy_dir(Path::new(&destination), Path::new(&mirror))?;
     run(&cluster, "restore shop --as-of latest --replace")?;
     insert(&cluster, "shop", [2]).await?;
 
@@ -263,15 +263,15 @@ async fn a_replaced_database_is_not_set_back_to_the_end_of_a_mirror() -> Result<
 /// The running cluster was restored from the destination, and has the name of the lost one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&old, "cluster name production")?;
     settle(&old).await?;
     old.kill(1)?;
     let mirror = old.scratch("mirror");
-    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    copy_dir(Path::new(&destination), Path::new(&mirror))?;
 
     let new = Cluster::start(1).await?;
-    run(&new, &format!("restore --all {place} --as-of latest"))?;
+    run(&new, &format!("restore --all {destination} --as-of latest"))?;
     insert(&new, "shop", [2]).await?;
     let all = format!("restore --all {mirror} --as-of {} --replace", moment().await);
     let one = format!("restore shop {mirror} --as-of latest --replace");
@@ -294,16 +294,16 @@ async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
 /// list of databases may have lost a later timeline.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_warns_if_it_cannot_know_the_latest_version() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&old, "cluster name production")?;
     settle(&old).await?;
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
     run(&new, "cluster name production")?;
-    let restore = format!("restore shop {place} --as-of latest");
+    let restore = format!("restore shop {destination} --as-of latest");
     says(&new, &restore, 0, &["has taken the place of the archived one"])?;
-    let root = Path::new(&place).join("_archive");
+    let root = Path::new(&destination).join("_archive");
     for name in file_names(&root)?.iter().filter(|it| it.ends_with("-facts.json")) {
         fs::remove_file(root.join(name))?;
     }
@@ -313,7 +313,7 @@ async fn a_restore_warns_if_it_cannot_know_the_latest_version() -> Result<()> {
 /// The new cluster has the name before its restore, and never gets an archive.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_successor_without_an_archive_keeps_its_writes() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&old, "cluster name production")?;
     settle(&old).await?;
     old.kill(1)?;
@@ -321,7 +321,7 @@ async fn a_successor_without_an_archive_keeps_its_writes() -> Result<()> {
     let new = Cluster::start(1).await?;
     run(&new, "cluster name production")?;
     run(&new, "database create shop")?;
-    let all = format!("restore --all {place} --no-archives --replace --as-of");
+    let all = format!("restore --all {destination} --no-archives --replace --as-of");
     run(&new, &format!("{all} latest"))?;
     run(&new, &format!("{all} latest"))?;
 
@@ -341,11 +341,11 @@ async fn a_successor_without_an_archive_keeps_its_writes() -> Result<()> {
 
 /// A dropped database is brought back, and gets new rows. Then the command is repeated.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dropped_line_does_not_replace_its_successor() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn a_dropped_timeline_does_not_replace_its_successor() -> Result<()> {
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&cluster, "database drop shop")?;
     run(&cluster, "archive off --all")?;
-    let restore = format!("restore shop {place} --as-of latest --replace");
+    let restore = format!("restore shop {destination} --as-of latest --replace");
     run(&cluster, &restore)?;
     run(&cluster, &restore)?;
 
@@ -358,10 +358,10 @@ async fn a_dropped_line_does_not_replace_its_successor() -> Result<()> {
 /// The cluster is recovered. The operator has only the destination from before.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovered_cluster_is_not_set_back_to_the_end_of_its_predecessor() -> Result<()> {
-    let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&cluster).await?;
     let mirror = cluster.scratch("mirror");
-    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    copy_dir(Path::new(&destination), Path::new(&mirror))?;
     recover(&mut cluster).await?;
     insert(&cluster, "shop", [2]).await?;
 
@@ -383,15 +383,15 @@ async fn a_recovered_cluster_is_not_set_back_to_the_end_of_its_predecessor() -> 
 /// list.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     let mirror = old.scratch("mirror");
-    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    copy_dir(Path::new(&destination), Path::new(&mirror))?;
     run(&old, "restore shop --as-of latest --replace")?;
     settle(&old).await?;
     old.kill(1)?;
-    for file in files(&place)? {
-        let copy = Path::new(&mirror).join(file.strip_prefix(&place)?);
+    for file in files(&destination)? {
+        let copy = Path::new(&mirror).join(file.strip_prefix(&destination)?);
         if file.to_string_lossy().contains("_shop.") && copy.parent().is_some_and(Path::exists) {
             fs::copy(file, copy)?;
         }
@@ -399,8 +399,8 @@ async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Resul
 
     let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify --all {mirror}"), 1, &["a restore would lack shop"])?;
-    run(&new, &format!("archive verify --all {place}"))?;
-    let all = format!("restore --all {mirror} --as-of latest --write-to {place}");
+    run(&new, &format!("archive verify --all {destination}"))?;
+    let all = format!("restore --all {mirror} --as-of latest --write-to {destination}");
     let causes = ["shop: it was dropped or replaced at the very end", "archive of shop stays off"];
     let said = says(&new, &all, 1, &causes)?;
     let line = said.split("(--line ").nth(1).and_then(|rest| rest.split(' ').next());
@@ -412,13 +412,13 @@ async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Resul
 /// The mirror knows neither the swap of two names, nor the removal of a user.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_undoes_no_later_rename_and_revives_no_user() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&cluster, "next", [7]).await?;
-    run(&cluster, &format!("archive on next {place}"))?;
+    run(&cluster, &format!("archive on next {destination}"))?;
     run(&cluster, "user add bob --role write")?;
     settle(&cluster).await?;
     let mirror = cluster.scratch("mirror");
-    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    copy_dir(Path::new(&destination), Path::new(&mirror))?;
     for words in ["database rename shop old", "database rename next shop", "user remove bob"] {
         run(&cluster, words)?;
     }
@@ -432,29 +432,29 @@ async fn a_mirror_undoes_no_later_rename_and_revives_no_user() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drop_just_before_a_stop_is_archived() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     run(&old, "database drop shop")?;
     old.stop(1)?;
 
     let new = Cluster::start(1).await?;
-    at_control(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    at_control(&new, &format!("restore --all {destination} --as-of latest --no-archives"))?;
     assert_eq!(databases(&new).await?, [""; 0]);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damaged_facts_are_named_for_one_database_too() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn a_damaged_manifest_is_named_for_one_database_too() -> Result<()> {
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     old.kill(1)?;
-    let root = Path::new(&place).join("_archive");
-    let facts = file_names(&root)?.into_iter().find(|it| it.ends_with("facts.json"));
-    fs::write(root.join(facts.context("no manifest")?), "{")?;
+    let root = Path::new(&destination).join("_archive");
+    let manifest = file_names(&root)?.into_iter().find(|it| it.ends_with("facts.json"));
+    fs::write(root.join(manifest.context("no manifest")?), "{")?;
 
     let new = Cluster::start(1).await?;
-    says(&new, &format!("archive verify shop {place}"), 1, &["facts.json is damaged"])?;
-    says(&new, &format!("restore shop {place} --as-of latest"), 0, &["facts.json is damaged"])?;
+    says(&new, &format!("archive verify shop {destination}"), 1, &["facts.json is damaged"])?;
+    says(&new, &format!("restore shop {destination} --as-of latest"), 0, &["facts.json is damaged"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }
@@ -462,19 +462,19 @@ async fn damaged_facts_are_named_for_one_database_too() -> Result<()> {
 /// A copy of the destination has left out its JSON files. Only they knew of `books`, which had no
 /// archive.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn a_destination_without_its_manifest_is_not_called_whole() -> Result<()> {
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&old, "books", [7]).await?;
     settle(&old).await?;
     old.kill(1)?;
-    let root = Path::new(&place).join("_archive");
+    let root = Path::new(&destination).join("_archive");
     for name in file_names(&root)?.iter().filter(|it| it.ends_with("facts.json")) {
         fs::remove_file(root.join(name))?;
     }
 
     let new = Cluster::start(1).await?;
-    says(&new, &format!("archive verify --all {place}"), 1, &["facts.json is missing"])?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &format!("archive verify --all {destination}"), 1, &["facts.json is missing"])?;
+    let all = format!("restore --all {destination} --as-of latest --no-archives");
     says(&new, &format!("{all} --allow-stale --dry-run"), 0, &["cannot be named"])?;
     says(&new, &all, 1, &["the list of databases: its file", "1 database is restored"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
@@ -484,10 +484,10 @@ async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
 /// The archives have stopped, and backups to the same destination have gone on.
 #[tokio::test(flavor = "multi_thread")]
 async fn later_backups_beside_an_archive_are_taken() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     let mirror = old.scratch("mirror");
-    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    copy_dir(Path::new(&destination), Path::new(&mirror))?;
     run(&old, &format!("backup --all {mirror}"))?;
     let new = Cluster::start(1).await?;
     let all = format!("restore --all {mirror} --as-of latest --no-archives --replace");
@@ -505,7 +505,7 @@ async fn later_backups_beside_an_archive_are_taken() -> Result<()> {
 /// The successor has the name of the first cluster, and archives only another database here.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_does_not_choose_the_cluster_before_its_successor() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     let id = id_of(&old)?;
     run(&old, "cluster name production")?;
     settle(&old).await?;
@@ -514,12 +514,12 @@ async fn a_name_does_not_choose_the_cluster_before_its_successor() -> Result<()>
     let mut successor = Cluster::start(1).await?;
     create(&successor, "shop", [1, 2]).await?;
     create(&successor, "books", [7]).await?;
-    run(&successor, &format!("archive on books {place}"))?;
+    run(&successor, &format!("archive on books {destination}"))?;
     run(&successor, "cluster name production")?;
     successor.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    let restore = format!("restore shop {place} --as-of latest --from-cluster");
+    let restore = format!("restore shop {destination} --as-of latest --from-cluster");
     says(&new, &format!("{restore} production"), 1, &["had a database shop too"])?;
     run(&new, &format!("{restore} {id}"))?;
     assert_eq!(rows(&new, "shop").await?, [1]);
@@ -530,13 +530,13 @@ async fn a_name_does_not_choose_the_cluster_before_its_successor() -> Result<()>
 /// before the commit must not give the backup.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_does_not_stand_for_the_times_of_a_missing_file() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1, 2]).await?;
     settle(&old).await?;
     let before = moment().await;
-    let earlier_files = files(&place)?;
+    let earlier_files = files(&destination)?;
     insert(&old, "shop", [3]).await?;
     settle(&old).await?;
-    let mut lost = files(&place)?;
+    let mut lost = files(&destination)?;
     lost.retain(|it| !earlier_files.contains(it) && it.to_string_lossy().contains("_shop.log"));
 
     // A new key makes a new backup.
@@ -549,7 +549,7 @@ async fn a_backup_does_not_stand_for_the_times_of_a_missing_file() -> Result<()>
     lost.iter().try_for_each(fs::remove_file)?;
 
     let new = Cluster::start(1).await?;
-    let flags = format!("{place} --as-of {before} --identity {identity}");
+    let flags = format!("{destination} --as-of {before} --identity {identity}");
     for command in ["restore shop", "restore --all --no-archives"] {
         says(
             &new,
@@ -566,9 +566,9 @@ async fn a_backup_does_not_stand_for_the_times_of_a_missing_file() -> Result<()>
 /// restore to that time would fail.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_file_without_commits_is_named() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut old, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
-    let earlier_files = files(&place)?;
+    let earlier_files = files(&destination)?;
     moment().await;
     run(&old, "database rename shop store")?;
     insert(&old, "store", [2]).await?;
@@ -576,9 +576,9 @@ async fn a_lost_file_without_commits_is_named() -> Result<()> {
     old.kill(1)?;
 
     let new = Cluster::start(1).await?;
-    let verify = format!("archive verify --all {place}");
+    let verify = format!("archive verify --all {destination}");
     says(&new, &verify, 0, &[])?;
-    let mut lost = files(&place)?;
+    let mut lost = files(&destination)?;
     lost.retain(|it| !earlier_files.contains(it) && it.to_string_lossy().contains("_shop.log"));
     lost.iter().try_for_each(fs::remove_file)?;
     says(&new, &verify, 1, &["a file without commits is missing", "restore version 2"]).map(drop)

@@ -5,38 +5,38 @@ use super::*;
 /// Loses a cluster `production` that has archived and backed up `shop` with the row 1. Returns the
 /// destination, and a time at which it had that row.
 async fn lose_production() -> Result<(Cluster, String, String)> {
-    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut first, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&first, "cluster name production")?;
-    run(&first, &format!("backup --all {place}"))?;
+    run(&first, &format!("backup --all {destination}"))?;
     let time = moment().await;
     settle(&first).await?;
     first.kill(1)?;
-    Ok((first, place, time))
+    Ok((first, destination, time))
 }
 
 /// Restores all into a new cluster, which adds a row to `shop` and backs it up.
-async fn take_over(place: &str, flags: &str, row: i64) -> Result<Cluster> {
+async fn take_over(destination: &str, flags: &str, row: i64) -> Result<Cluster> {
     let cluster = Cluster::start(1).await?;
-    run(&cluster, &format!("restore --all {place} --as-of latest {flags}"))?;
+    run(&cluster, &format!("restore --all {destination} --as-of latest {flags}"))?;
     insert(&cluster, "shop", [row]).await?;
     settle(&cluster).await?;
-    run(&cluster, &format!("backup --all {place}"))?;
+    run(&cluster, &format!("backup --all {destination}"))?;
     Ok(cluster)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_cluster_continues_the_lost_one() -> Result<()> {
-    let (_first, place, before) = lose_production().await?;
-    let mut second = take_over(&place, "", 2).await?;
+    let (_first, destination, before) = lose_production().await?;
+    let mut second = take_over(&destination, "", 2).await?;
     let after = moment().await;
 
     for (number, (words, expected)) in [
         (format!("--as-of {before}"), &[1][..]),
-        (format!("{place} --as-of {before}"), &[1]),
-        (format!("{place} --as-of {after}"), &[1, 2]),
-        (format!("{place} --as-of latest --from-cluster production"), &[1, 2]),
+        (format!("{destination} --as-of {before}"), &[1]),
+        (format!("{destination} --as-of {after}"), &[1, 2]),
+        (format!("{destination} --as-of latest --from-cluster production"), &[1, 2]),
         ("--as-of latest".to_owned(), &[1, 2]),
-        (place.clone(), &[1, 2]),
+        (destination.clone(), &[1, 2]),
     ]
     .into_iter()
     .enumerate()
@@ -49,7 +49,7 @@ async fn a_restored_cluster_continues_the_lost_one() -> Result<()> {
     second.kill(1)?;
 
     let third = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --replace");
+    let all = format!("restore --all {destination} --replace");
     for (words, expected) in [
         (format!("{all} --no-archives --as-of {before}"), &[1][..]),
         (format!("{all} --no-archives --as-of latest"), &[1, 2]),
@@ -63,15 +63,15 @@ async fn a_restored_cluster_continues_the_lost_one() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_of_the_old_machine_is_no_fork_until_it_writes_any_database() -> Result<()> {
-    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut first, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&first, "other", [1]).await?;
-    run(&first, &format!("archive on --all {place}"))?;
+    run(&first, &format!("archive on --all {destination}"))?;
     settle(&first).await?;
     first.kill(1)?;
-    let second = take_over(&place, "", 2).await?;
+    let second = take_over(&destination, "", 2).await?;
 
     let files = || -> Result<Vec<_>> {
-        let all = std::fs::read_dir(format!("{place}/_archive"))?;
+        let all = std::fs::read_dir(format!("{destination}/_archive"))?;
         Ok(all.filter_map(|it| it.ok()?.metadata().ok()?.modified().ok()).collect())
     };
     let before = files()?;
@@ -91,43 +91,43 @@ async fn a_start_of_the_old_machine_is_no_fork_until_it_writes_any_database() ->
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_from_backups_keeps_those_of_its_predecessors_without_a_warning() -> Result<()> {
-    let (_first, place, _) = lose_production().await?;
+    let (_first, destination, _) = lose_production().await?;
     for (row, notes) in [(2, &["`quire cluster name production`"][..]), (3, &[])] {
         let next = Cluster::start(1).await?;
-        says(&next, &format!("restore --all {place}"), 0, notes)?;
+        says(&next, &format!("restore --all {destination}"), 0, notes)?;
         insert(&next, "shop", [row]).await?;
-        let said = says(&next, &format!("backup --all {place} --keep 1"), 0, &[])?;
+        let said = says(&next, &format!("backup --all {destination} --keep 1"), 0, &[])?;
         ensure!(!said.contains("warning"), "{said}");
     }
-    assert_eq!(std::fs::read_dir(format!("{place}/shop"))?.count(), 3);
+    assert_eq!(std::fs::read_dir(format!("{destination}/shop"))?.count(), 3);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_that_was_ended_on_purpose_is_no_warning() -> Result<()> {
-    let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&cluster, "cache", [1]).await?;
-    run(&cluster, &format!("archive on --all {place} --every 1m"))?;
+    run(&cluster, &format!("archive on --all {destination} --every 1m"))?;
     settle(&cluster).await?;
     run(&cluster, "archive off cache")?;
     let said = says(&cluster, "archive verify --all", 0, &[])?;
     ensure!(!said.contains("warning"), "{said}");
-    says(&cluster, &format!("archive verify cache {place}"), 0, &["cache may be outdated"])?;
+    says(&cluster, &format!("archive verify cache {destination}"), 0, &["cache may be outdated"])?;
     let said = says(&cluster, "database rename cache kept", 0, &[])?;
     ensure!(!said.contains("warning"), "{said}");
     // The new name is no exception, so it gets an archive.
     settle(&cluster).await?;
     cluster.kill(1)?;
 
-    let all = format!("restore --all {place} --as-of latest");
+    let all = format!("restore --all {destination} --as-of latest");
     says(&Cluster::start(1).await?, &all, 0, &["every 1m, for ", ", except cache"]).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rehearsal_fails_while_a_partial_restore_is_not_finished() -> Result<()> {
-    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut first, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&first, "books", [1]).await?;
-    run(&first, &format!("archive on --all {place}"))?;
+    run(&first, &format!("archive on --all {destination}"))?;
     settle(&first).await?;
     run(&first, "database drop books")?;
     create(&first, "books", [2]).await?;
@@ -135,7 +135,7 @@ async fn a_rehearsal_fails_while_a_partial_restore_is_not_finished() -> Result<(
     let lost = id_of(&first)?;
     first.kill(1)?;
 
-    let all = format!("restore --all {place} --as-of latest");
+    let all = format!("restore --all {destination} --as-of latest");
     let second = Cluster::start(1).await?;
     let said = says(&second, &all, 1, &["books"])?;
     settle(&second).await?;
@@ -149,31 +149,31 @@ async fn a_rehearsal_fails_while_a_partial_restore_is_not_finished() -> Result<(
     says(&third, &rehearsal, 1, &["books: the archived cluster was restored without it"])?;
 
     let line = option(&said, "it is open")?;
-    run(&second, &format!("restore books {place} --as-of latest --replace {line}"))?;
+    run(&second, &format!("restore books {destination} --as-of latest --replace {line}"))?;
     settle(&second).await?;
     says(&third, &rehearsal, 0, &["would restore 2 databases"]).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trial_from_backups_succeeds_no_cluster() -> Result<()> {
-    let (_first, place, _) = lose_production().await?;
+    let (_first, destination, _) = lose_production().await?;
     let staging = Cluster::start(1).await?;
-    run(&staging, &format!("restore --all {place} --no-archives"))?;
+    run(&staging, &format!("restore --all {destination} --no-archives"))?;
     insert(&staging, "shop", [-1]).await?;
-    run(&staging, &format!("backup --all {place}"))?;
-    says(&Cluster::start(1).await?, &format!("restore --all {place}"), 1, &["--from-cluster"])?;
+    run(&staging, &format!("backup --all {destination}"))?;
+    says(&Cluster::start(1).await?, &format!("restore --all {destination}"), 1, &["--from-cluster"])?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn production_means_its_own_archive_although_staging_shares_the_place() -> Result<()> {
-    let (production, place) = start_with_shop(Options::new(1), &[1]).await?;
+async fn production_means_its_own_archive_although_staging_shares_the_destination() -> Result<()> {
+    let (production, destination) = start_with_shop(Options::new(1), &[1]).await?;
     run(&production, "cluster name production")?;
     settle(&production).await?;
     let staging = Cluster::start(1).await?;
-    run(&staging, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    run(&staging, &format!("restore --all {destination} --as-of latest --no-archives"))?;
     run(&staging, "cluster name staging")?;
-    run(&staging, &format!("archive on --all {place}"))?;
+    run(&staging, &format!("archive on --all {destination}"))?;
     insert(&staging, "shop", [-1]).await?;
     settle(&staging).await?;
 
@@ -181,20 +181,20 @@ async fn production_means_its_own_archive_although_staging_shares_the_place() ->
     run(&production, "restore shop --as-of latest")?;
     assert_eq!(rows(&production, "shop").await?, [1]);
     // With the destination, staging may want production's rows.
-    let words = format!("restore shop {place} --as-of latest --into copy");
+    let words = format!("restore shop {destination} --as-of latest --into copy");
     says(&staging, &words, 1, &["--from-cluster"])?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_says_how_long_the_last_commits_may_have_waited() -> Result<()> {
-    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let (mut first, destination) = start_with_shop(Options::new(1), &[1]).await?;
     create(&first, "other", [1]).await?;
-    run(&first, &format!("archive on --all {place} --every 10m"))?;
+    run(&first, &format!("archive on --all {destination} --every 10m"))?;
     settle(&first).await?;
     first.kill(1)?;
 
-    let words = format!("restore --all {place} --as-of latest");
+    let words = format!("restore --all {destination} --as-of latest");
     says(&Cluster::start(1).await?, &words, 0, &["and those of the 10m before"])?;
     Ok(())
 }
@@ -205,10 +205,10 @@ async fn a_restore_says_how_long_the_last_commits_may_have_waited() -> Result<()
 #[ignore = "long"]
 async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
     for sign in ["a name", "a later write", "a sibling"] {
-        let (mut first, place, _) = lose_production().await?;
+        let (mut first, destination, _) = lose_production().await?;
         restart(&mut first).await?;
         let id = id_of(&first)?;
-        let mut staging = take_over(&place, "", -1).await?;
+        let mut staging = take_over(&destination, "", -1).await?;
         match sign {
             "a name" => drop(run(&staging, "cluster name staging")?),
             "a later write" => {
@@ -218,7 +218,7 @@ async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
             _ => {
                 // Staging has made a later backup under the same name.
                 let flags = format!("--from-cluster {id} --allow-stale");
-                take_over(&place, &flags, -2).await?.kill(1)?;
+                take_over(&destination, &flags, -2).await?.kill(1)?;
             }
         }
         staging.kill(1)?;
@@ -226,7 +226,7 @@ async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
 
         let new = Cluster::start(1).await?;
         for which in ["--all", "shop"] {
-            let words = format!("restore {which} {place} --as-of latest");
+            let words = format!("restore {which} {destination} --as-of latest");
             says(&new, &words, 1, &[&format!("--from-cluster {id}"), "nothing was changed"])?;
         }
     }
@@ -237,9 +237,9 @@ async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
 /// clusters.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_restore_still_means_the_lost_cluster() -> Result<()> {
-    let (_first, place, _) = lose_production().await?;
+    let (_first, destination, _) = lose_production().await?;
     let second = Cluster::start(1).await?;
-    let all = format!("restore --all {place} --as-of latest");
+    let all = format!("restore --all {destination} --as-of latest");
     run(&second, &all)?;
     settle(&second).await?;
     says(&second, &all, 0, &["an earlier run has restored 1 more"]).map(drop)
@@ -250,15 +250,15 @@ async fn a_repeated_restore_still_means_the_lost_cluster() -> Result<()> {
 async fn the_origin_of_a_database_outlives_the_log() -> Result<()> {
     let options = Options::new(1).set("limits.log_keep_bytes", "1 KiB");
     let cluster = Cluster::start_with(options.set("limits.log_segment_bytes", "64 KiB")).await?;
-    let place = cluster.scratch("backups");
+    let destination = cluster.scratch("backups");
     create(&cluster, "shop", [1]).await?;
-    run(&cluster, &format!("backup shop {place}"))?;
-    run(&cluster, &format!("restore shop {place} --replace"))?;
+    run(&cluster, &format!("backup shop {destination}"))?;
+    run(&cluster, &format!("restore shop {destination} --replace"))?;
     super::outages::outlast_log(&cluster).await?;
     insert(&cluster, "shop", [2]).await?;
-    run(&cluster, &format!("backup shop {place}"))?;
+    run(&cluster, &format!("backup shop {destination}"))?;
 
-    run(&cluster, &format!("restore shop {place} --into copy"))?;
+    run(&cluster, &format!("restore shop {destination} --into copy"))?;
     assert_eq!(rows(&cluster, "copy").await?, [1, 2]);
     Ok(())
 }

@@ -15,7 +15,7 @@ type Ledger = BTreeMap<String, Vec<i64>>;
 struct Team {
     cluster: Cluster,
     schema: TempDir,
-    place: String,
+    destination: String,
     migrations: String,
     ledger: Ledger,
     next_row: i64,
@@ -91,7 +91,7 @@ impl Team {
         self.migrate(quarter + 1)?;
         self.write_all().await?;
         for which in ["main", "t_*"] {
-            run(&self.cluster, &format!("backup {which} {} --keep 2", self.place))?;
+            run(&self.cluster, &format!("backup {which} {} --keep 2", self.destination))?;
         }
 
         for _ in 0..2 {
@@ -126,7 +126,7 @@ impl Team {
         self.run("archive verify --all")?;
         settle(&self.cluster).await?;
         let trial = self.start_new().await?;
-        briefly(&trial, &format!("restore --all {} --as-of latest --no-archives", self.place))?;
+        briefly(&trial, &format!("restore --all {} --as-of latest --no-archives", self.destination))?;
         assert_eq!(read_all(&trial).await?, self.ledger);
         Ok(())
     }
@@ -136,7 +136,7 @@ impl Team {
         self.cluster.kill(1)?;
         let new = self.start_new().await?;
         let lost = std::mem::replace(&mut self.cluster, new);
-        let all = format!("restore --all {} --as-of latest", self.place);
+        let all = format!("restore --all {} --as-of latest", self.destination);
         self.run(&format!("{all} --dry-run"))?;
         self.run(&all)?;
         assert_eq!(read_all(&self.cluster).await?, self.ledger);
@@ -150,12 +150,12 @@ async fn each_command_of_an_ordinary_year_works_as_written() -> Result<()> {
     let schema = tempfile::tempdir()?;
     let cluster = Cluster::start_with(gated(1, &schema)?).await?;
     let ledger = Ledger::from([("main".to_owned(), wait_for_gate(&cluster).await?)]);
-    let place = cluster.scratch("place");
+    let destination = cluster.scratch("place");
     let folder = cluster.scratch("migrations");
     let migrations = folder.clone();
-    let mut team = Team { cluster, schema, place: place.clone(), migrations, ledger, next_row: 0 };
+    let mut team = Team { cluster, schema, destination: destination.clone(), migrations, ledger, next_row: 0 };
     team.run("cluster name production")?;
-    team.run(&format!("archive on --all {place} --except cache"))?;
+    team.run(&format!("archive on --all {destination} --except cache"))?;
     team.run("user add app --role t_*=write")?;
     create(&team.cluster, "cache", [1]).await?;
 

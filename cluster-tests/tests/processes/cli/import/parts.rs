@@ -99,7 +99,7 @@ async fn an_interrupted_import_of_a_pipe_stores_nothing() -> Result<()> {
 /// A user repeats the command from its start, removes a stored row from the file, or resumes an
 /// import that has finished. None of that stores a row twice or leaves one out.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_right_place_in_the_same_file_is_resumed() -> Result<()> {
+async fn only_the_right_position_in_the_same_file_is_resumed() -> Result<()> {
     let desk = Desk::new("resumed").await?;
     stop(&desk).await?;
     let bookmark = "SELECT checksum FROM quire_imports WHERE target = 't' AND stored = 4";

@@ -30,7 +30,7 @@ async fn what_is_no_data_is_left_out() -> Result<()> {
     let totals = "name,qty\ntea,1\nTotal,1\n";
     desk.check(T, "import --all-rows", totals, Ok(("'tea',1 'Total',1", ""))).await?;
     let ways = [("--accept skipped-totals", "'tea',1")];
-    desk.doubt(T, "import --strict", totals, "with --strict", &ways).await
+    desk.check_ambiguity(T, "import --strict", totals, "with --strict", &ways).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,7 +110,7 @@ async fn a_row_that_may_be_data_or_not_is_refused() -> Result<()> {
         (NEW, "name,note\nAnn,x\nDoe,Jane,\n", "spare", &[("--pad", "'Ann','x' 'Doe','Jane'")]),
         (T, "qty,name\n1,tea\n2,sa\0\0\0\0\0\0\0\0", "NUL bytes", &[]),
     ] {
-        desk.doubt(schema, "import", text, cause, ways).await?;
+        desk.check_ambiguity(schema, "import", text, cause, ways).await?;
     }
     Ok(())
 }
@@ -128,7 +128,7 @@ async fn escapes_and_quotes_that_may_be_data_are_refused() -> Result<()> {
         ("import --encoding latin1", "name\ncafé\n", ("--accept encoding", "'cafÃ©'")),
         ("import --decimal comma", "1,5\n2,75\n", ("--separator tab", "1.5 2.75")),
     ] {
-        desk.doubt(NEW, command, text, "nothing was imported", &[way]).await?;
+        desk.check_ambiguity(NEW, command, text, "nothing was imported", &[way]).await?;
     }
     Ok(())
 }
@@ -149,12 +149,12 @@ async fn a_name_that_may_mean_another_column_is_refused() -> Result<()> {
 
     for text in ["Credit,debit\n1,2\n", r#"[["Credit","debit"],[1,2]]"#] {
         let command = "import --header --columns debit,credit";
-        desk.doubt(NEW, command, text, "another position", &[("--accept moved-name", "1,2")])
+        desk.check_ambiguity(NEW, command, text, "another position", &[("--accept moved-name", "1,2")])
             .await?;
     }
     let import = "import --columns id,paid";
     let ways = [("--no-header", "1,'Paid' 2,'Open'")];
-    desk.doubt(NEW, import, "1,Paid\n2,Open\n", "may be data", &ways).await?;
+    desk.check_ambiguity(NEW, import, "1,Paid\n2,Open\n", "may be data", &ways).await?;
     desk.check(NEW, import, "nr,paid\n1,x\n", Ok(("1,'x'", ""))).await
 }
 
@@ -171,7 +171,7 @@ async fn json_of_an_unclear_shape_is_refused() -> Result<()> {
         (r#"{"0":{"a":1},"1":{"a":2}}"#, &[]),
         (r#"{"answer":{"docs":[{"a":1}]}}"#, &[]),
     ] {
-        desk.doubt(NEW, "import", text, "the only object", ways).await?;
+        desk.check_ambiguity(NEW, "import", text, "the only object", ways).await?;
     }
 
     let frame = r#"{"qty":{"tea":1,"salt":2}}"#;

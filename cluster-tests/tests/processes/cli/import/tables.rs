@@ -61,7 +61,7 @@ impl Desk {
 
     /// Checks that a file is refused with `cause`, and that each option which the refusal names
     /// gives its rows. `command` has no blanks in its options.
-    pub async fn doubt(
+    pub async fn check_ambiguity(
         &self,
         schema: &str,
         command: &str,

@@ -179,12 +179,12 @@ async fn two_readings_are_refused_with_the_option_for_each() -> Result<()> {
     let marks =
         [("--decimal point", "'A',12.5 'B',850.0"), ("--decimal comma", "'A',12500 'B',850")];
     for text in ["name\tqty\nA\t12.500\nB\t850\n", "name;qty\nA;12.500\nB;850\n"] {
-        desk.doubt(NEW, "import", text, "mark is unclear (line 2: \"12.500\")", &marks).await?;
+        desk.check_ambiguity(NEW, "import", text, "mark is unclear (line 2: \"12.500\")", &marks).await?;
     }
     for text in
         ["name,qty\nA,12.500\nB,850\n", r#"{"name":"A","qty":"12.500"} {"name":"B","qty":850}"#]
     {
-        desk.doubt(T, "import", text, "mark is unclear", &marks[1..]).await?;
+        desk.check_ambiguity(T, "import", text, "mark is unclear", &marks[1..]).await?;
     }
 
     let orders = [
@@ -207,7 +207,7 @@ async fn two_readings_are_refused_with_the_option_for_each() -> Result<()> {
         ),
         ("a\n4.00638E+12\n", "may have rounded", &[("--type a=TEXT", "'4.00638E+12'")]),
     ] {
-        desk.doubt(NEW, "import", text, cause, ways).await?;
+        desk.check_ambiguity(NEW, "import", text, cause, ways).await?;
     }
     desk.check(NEW, "import", "a\n1/31/68\n", Err("--first-year")).await?;
     desk.add("import --first-year 1930", "a\n1/31/68\n", Ok(("'1968-01-31'", ""))).await
@@ -220,7 +220,7 @@ async fn a_declared_type_refuses_what_does_not_fit() -> Result<()> {
     for (command, text) in
         [("import", r#"{"name":"a","qty":"tbd"}"#), (".import", "name,qty\na,tbd\n")]
     {
-        desk.doubt(REAL, command, text, "column qty: a value is no number", &words).await?;
+        desk.check_ambiguity(REAL, command, text, "column qty: a value is no number", &words).await?;
     }
 
     for (declared, value, cause, ways) in [
@@ -234,7 +234,7 @@ async fn a_declared_type_refuses_what_does_not_fit() -> Result<()> {
         ("BLOB", "123", "not hexadecimal", &[("--type a=TEXT", "'123'")]),
     ] {
         let schema = format!("CREATE TABLE t(a {declared})");
-        desk.doubt(&schema, "import", &format!("a\n{value}\n"), cause, ways).await?;
+        desk.check_ambiguity(&schema, "import", &format!("a\n{value}\n"), cause, ways).await?;
     }
 
     // SQLite says BLOB for a view's column without a type, so `10` would become one byte.
@@ -272,7 +272,7 @@ async fn numbers_for_booleans_leave_ids_and_amounts_alone() -> Result<()> {
 
     let unanswered = "children,agrees\n1,0\n2,2\n";
     let ways = [("--null-in agrees=0", "1,NULL 2,0")];
-    desk.doubt(booleans, "import --booleans 1/2", unanswered, "neither true", &ways).await
+    desk.check_ambiguity(booleans, "import --booleans 1/2", unanswered, "neither true", &ways).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -244,10 +244,10 @@ async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {
 
 /// The name counts as that of a down file, even if the up file is missing.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_down_file_does_not_run() -> Result<()> {
+async fn a_down_file_on_its_own_does_not_run() -> Result<()> {
     let (cluster, name) = (&*ONE_NODE.get().await?, "m_lone_downgrade");
-    for lone in ["2_b/downgrade.sql", "2_b/backward.sql", "2_b.dn.sql"] {
-        let dir = &folder(cluster, name, &[("1_a.sql", FIRST), (lone, DOWN)])?;
+    for unpaired in ["2_b/downgrade.sql", "2_b/backward.sql", "2_b.dn.sql"] {
+        let dir = &folder(cluster, name, &[("1_a.sql", FIRST), (unpaired, DOWN)])?;
         refused(&cluster.quire(&["migrate", name, dir])?, "that of a down file")?;
     }
     Ok(())

@@ -255,7 +255,7 @@ async fn a_placeholder_is_filled_or_named() -> Result<()> {
 
 /// Released files have ambiguous comments. The user follows the message, and edits none.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_doubt_is_settled_without_an_edit() -> Result<()> {
+async fn an_ambiguity_is_settled_without_an_edit() -> Result<()> {
     let (cluster, name) = (&*ONE_NODE.get().await?, "m_settled");
     let sections = format!("-- +dbx Up\n{SECOND}\n-- +dbx Down\n{DOWN}");
     let prose = format!("-- round up\nSELECT 1;\n-- round down\n{THIRD}");

@@ -31,7 +31,7 @@ async fn words_refuse_no_file() -> Result<()> {
 
 /// The other files of the folder show that these names may be those of down files.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_doubtful_down_file_is_refused() -> Result<()> {
+async fn an_ambiguous_down_file_is_refused() -> Result<()> {
     let (cluster, name) = (&*ONE_NODE.get().await?, "m_doubtful_down");
     for [first, second, down] in [
         ["1_a_up.sql", "1_a_down.sql", "2_b_down.sql"],

@@ -112,13 +112,13 @@ async fn a_second_file_with_a_number_is_told_from_the_first() -> Result<()> {
     let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
     let command = ["migrate", name, dir, "--out-of-order"];
     run(cluster, &command)?;
-    for doubtful in [
+    for ambiguous in [
         ("2_b copy.sql", SECOND),
         ("2_b.mysql.sql", THIRD),
         ("2_undo_b.sql", DOWN),
         ("2_b_drop.sql", DOWN),
     ] {
-        folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND), doubtful])?;
+        folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND), ambiguous])?;
         refused(&cluster.quire(&command)?, "has the same number as 2_b.sql")?;
     }
 

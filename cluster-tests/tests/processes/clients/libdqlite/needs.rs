@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::raw::{Raw, Said};
+use cluster_tests::raw::{Raw, RawResponse};
 use cluster_tests::{copy_dir, wait_for};
 use quire_client::wire::{Request, Response, Value};
 use quire_client::{Client, Options};
@@ -34,7 +34,7 @@ async fn refusal(raw: &mut Raw, sql: &str) -> Result<String> {
 /// Juju removes a model with these statements. That must free its slot among the databases.
 #[tokio::test]
 #[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
-async fn juju_deletes_a_database_and_frees_its_place() -> Result<()> {
+async fn juju_deletes_a_database_and_frees_its_slot() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut host = alone(dir.path(), &[("QUIRE_LIMITS__DATABASES", "2")]).await?;
     host.ask("open model").await?;
@@ -73,7 +73,7 @@ async fn a_deletion_works_in_each_kind_of_request() -> Result<()> {
     other.run("CREATE TABLE t(v)").await?;
     for sql in ["BEGIN EXCLUSIVE", "PRAGMA delete_database", "COMMIT"] {
         let prepare = Request::Prepare { database: 0, sql: sql.into(), tail: false };
-        let Said::Message(Response::Stmt { statement, .. }) = raw.ask(&prepare).await? else {
+        let RawResponse::Message(Response::Stmt { statement, .. }) = raw.ask(&prepare).await? else {
             anyhow::bail!("{sql} cannot be prepared");
         };
         let exec = Request::Exec { database: 0, statement, params: Default::default() };

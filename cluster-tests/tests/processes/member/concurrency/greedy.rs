@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::raw::{INTERRUPT, Raw, Said, exec_sql, query_sql};
+use cluster_tests::raw::{INTERRUPT, Raw, RawResponse, exec_sql, query_sql};
 use cluster_tests::{Cluster, Options, wait_for};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -36,11 +36,11 @@ async fn endless_queries_leave_threads_to_other_clients() -> Result<()> {
     }
     assert_eq!(other.integer(&count_to(5_000)).await?, 5_000);
     let large = other.query(&format!("{NUMBERS} SELECT zeroblob(9000) FROM c LIMIT 50")).await?;
-    ensure!(matches!(&large, Said::Rows(rows, 2..) if rows.len() == 50), "{:?}", large.failure());
+    ensure!(matches!(&large, RawResponse::Rows(rows, 2..) if rows.len() == 50), "{:?}", large.failure());
     // Only the first queries run; the last ones still wait for a thread. The loop goes backwards,
     // so that it interrupts those queries while they still wait.
     for raw in endless.iter_mut().rev() {
-        assert_eq!(raw.ask(&INTERRUPT).await?, Said::Message(Response::Empty));
+        assert_eq!(raw.ask(&INTERRUPT).await?, RawResponse::Message(Response::Empty));
     }
     assert_eq!(long.answer().await?.integer(), Some(2_000_000), "it has only waited");
     Ok(())

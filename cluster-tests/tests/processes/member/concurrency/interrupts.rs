@@ -20,7 +20,7 @@ async fn until_empty(raw: &mut Raw) -> Result<Vec<Response>> {
 async fn an_interrupted_query_ends_with_exactly_one_empty() -> Result<()> {
     let cluster = PATIENT.get().await?;
     let mut raw = cluster.raw("interrupt").await?;
-    assert_eq!(raw.ask(&INTERRUPT).await?, Said::Message(Response::Empty));
+    assert_eq!(raw.ask(&INTERRUPT).await?, RawResponse::Message(Response::Empty));
     // This query never returns a row.
     raw.send(&[query_sql(&format!("{ENDLESS} SELECT count(*) FROM c"))]).await?;
     raw.send(&[INTERRUPT]).await?;
@@ -31,7 +31,7 @@ async fn an_interrupted_query_ends_with_exactly_one_empty() -> Result<()> {
     raw.send(&[INTERRUPT]).await?;
     for part in until_empty(&mut raw).await? {
         let Response::Rows(body) = part else { anyhow::bail!("{part:?}") };
-        assert_eq!(add_rows(&body, &mut Vec::new())?, End::Part, "an end before the end");
+        assert_eq!(add_rows(&body, &mut Vec::new())?, RowsEnd::Part, "an end before the end");
     }
     // Interrupts a query inside a transaction. The transaction stays open.
     raw.run("BEGIN").await?;
@@ -119,7 +119,7 @@ async fn a_statement_that_runs_for_too_long_is_stopped() -> Result<()> {
         let failure = loop {
             match raw.response().await? {
                 Response::Rows(body) => {
-                    assert_eq!(add_rows(&body, &mut Vec::new())?, End::Part);
+                    assert_eq!(add_rows(&body, &mut Vec::new())?, RowsEnd::Part);
                 }
                 other => break other,
             }

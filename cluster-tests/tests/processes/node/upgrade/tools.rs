@@ -51,7 +51,7 @@ fn check_says_which_statement_is_wrong() -> Result<()> {
     let wrong = "CREATE TABLE a(n);\n\nINSERT INTO\n    absent VALUES (1);\n";
     let answers = "CREATE TABLE b(n);\nSELECT 1;\n";
     let unfinished = "CREATE TABLE c(n";
-    for (name, sql, place, message) in [
+    for (name, sql, location, message) in [
         ("wrong", wrong, "statement 2 (line 3, `INSERT INTO`)", "no such table: absent"),
         ("answers", answers, "statement 2 (line 2, `SELECT 1;`)", "rows"),
         ("ends", "COMMIT;", "statement 1 (line 1, `COMMIT;`)", "transaction"),
@@ -59,7 +59,7 @@ fn check_says_which_statement_is_wrong() -> Result<()> {
     ] {
         let updates = [("0001_words.sql", WORDS), ("0002_more.sql", sql)];
         let said = bad(schema(&["check"], &builds.make(name, &[], &updates)?)?)?;
-        ensure!(said.contains(&format!("0002_more.sql: {place}: ")), "{name}: {said}");
+        ensure!(said.contains(&format!("0002_more.sql: {location}: ")), "{name}: {said}");
         ensure!(said.matches(message).count() == 1, "{name}: {said}");
     }
     Ok(())

@@ -110,7 +110,7 @@ impl Upgrade {
             self.ledger.settle(row, Outcome::Acknowledged);
         }
         self.check_replicas().await?;
-        self.note_moment().await
+        self.record_moment().await
     }
 
     /// Without this check, the test would also pass with a single build.
@@ -138,7 +138,7 @@ impl Upgrade {
         Ok(())
     }
 
-    async fn note_moment(&mut self) -> Result<()> {
+    async fn record_moment(&mut self) -> Result<()> {
         let rows = self.ledger.acknowledged();
         let digest = self.cluster.client()?.digest("shop", false).await?;
         self.moments.push(Moment { version: digest.version, digest: digest.value(), rows });
@@ -218,7 +218,7 @@ async fn a_cluster_of_the_last_release_is_upgraded_under_writes() -> Result<()> 
     upgrade.serve(3, &writers).await?;
 
     writers.stop().await;
-    upgrade.note_moment().await?;
+    upgrade.record_moment().await?;
     upgrade.check_members().await?;
     upgrade.check_replicas().await?;
     upgrade.check_archive().await?;

@@ -5,9 +5,9 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{refused, run};
 use cluster_tests::{Cluster, wait_for};
 use quire::internal::raft::connection::PeerConnection;
-use quire::internal::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
+use quire::internal::raft::frames::{Channel, Hello, PREAMBLE, ListedRole, VERSION};
 use quire::internal::raft::messages::{PeerRequest, decode_answer, encode_request};
-use quire::internal::raft::promises::Promise;
+use quire::internal::raft::promises::HighWaterMark;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
@@ -24,8 +24,8 @@ async fn report(cluster: &Cluster, from: usize, report: &'static [u8]) -> Result
             from: from as u64,
             to: to as u64,
             channel: Channel::Requests as u8,
-            standing: Standing::Unknown,
-            promise: Promise::default(),
+            listed_role: ListedRole::Unknown,
+            mark: HighWaterMark::default(),
         };
         let mut stream = TcpStream::connect(cluster.address(to)).await?;
         stream.write_all(&PREAMBLE).await?;

@@ -172,7 +172,7 @@ async fn a_follower_respects_settings() -> Result<()> {
 /// the OFF, it would remove the child rows.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
-async fn a_write_on_a_socket_waits_for_a_lone_statement() -> Result<()> {
+async fn a_write_on_a_socket_waits_for_a_one_shot_statement() -> Result<()> {
     run_patiently("unawaited").await
 }
 

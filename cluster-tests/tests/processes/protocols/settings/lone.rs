@@ -20,7 +20,7 @@ use super::{CHILDREN, FAMILY};
 
 const OFF: &str = "PRAGMA foreign_keys = OFF";
 const ON: &str = "PRAGMA foreign_keys = ON";
-const IN_DOUBT: &str = "does not hold here";
+const OUT_OF_SCOPE: &str = "does not hold here";
 
 /// A way to run one statement on a stream of its own.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -100,7 +100,7 @@ impl Caller {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_off_holds_back_the_actions_until_its_on() -> Result<()> {
+async fn a_one_shot_off_holds_back_the_actions_until_its_on() -> Result<()> {
     let (cluster, mut http) = database("lone-off", FAMILY).await?;
     let mut callers = Caller::each(&cluster, "lone-off", &ALL).await?;
     for at in 0..callers.len() {
@@ -108,7 +108,7 @@ async fn a_lone_off_holds_back_the_actions_until_its_on() -> Result<()> {
         let next = (at + 1) % callers.len();
         callers[at].run(OFF).await?;
         for writer in [at, next] {
-            fails(callers[writer].run("DELETE FROM parent").await, IN_DOUBT)?;
+            fails(callers[writer].run("DELETE FROM parent").await, OUT_OF_SCOPE)?;
         }
         assert_eq!(http.rows("lone-off", CHILDREN).await?, json!([[2]]));
 
@@ -120,7 +120,7 @@ async fn a_lone_off_holds_back_the_actions_until_its_on() -> Result<()> {
 
     // A VACUUM runs outside of a transaction, and uses no OFF.
     callers[0].run(&format!("{OFF}; VACUUM")).await?;
-    fails(callers[0].run("DELETE FROM parent").await, IN_DOUBT)
+    fails(callers[0].run("DELETE FROM parent").await, OUT_OF_SCOPE)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -160,8 +160,8 @@ async fn exactly_the_writes_that_fire_an_action_fail() -> Result<()> {
         .enumerate()
         {
             let mut keyed = Http::plain(&http.address).with("idempotency-key", &at.to_string());
-            fails(http.rows(name, sql).await, IN_DOUBT)?;
-            fails(keyed.rows(name, sql).await, IN_DOUBT)?;
+            fails(http.rows(name, sql).await, OUT_OF_SCOPE)?;
+            fails(keyed.rows(name, sql).await, OUT_OF_SCOPE)?;
             for begin in ["BEGIN", "BEGIN CONCURRENT"] {
                 let answer = closed(&mut http, name, &[begin, sql, "COMMIT"].map(execute)).await?;
                 assert_eq!(kinds(&answer), "ok error ok ok", "{sql}: {answer}");
@@ -191,7 +191,7 @@ async fn exactly_the_writes_that_fire_an_action_fail() -> Result<()> {
         http.rows(name, &format!("{ON}; DELETE FROM parent WHERE id = 1")).await?;
         assert_eq!(http.rows(name, CHILDREN).await?, json!([[0]]));
         http.rows(name, "INSERT INTO child VALUES (2, 2)").await?;
-        fails(http.rows(name, "DELETE FROM parent").await, IN_DOUBT)?;
+        fails(http.rows(name, "DELETE FROM parent").await, OUT_OF_SCOPE)?;
     }
     Ok(())
 }
@@ -214,7 +214,7 @@ async fn a_concurrent_transaction_fires_no_action_at_its_commit() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_off_outlives_its_leader_and_binds_only_its_user() -> Result<()> {
+async fn a_one_shot_off_outlives_its_leader_and_binds_only_its_user() -> Result<()> {
     let mut secure = Secure::start(Options::new(3)).await?;
     secure.as_admin().await?.create("shop", FAMILY).await?;
     secure.as_admin().await?.create("other", FAMILY).await?;
@@ -229,7 +229,7 @@ async fn a_lone_off_outlives_its_leader_and_binds_only_its_user() -> Result<()> 
     let leader = secure.cluster.wait_for_leader().await?;
     secure.cluster.kill(leader)?;
     secure.cluster.wait_for_leader().await?;
-    fails(tool.rows("shop", "DELETE FROM parent").await, IN_DOUBT)?;
+    fails(tool.rows("shop", "DELETE FROM parent").await, OUT_OF_SCOPE)?;
     tool.rows("other", "DELETE FROM parent").await?;
     app.rows("shop", "DELETE FROM parent WHERE id = 1").await?;
     assert_eq!(app.rows("shop", CHILDREN).await?, json!([[1]]));
@@ -241,7 +241,7 @@ async fn a_lone_off_outlives_its_leader_and_binds_only_its_user() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_other_lone_state_fails_or_the_next_write_does() -> Result<()> {
+async fn any_other_one_shot_state_fails_or_the_next_write_does() -> Result<()> {
     let (cluster, mut http) = database("lone-state", FAMILY).await?;
     let transports = [Version1, Pipeline, Transport::Socket, PatientSocket];
     for mut caller in Caller::each(&cluster, "lone-state", &transports).await? {
@@ -279,7 +279,7 @@ async fn the_off_of_a_committed_transaction_is_used() -> Result<()> {
     let (_cluster, mut http) = database("empty-dump", FAMILY).await?;
     let dump = [OFF, "BEGIN", "CREATE TABLE empty(a)", "COMMIT"].map(execute);
     assert_eq!(kinds(&closed(&mut http, "empty-dump", &dump).await?), "ok ok ok ok ok");
-    fails(http.rows("empty-dump", "DROP TABLE parent").await, IN_DOUBT)?;
+    fails(http.rows("empty-dump", "DROP TABLE parent").await, OUT_OF_SCOPE)?;
     http.rows("empty-dump", "DELETE FROM parent WHERE id = 1").await?;
     assert_eq!(http.rows("empty-dump", CHILDREN).await?, json!([[1]]));
     Ok(())

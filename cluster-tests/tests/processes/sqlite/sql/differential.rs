@@ -10,7 +10,7 @@ use quire_client::{Database, Options, Value};
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 
-use super::protocols::{Answer, Door, Table};
+use super::protocols::{Answer, Protocol, Table};
 use super::scripts::{Script, Step, TOPICS};
 
 const SEEDS: [u64; 2] = [1, 2];
@@ -44,13 +44,13 @@ fn run_on_sqlite(sqlite: &Connection, step: &Step) -> Result<Answer> {
     Ok(answer)
 }
 
-fn compare(door: Door, given: &Answer, expected: &Answer) -> Result<()> {
+fn compare(protocol: Protocol, given: &Answer, expected: &Answer) -> Result<()> {
     let (given, expected) = match (given, expected) {
         (Ok(given), Ok(expected)) => (given, expected),
         (Err(given), Err(expected)) if given.contains(expected) => return Ok(()),
         _ => bail!("the answer is {given:?}, but SQLite's is {expected:?}"),
     };
-    let in_form = |row: &Vec<Value>| row.iter().map(|value| door.form_of(value)).collect();
+    let in_form = |row: &Vec<Value>| row.iter().map(|value| protocol.form_of(value)).collect();
     let rows: Vec<Vec<Value>> = expected.rows.iter().map(in_form).collect();
     ensure!(given.rows == rows, "the rows are {:?}, but SQLite's are {rows:?}", given.rows);
     let (keys, names) = (&given.columns, &expected.columns);
@@ -59,7 +59,7 @@ fn compare(door: Door, given: &Answer, expected: &Answer) -> Result<()> {
         true => key.starts_with(&names[at]) && !names.contains(key),
         false => *key == names[at],
     };
-    let are_right = match door.has_objects() {
+    let are_right = match protocol.has_objects() {
         true => {
             keys.iter().collect::<BTreeSet<_>>().len() == keys.len()
                 && keys.iter().enumerate().all(is_key)
@@ -88,16 +88,16 @@ async fn compare_contents(database: &Database, sqlite: &Connection) -> Result<()
     Ok(())
 }
 
-async fn run(node: &Node, door: Door, name: &str, script: &Script) -> Result<()> {
+async fn run(node: &Node, protocol: Protocol, name: &str, script: &Script) -> Result<()> {
     let client = node.client(Options::default());
     client.create_database(name).await?;
     let (database, sqlite) = (client.database(name), Connection::open_in_memory()?);
     sqlite.execute_batch("PRAGMA foreign_keys = ON")?;
     for step in &script.steps {
         let checked = async {
-            let given = door.run(node, name, &step.statements).await?;
-            let Some((_, reason)) = step.refusal.filter(|(doors, _)| doors.contains(&door)) else {
-                return compare(door, &given, &run_on_sqlite(&sqlite, step)?);
+            let given = protocol.run(node, name, &step.statements).await?;
+            let Some((_, reason)) = step.refusal.filter(|(protocols, _)| protocols.contains(&protocol)) else {
+                return compare(protocol, &given, &run_on_sqlite(&sqlite, step)?);
             };
             let is_refused = given.as_ref().is_err_and(|message| message.contains(reason));
             ensure!(is_refused, "the answer is {given:?}, but no refusal with `{reason}`");
@@ -109,7 +109,7 @@ async fn run(node: &Node, door: Door, name: &str, script: &Script) -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_door_answers_as_sqlite_does() -> Result<()> {
+async fn each_protocol_answers_as_sqlite_does() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let (data_dir, address) = (dir.path().join("node"), cluster_tests::free_address()?);
     let node =
@@ -118,9 +118,9 @@ async fn each_door_answers_as_sqlite_does() -> Result<()> {
     for seed in SEEDS.into_iter().take(cluster_tests::tier::size(1, 2, 2)) {
         for (topic, write) in TOPICS {
             let script = Script::new(seed, *write);
-            for door in Door::ALL {
-                let name = format!("{topic}-{seed}-{door:?}");
-                let ran = run(&node, *door, &name, &script).await;
+            for protocol in Protocol::ALL {
+                let name = format!("{topic}-{seed}-{protocol:?}");
+                let ran = run(&node, *protocol, &name, &script).await;
                 differences.extend(ran.err().map(|error| format!("{name}: {error:#}")));
             }
         }

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use cluster_tests::quire_on;
 use cluster_tests::raw::{Raw, add_rows, query_sql};
 use quire::node::Node;
-use quire_client::wire::{End, Response, RowsDecoder};
+use quire_client::wire::{RowsEnd, Response, RowsDecoder};
 use quire_client::{Options, Rows, Value};
 use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::{Value as Json, json};
@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use crate::protocols::{Http, execute};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Door {
+pub enum Protocol {
     Query,
     QueryLines,
     Pipeline,
@@ -44,34 +44,34 @@ fn stored(row: &[Value]) -> Vec<Value> {
     row.iter().map(|value| value.as_ref().stored().to_value()).collect()
 }
 
-impl Door {
-    pub const ALL: &[Door] = &[
-        Door::Query,
-        Door::QueryLines,
-        Door::Pipeline,
-        Door::Cursor,
-        Door::Dqlite,
-        Door::EmbeddedSession,
-        Door::EmbeddedPool,
-        Door::Shell,
+impl Protocol {
+    pub const ALL: &[Protocol] = &[
+        Protocol::Query,
+        Protocol::QueryLines,
+        Protocol::Pipeline,
+        Protocol::Cursor,
+        Protocol::Dqlite,
+        Protocol::EmbeddedSession,
+        Protocol::EmbeddedPool,
+        Protocol::Shell,
     ];
 
     /// True when each row is an object, which has the names of the columns as its keys.
     pub fn has_objects(self) -> bool {
-        matches!(self, Door::QueryLines | Door::Shell)
+        matches!(self, Protocol::QueryLines | Protocol::Shell)
     }
 
     /// Returns the form in which the protocol sends a value of SQLite: see docs/differences.md.
     pub fn form_of(self, value: &Value) -> Value {
-        let is_json = !matches!(self, Door::Dqlite | Door::EmbeddedSession | Door::EmbeddedPool);
+        let is_json = !matches!(self, Protocol::Dqlite | Protocol::EmbeddedSession | Protocol::EmbeddedPool);
         match value {
             Value::Text(text)
                 if is_json && text.as_str().is_none()
-                    || self == Door::Dqlite && text.as_bytes().contains(&0) =>
+                    || self == Protocol::Dqlite && text.as_bytes().contains(&0) =>
             {
                 text.as_bytes().to_vec().into()
             }
-            Value::Blob(blob) if self == Door::Shell => blob
+            Value::Blob(blob) if self == Protocol::Shell => blob
                 .iter()
                 .flat_map(|byte| [byte >> 4, byte & 15])
                 .filter_map(|it| char::from_digit(it.into(), 16))
@@ -85,16 +85,16 @@ impl Door {
         let (address, script) = (node.address().to_owned(), statements.join(";\n"));
         let mut http = Http::plain(&address);
         match self {
-            Door::Query | Door::QueryLines => query(self, http, database, &script).await,
-            Door::Pipeline => pipeline(&mut http, database, statements).await,
-            Door::Cursor => cursor(&mut http, database, statements).await,
-            Door::Dqlite => dqlite(Raw::open(&address, database).await?, statements).await,
-            Door::EmbeddedSession | Door::EmbeddedPool => {
+            Protocol::Query | Protocol::QueryLines => query(self, http, database, &script).await,
+            Protocol::Pipeline => pipeline(&mut http, database, statements).await,
+            Protocol::Cursor => cursor(&mut http, database, statements).await,
+            Protocol::Dqlite => dqlite(Raw::open(&address, database).await?, statements).await,
+            Protocol::EmbeddedSession | Protocol::EmbeddedPool => {
                 let pool = node.client(Options::default()).database(database);
                 let (mut session, mut last) = (pool.session(), Table::default());
                 for sql in statements {
                     let rows = match self {
-                        Door::EmbeddedSession => session.query(sql, ()).await,
+                        Protocol::EmbeddedSession => session.query(sql, ()).await,
                         _ => {
                             // Another caller takes the connection of the previous statement.
                             let mut other = pool.session();
@@ -109,7 +109,7 @@ impl Door {
                 }
                 Ok(Ok(last))
             }
-            Door::Shell => {
+            Protocol::Shell => {
                 let database = database.to_owned();
                 let run =
                     move || quire_on(&address, &["sql", "--mode", "jsonl", &database, &script]);
@@ -186,14 +186,14 @@ fn objects(lines: &str) -> Result<Table> {
     Ok(table)
 }
 
-async fn query(door: Door, mut http: Http, database: &str, script: &str) -> Result<Answer> {
-    if door == Door::QueryLines {
+async fn query(protocol: Protocol, mut http: Http, database: &str, script: &str) -> Result<Answer> {
+    if protocol == Protocol::QueryLines {
         http.set("accept", "application/x-ndjson");
     }
     let reply = http.send(&format!("POST /db/{database}/query"), script).await?;
     let json = reply.json();
-    match (reply.status, door) {
-        (200, Door::QueryLines) => objects(&reply.text()).map(Ok),
+    match (reply.status, protocol) {
+        (200, Protocol::QueryLines) => objects(&reply.text()).map(Ok),
         (200, _) => Ok(Ok(Table {
             columns: list(&json["columns"])?.iter().map(text).collect::<Result<_>>()?,
             rows: read_rows(list(&json["rows"])?, plain_value)?,
@@ -258,7 +258,7 @@ async fn dqlite(mut raw: Raw, statements: &[String]) -> Result<Answer> {
         let names = RowsDecoder::new(&body)?;
         let columns = names.names().iter().map(|it| String::from_utf8_lossy(it).into()).collect();
         let mut rows = Vec::new();
-        assert_eq!(add_rows(&body, &mut rows)?, End::Done, "a small result has one message");
+        assert_eq!(add_rows(&body, &mut rows)?, RowsEnd::Done, "a small result has one message");
         last = Table { columns, rows: rows.iter().map(|row| stored(row)).collect() };
     }
     Ok(Ok(last))

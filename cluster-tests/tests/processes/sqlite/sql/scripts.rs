@@ -2,16 +2,16 @@
 
 use quire_base::{Randomness as _, SplitMix};
 
-use super::protocols::Door;
+use super::protocols::Protocol;
 
 /// Statements for one session. Only the last one may fail in SQLite, and its answer is compared.
 pub struct Step {
     pub statements: Vec<String>,
     /// Protocols that must refuse the step, and words of their reason.
-    pub refusal: Option<(&'static [Door], &'static str)>,
+    pub refusal: Option<(&'static [Protocol], &'static str)>,
 }
 
-const TAKE_SCRIPTS: &[Door] = &[Door::Query, Door::QueryLines, Door::Shell];
+const TAKE_SCRIPTS: &[Protocol] = &[Protocol::Query, Protocol::QueryLines, Protocol::Shell];
 
 const VALUES: &[&str] = &[
     "NULL",
@@ -47,7 +47,7 @@ type Topic = (&'static str, fn(&mut Script));
 pub const TOPICS: &[Topic] = &[
     ("rebuild", rebuild),
     ("pragmas", pragmas),
-    ("lone-pragma", lone_pragma),
+    ("lone-pragma", one_shot_pragma),
     ("comments", comments),
     ("triggers", triggers),
     ("search", search),
@@ -140,7 +140,7 @@ fn pragmas(script: &mut Script) {
          INSERT INTO n VALUES (new.i + 1); END",
         "INSERT INTO n VALUES ($n)",
     ]);
-    script.step(&["PRAGMA writable_schema = ON"]).refusal = Some((Door::ALL, "writable_schema"));
+    script.step(&["PRAGMA writable_schema = ON"]).refusal = Some((Protocol::ALL, "writable_schema"));
     script.shuffled(&[
         "SELECT 'a' LIKE 'A' AS is_like",
         "INSERT INTO n VALUES ($n)",
@@ -153,10 +153,10 @@ fn pragmas(script: &mut Script) {
 }
 
 /// The session of a request to `/query` ends at once, so the PRAGMA cannot have an effect.
-fn lone_pragma(script: &mut Script) {
+fn one_shot_pragma(script: &mut Script) {
     script.family();
-    script.step(&["PRAGMA foreign_keys = OFF"]).refusal = Some((&[Door::Shell], "foreign_keys"));
-    let over_http = &[Door::Query, Door::QueryLines, Door::Pipeline, Door::Cursor];
+    script.step(&["PRAGMA foreign_keys = OFF"]).refusal = Some((&[Protocol::Shell], "foreign_keys"));
+    let over_http = &[Protocol::Query, Protocol::QueryLines, Protocol::Pipeline, Protocol::Cursor];
     script.step(&["DELETE FROM parent"]).refusal = Some((over_http, "child tables"));
 }
 

@@ -19,15 +19,15 @@ use anyhow::{Result, bail};
 
 use super::as_of::AsOf;
 use super::lineage::show_cluster;
-use super::readings::{Choice, other_reading_by_clock, readings};
-use super::unclear::{Alternative, Unclear, listed};
+use super::readings::{VersionChoice, other_reading_by_clock, readings};
+use super::unclear::{Alternative, AmbiguityError, listed};
 use crate::encryption::Identities;
-use crate::history::manifest::{Known, Manifest};
+use crate::history::manifest::{ManifestEntry, Manifest};
 use crate::history::summary::spans;
 use crate::history::timeline::Timeline;
 
 /// What an operator has asked for.
-pub struct Wanted<'a> {
+pub struct VersionQuery<'a> {
     pub database: &'a str,
     pub as_of: AsOf,
     /// The id or the name of a cluster.
@@ -43,7 +43,7 @@ pub struct Wanted<'a> {
     pub accepts_off: bool,
 }
 
-impl Wanted<'_> {
+impl VersionQuery<'_> {
     fn is_explicit(&self) -> bool {
         self.from_cluster.is_some() || !self.timelines.is_empty()
     }
@@ -76,7 +76,7 @@ fn is_past_of(timeline: &Timeline, own: &Timeline, as_of: AsOf) -> bool {
 }
 
 /// Returns the timelines among which the operator wants to choose.
-fn narrow<'a>(all: &'a [Timeline], wanted: &Wanted<'_>) -> Result<Vec<&'a Timeline>> {
+fn narrow<'a>(all: &'a [Timeline], wanted: &VersionQuery<'_>) -> Result<Vec<&'a Timeline>> {
     let mut timelines: Vec<&Timeline> = all.iter().collect();
     if !wanted.timelines.is_empty() {
         let asked: Vec<&Timeline> =
@@ -107,7 +107,7 @@ fn narrow<'a>(all: &'a [Timeline], wanted: &Wanted<'_>) -> Result<Vec<&'a Timeli
             wanted.timelines.iter().map(String::as_str).chain(wanted.from_cluster).collect();
         let why =
             format!("there is no archive of {} with {}", wanted.database, words.join(" and "));
-        bail!(Unclear { why, options: all.iter().map(Alternative::of_timeline).collect() });
+        bail!(AmbiguityError { why, options: all.iter().map(Alternative::of_timeline).collect() });
     }
 
     // An operator who means the running cluster's archive need not choose among the other clusters
@@ -149,7 +149,7 @@ fn keep_one_family(timelines: &mut Vec<&Timeline>, as_of: AsOf) -> Result<()> {
         let option =
             |timeline: &&Timeline| Alternative::of_cluster(timeline.cluster(), timeline.describe());
         let why = format!("{as_of} fits several histories, of different clusters");
-        bail!(Unclear { why, options: possible.iter().map(option).collect() });
+        bail!(AmbiguityError { why, options: possible.iter().map(option).collect() });
     }
 
     timelines.retain(|timeline| possible.iter().all(|it| it.is_related(timeline)));
@@ -157,7 +157,7 @@ fn keep_one_family(timelines: &mut Vec<&Timeline>, as_of: AsOf) -> Result<()> {
 }
 
 /// Removes the readings of the databases that had the name before another one.
-fn keep_last_holders(found: &mut Vec<Choice<'_>>) {
+fn keep_last_holders(found: &mut Vec<VersionChoice<'_>>) {
     let timelines: Vec<&Timeline> = found.iter().map(|it| it.timeline).collect();
     found.retain(|choice| {
         // Any client can create a dropped database again, and the operator may want the dropped
@@ -172,7 +172,7 @@ fn keep_last_holders(found: &mut Vec<Choice<'_>>) {
 }
 
 /// Removes the readings of databases that did not have the name at the wanted moment.
-fn keep_by_name(found: &mut Vec<Choice<'_>>, database: &str, as_of: AsOf) {
+fn keep_by_name(found: &mut Vec<VersionChoice<'_>>, database: &str, as_of: AsOf) {
     // If none had the name then, the operator has used an earlier or a later name of the database.
     // `why_other_database` decides whether that is safe.
     if found.iter().all(|it| it.database != database) {
@@ -185,7 +185,7 @@ fn keep_by_name(found: &mut Vec<Choice<'_>>, database: &str, as_of: AsOf) {
         keep_last_holders(&mut named);
         // A database may have replaced the dropped one, and have been renamed since. It stays
         // beside the dropped one, so that the operator has to choose.
-        let is_last_holder = |other: &Choice<'_>| {
+        let is_last_holder = |other: &VersionChoice<'_>| {
             named
                 .iter()
                 .all(|it| it.timeline.is_dropped() && other.timeline.id() > it.timeline.id())
@@ -205,7 +205,7 @@ fn keep_by_name(found: &mut Vec<Choice<'_>>, database: &str, as_of: AsOf) {
 }
 
 /// True when the manifest says another database had the name last, and the destination lacks that.
-fn is_name_taken(choice: &Choice<'_>, all: &[Timeline], database: &str) -> bool {
+fn is_name_taken(choice: &VersionChoice<'_>, all: &[Timeline], database: &str) -> bool {
     let timeline = choice.timeline;
     let Some(manifest) = &timeline.manifest else { return false };
     let has_name = timeline.known().is_some_and(|it| it.name == database && it.until_ms.is_none());
@@ -221,7 +221,7 @@ fn is_name_taken(choice: &Choice<'_>, all: &[Timeline], database: &str) -> bool 
 /// True when another database existed at the time `ms`, which has had the name `database`.
 fn has_listed_holder(timeline: &Timeline, database: &str, ms: u64) -> bool {
     let Some(manifest) = &timeline.manifest else { return false };
-    let existed = |it: &Known| it.since_ms <= ms && it.until_ms.is_none_or(|until| ms < until);
+    let existed = |it: &ManifestEntry| it.since_ms <= ms && it.until_ms.is_none_or(|until| ms < until);
     manifest
         .databases
         .iter()
@@ -239,9 +239,9 @@ fn last_shared_version(timeline: &Timeline) -> Option<u64> {
 /// Fails if `choice` is after a fork. The other copy has no timeline of its own for a database that
 /// it has not changed, so it gives no second reading. `timelines` are those of the cluster.
 fn check_undisputed(
-    choice: &Choice<'_>,
+    choice: &VersionChoice<'_>,
     timelines: &[&Timeline],
-    wanted: &Wanted<'_>,
+    wanted: &VersionQuery<'_>,
 ) -> Result<()> {
     let is_disputed = choice.timeline.disputed_from.is_some_and(|first| choice.version >= first);
     if !is_disputed || !wanted.timelines.is_empty() {
@@ -262,15 +262,15 @@ fn check_undisputed(
         "{} fits only one side of a fork, because two copies of the cluster wrote here",
         wanted.as_of
     );
-    bail!(Unclear { why, options })
+    bail!(AmbiguityError { why, options })
 }
 
 /// Says why the operator may mean another cluster than that of `choice`.
-fn why_other_cluster(choice: &Choice<'_>, all: &[Timeline], wanted: &Wanted<'_>) -> Option<String> {
+fn why_other_cluster(choice: &VersionChoice<'_>, all: &[Timeline], wanted: &VersionQuery<'_>) -> Option<String> {
     if !wanted.timelines.is_empty() {
         return None;
     }
-    let Wanted { database, as_of, .. } = *wanted;
+    let VersionQuery { database, as_of, .. } = *wanted;
     let timeline = choice.timeline;
 
     if let Some(own) = wanted.own.filter(|own| *own != timeline.cluster() && !wanted.is_explicit())
@@ -305,12 +305,12 @@ fn why_other_cluster(choice: &Choice<'_>, all: &[Timeline], wanted: &Wanted<'_>)
 
 /// Says why the operator may mean another database of this name. `timelines` are its cluster's.
 fn why_other_database(
-    choice: &Choice<'_>,
+    choice: &VersionChoice<'_>,
     all: &[Timeline],
     timelines: &[&Timeline],
-    wanted: &Wanted<'_>,
+    wanted: &VersionQuery<'_>,
 ) -> Option<String> {
-    let Wanted { database, as_of, .. } = *wanted;
+    let VersionQuery { database, as_of, .. } = *wanted;
     let timeline = choice.timeline;
 
     // A version does not say at which moment the name is meant.
@@ -364,8 +364,8 @@ fn why_other_database(
 }
 
 /// Says why the end of the timeline is not the database's last state.
-fn why_outdated(choice: &Choice<'_>, wanted: &Wanted<'_>) -> Option<String> {
-    let Wanted { database, as_of, .. } = *wanted;
+fn why_outdated(choice: &VersionChoice<'_>, wanted: &VersionQuery<'_>) -> Option<String> {
+    let VersionQuery { database, as_of, .. } = *wanted;
     let timeline = choice.timeline;
     let is_accepted = wanted.accepts_off && timeline.is_off() && !timeline.has_gap_before_drop();
     let why =
@@ -375,12 +375,12 @@ fn why_outdated(choice: &Choice<'_>, wanted: &Wanted<'_>) -> Option<String> {
 }
 
 /// Names a recovered cluster in which the database has gone on, if the destination lacks its files.
-fn why_outlived(timeline: &Timeline, wanted: &Wanted<'_>) -> Option<String> {
+fn why_outlived(timeline: &Timeline, wanted: &VersionQuery<'_>) -> Option<String> {
     // A recovered cluster keeps its name, so only the id says that the old one is meant.
     if !wanted.timelines.is_empty() || wanted.from_cluster == Some(timeline.cluster()) {
         return None;
     }
-    let is_living = |known: &Known| known.name == wanted.database && known.until_ms.is_none();
+    let is_living = |known: &ManifestEntry| known.name == wanted.database && known.until_ms.is_none();
     let mut successors =
         timeline.namesakes.iter().filter(|it| it.descends_from(timeline.cluster()));
     let successor = successors.find(|it| it.databases.iter().any(is_living))?;
@@ -393,10 +393,10 @@ fn why_outlived(timeline: &Timeline, wanted: &Wanted<'_>) -> Option<String> {
 /// several databases that have had the name.
 pub async fn select<'a>(
     all: &'a [Timeline],
-    wanted: &Wanted<'_>,
+    wanted: &VersionQuery<'_>,
     keys: &Identities,
-) -> Result<Choice<'a>> {
-    let Wanted { database, as_of, .. } = *wanted;
+) -> Result<VersionChoice<'a>> {
+    let VersionQuery { database, as_of, .. } = *wanted;
     let mut timelines = narrow(all, wanted)?;
     keep_one_family(&mut timelines, as_of)?;
 
@@ -409,7 +409,7 @@ pub async fn select<'a>(
     }
     if found.len() > 1 {
         let why = format!("{as_of} fits several histories{}", explain(&found));
-        bail!(Unclear { why, options: found.iter().map(Choice::option).collect() });
+        bail!(AmbiguityError { why, options: found.iter().map(VersionChoice::option).collect() });
     }
 
     let Some(choice) = found.pop().filter(|it| !it.is_past_end) else {
@@ -420,13 +420,13 @@ pub async fn select<'a>(
         .or_else(|| why_other_database(&choice, all, &timelines, wanted))
         .or_else(|| why_outdated(&choice, wanted));
     if let Some(why) = diagnostic {
-        bail!(Unclear { why, options: vec![choice.option()] });
+        bail!(AmbiguityError { why, options: vec![choice.option()] });
     }
     Ok(choice)
 }
 
 /// Returns why there are several readings, as the end of a sentence.
-pub(super) fn explain(found: &[Choice<'_>]) -> &'static str {
+pub(super) fn explain(found: &[VersionChoice<'_>]) -> &'static str {
     let is_timed = found.iter().any(|it| it.until_ms.is_some());
     let is_one_history = found.windows(2).all(|two| {
         two[0].timeline.name == two[1].timeline.name || two[1].timeline.follows(two[0].timeline)

@@ -10,8 +10,8 @@ use anyhow::{Result, bail, ensure};
 use super::as_of::AsOf;
 use super::choice::named;
 use super::lineage::{last_timelines, show_cluster};
-use super::survey::Survey;
-use super::unclear::{Alternative, Unclear};
+use super::survey::ArchiveSurvey;
+use super::unclear::{Alternative, AmbiguityError};
 use crate::history::manifest::Manifest;
 use crate::history::summary::show_time;
 use crate::history::timeline::Timeline;
@@ -21,7 +21,7 @@ const NAMES_MAX: usize = 5;
 
 /// What an operator has asked for.
 #[derive(Clone, Copy)]
-pub struct Scope<'a> {
+pub struct PlanScope<'a> {
     pub as_of: AsOf,
     /// The id or the name of a cluster.
     pub from_cluster: Option<&'a str>,
@@ -40,7 +40,7 @@ fn cluster_of_copy(word: &str) -> Option<&str> {
     word.split_once("-copy-").map(|(cluster, _)| cluster)
 }
 
-impl Survey {
+impl ArchiveSurvey {
     /// Also returns a cluster that has lost all files but its manifest.
     fn clusters(&self) -> BTreeSet<&str> {
         let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
@@ -48,7 +48,7 @@ impl Survey {
             |manifest: &Manifest| manifest.databases.iter().any(|it| it.until_ms.is_none());
         let listed = self.manifests.iter().filter(|(_, manifest)| has_databases(manifest));
         let listed = listed.map(|(cluster, _)| cluster.as_str());
-        self.lines.iter().map(Timeline::cluster).chain(unread).chain(listed).collect()
+        self.timelines.iter().map(Timeline::cluster).chain(unread).chain(listed).collect()
     }
 
     /// Says what tells a cluster from others.
@@ -92,7 +92,7 @@ impl Survey {
             let is_own = |it: &&Timeline| {
                 it.cluster() == cluster || recovery_ms(cluster, it.cluster()).is_some()
             };
-            let own: Vec<&Timeline> = self.lines.iter().filter(is_own).collect();
+            let own: Vec<&Timeline> = self.timelines.iter().filter(is_own).collect();
             let is_continued = |old: &&Timeline| {
                 old.is_dropped() || own.iter().any(|new| new.id() == old.id() && new.follows(old))
             };
@@ -112,7 +112,7 @@ impl Survey {
 
     /// Returns the timelines that the values of `--line` name.
     pub(super) fn asked_timelines(&self, words: &[String]) -> Result<Vec<&Timeline>> {
-        let everything: Vec<&Timeline> = self.lines.iter().collect();
+        let everything: Vec<&Timeline> = self.timelines.iter().collect();
         let mut asked = Vec::new();
         for word in words.iter().filter(|it| cluster_of_copy(it).is_none()) {
             let timelines = named(&everything, word);
@@ -122,7 +122,7 @@ impl Survey {
         Ok(asked)
     }
 
-    pub(super) fn cluster_for(&self, scope: &Scope<'_>, asked: &[&Timeline]) -> Result<String> {
+    pub(super) fn cluster_for(&self, scope: &PlanScope<'_>, asked: &[&Timeline]) -> Result<String> {
         let of_copy = scope.timelines.iter().find_map(|word| cluster_of_copy(word));
         let cluster = self.choose_cluster(scope, scope.from_cluster.or(of_copy), asked)?;
         ensure!(of_copy.is_none_or(|it| it == cluster), "that copy is of another cluster");
@@ -130,8 +130,8 @@ impl Survey {
     }
 
     /// If the wanted cluster has a fork, returns the copy that is meant. A plan then needs the
-    /// survey of [`Survey::read_copy`].
-    pub fn copy_for(&self, scope: &Scope<'_>) -> Result<Option<Arc<Manifest>>> {
+    /// survey of [`ArchiveSurvey::read_copy`].
+    pub fn copy_for(&self, scope: &PlanScope<'_>) -> Result<Option<Arc<Manifest>>> {
         let cluster = self.cluster_for(scope, &self.asked_timelines(scope.timelines)?)?;
         let copy = self.choose_copy(&cluster, scope.timelines)?;
         let names_copy = scope.timelines.iter().any(|word| cluster_of_copy(word).is_some());
@@ -142,7 +142,7 @@ impl Survey {
     /// True when `word` is the id or the name of `cluster`, or the name of a cluster that it may
     /// have replaced. If `prod` was lost, and then its unnamed successor too, the name alone would
     /// miss all that the successor wrote.
-    fn may_mean(&self, word: &str, cluster: &str, scope: &Scope<'_>) -> bool {
+    fn may_mean(&self, word: &str, cluster: &str, scope: &PlanScope<'_>) -> bool {
         let Some(manifest) = self.manifest_of(cluster) else { return word == cluster };
         let has_begun = match scope.as_of {
             AsOf::Time(ms) => manifest.leaders.first().is_some_and(|it| it.since_ms <= ms),
@@ -156,12 +156,12 @@ impl Survey {
     }
 
     /// True for the running cluster, while no client has written to it.
-    fn awaits_data(&self, cluster: &str, scope: &Scope<'_>) -> bool {
+    fn awaits_data(&self, cluster: &str, scope: &PlanScope<'_>) -> bool {
         scope.own == Some(cluster) && !self.timelines_in(cluster).iter().any(|it| it.was_written())
     }
 
     /// Of a cluster and its successor, leaves the one that is meant.
-    fn follow_successions(&self, possible: &mut Vec<&str>, scope: &Scope<'_>) {
+    fn follow_successions(&self, possible: &mut Vec<&str>, scope: &PlanScope<'_>) {
         // A restore may have been interrupted after it had turned on the new cluster's archives.
         // Its repetition must still read those of the old cluster.
         let all = possible.clone();
@@ -176,7 +176,7 @@ impl Survey {
 
     fn choose_cluster(
         &self,
-        scope: &Scope<'_>,
+        scope: &PlanScope<'_>,
         asked: Option<&str>,
         timelines: &[&Timeline],
     ) -> Result<String> {
@@ -206,6 +206,6 @@ impl Survey {
             ("there are archives of several clusters", possible)
         };
         let option = |it: &&str| Alternative::of_cluster(it, self.describe_cluster(it));
-        bail!(Unclear { why: why.to_owned(), options: listed.iter().map(option).collect() })
+        bail!(AmbiguityError { why: why.to_owned(), options: listed.iter().map(option).collect() })
     }
 }

@@ -12,12 +12,12 @@ use anyhow::{Result, bail};
 
 use super::choice::named;
 use super::lineage::show_cluster;
-use super::survey::Survey;
-use super::unclear::{Alternative, Unclear};
-use crate::history::manifest::{Leader, Manifest};
+use super::survey::ArchiveSurvey;
+use super::unclear::{Alternative, AmbiguityError};
+use crate::history::manifest::{LeaderRecord, Manifest};
 use crate::history::name::{began_ms, token_of};
 use crate::history::summary::show_time;
-use crate::history::timeline::{Piece, Timeline};
+use crate::history::timeline::{TimelineFile, Timeline};
 
 /// Databases that describe a copy.
 const NAMES_MAX: usize = 8;
@@ -52,7 +52,7 @@ impl Manifest {
     }
 
     /// Returns the manifest that the leader before `next` had, as far as this one tells.
-    fn before(&self, next: &Leader) -> Manifest {
+    fn before(&self, next: &LeaderRecord) -> Manifest {
         let mut manifest = self.clone();
         manifest.leaders = self.leaders.iter().copied().take_while(|it| it != next).collect();
         manifest.forget_from(next);
@@ -135,7 +135,7 @@ pub(super) fn order_timelines(all: &mut [Timeline], copy: &Manifest) {
 
 /// Returns the first version of `timeline` that not all copies have, if there is one.
 pub(super) fn first_disputed(timeline: &Timeline, copies: &[Arc<Manifest>]) -> Option<u64> {
-    let is_disputed = |piece: &&Piece| {
+    let is_disputed = |piece: &&TimelineFile| {
         let name = &piece.file.name;
         let is_tip = timeline.tip.as_ref().is_some_and(|tip| Arc::ptr_eq(tip, &piece.file));
         copies.iter().any(|copy| {
@@ -144,13 +144,13 @@ pub(super) fn first_disputed(timeline: &Timeline, copies: &[Arc<Manifest>]) -> O
             is_late || is_foreign(name.run, copy, copies)
         })
     };
-    let (disputed, shared): (Vec<&Piece>, Vec<&Piece>) =
+    let (disputed, shared): (Vec<&TimelineFile>, Vec<&TimelineFile>) =
         timeline.pieces.iter().partition(is_disputed);
     let first = shared.iter().map(|it| it.to + 1).max().unwrap_or(0);
     disputed.iter().any(|it| it.to >= first).then_some(first)
 }
 
-impl Survey {
+impl ArchiveSurvey {
     /// False if the cluster has no manifest here, or if a later leader has written files but none,
     /// as one of 0.15 does.
     pub fn has_current_manifest(&self, cluster: &str) -> bool {
@@ -235,6 +235,6 @@ impl Survey {
             flags: format!("--line {}", it.copy_name()),
             description: self.describe_copy(it),
         };
-        bail!(Unclear { why: why.to_owned(), options: copies.iter().map(option).collect() })
+        bail!(AmbiguityError { why: why.to_owned(), options: copies.iter().map(option).collect() })
     }
 }

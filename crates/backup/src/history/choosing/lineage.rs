@@ -7,8 +7,8 @@ use quire_base::DatabaseId;
 
 use super::as_of::AsOf;
 use crate::format::Header;
-use crate::history::manifest::{Manifest, Origin};
-use crate::history::name::Link;
+use crate::history::manifest::{Manifest, DatabaseOrigin};
+use crate::history::name::RunLink;
 use crate::history::summary::show_time;
 use crate::history::timeline::Timeline;
 
@@ -83,14 +83,14 @@ impl Timeline {
         newest.is_some_and(|it| it.name.is_encrypted)
     }
 
-    pub fn origin(&self) -> Option<Origin> {
+    pub fn origin(&self) -> Option<DatabaseOrigin> {
         self.known()?.origin
     }
 
     /// True if an operator is known to have given the database this name: by a rename, an import,
     /// a restore or a copy.
     pub(super) fn is_named_on_purpose(&self, name: &str) -> bool {
-        self.names().any(|it| it != name) || self.origin().is_some_and(Origin::is_deliberate)
+        self.names().any(|it| it != name) || self.origin().is_some_and(DatabaseOrigin::is_deliberate)
     }
 
     /// Returns the first database that this one continues, which may be itself, as `CLUSTER-ID`.
@@ -125,7 +125,7 @@ impl Timeline {
 
     /// If this database began empty after another of its name was dropped, returns the drop's time.
     pub fn earlier_drop_ms(&self) -> Option<u64> {
-        let own = self.known().filter(|it| it.origin == Some(Origin::Created))?;
+        let own = self.known().filter(|it| it.origin == Some(DatabaseOrigin::Created))?;
         let mut all = self.manifest.as_ref()?.databases.iter();
         all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
     }
@@ -263,7 +263,7 @@ impl Timeline {
     pub(super) fn yields_to(&self, other: &Timeline, as_of: AsOf) -> bool {
         match (as_of, self.succeeded_ms(other.cluster()), other.succeeded_ms(self.cluster())) {
             // If the restore has failed for this database, a client may have created it empty.
-            (AsOf::Latest, Some(_), _) => other.origin().is_some_and(Origin::is_deliberate),
+            (AsOf::Latest, Some(_), _) => other.origin().is_some_and(DatabaseOrigin::is_deliberate),
             (AsOf::Time(ms), Some(since_ms), _) => since_ms <= ms && self.latest_ms() <= ms,
             (AsOf::Time(ms), _, Some(since_ms)) => ms < since_ms && ms < self.first_ms(),
             _ => false,
@@ -289,19 +289,19 @@ impl Timeline {
     /// Says what tells this timeline from others.
     pub fn describe(&self) -> String {
         let began = match (self.link, self.origin()) {
-            (Link::Gap(0), _) => "began after lost files or an outage, or on a copy of the cluster",
-            (Link::Gap(_), _) => "began after a gap",
-            (Link::Follows(1..), _) => "began when the archive was turned on again",
-            (Link::Continues(_), _) => "its start has expired or is lost",
-            (_, Some(Origin::Imported)) => "an import or a restore made the database",
-            (_, Some(Origin::Created)) => "the database was created empty",
-            (_, Some(Origin::Copied)) => "the database began as a copy of another one",
+            (RunLink::Gap(0), _) => "began after lost files or an outage, or on a copy of the cluster",
+            (RunLink::Gap(_), _) => "began after a gap",
+            (RunLink::Follows(1..), _) => "began when the archive was turned on again",
+            (RunLink::Continues(_), _) => "its start has expired or is lost",
+            (_, Some(DatabaseOrigin::Imported)) => "an import or a restore made the database",
+            (_, Some(DatabaseOrigin::Created)) => "the database was created empty",
+            (_, Some(DatabaseOrigin::Copied)) => "the database began as a copy of another one",
             (_, None) => "began with a backup",
         };
         let ended = match self.replaced_by {
             _ if self.has_gap_before_drop() => "then came a gap, and it was dropped or replaced",
             _ if self.is_dropped() => "then it was dropped or replaced",
-            Some(Link::Gap(_)) => "then came a gap",
+            Some(RunLink::Gap(_)) => "then came a gap",
             Some(_) => "then the archive was turned off",
             None if self.is_off() => "then the archive was turned off",
             None => "it is open",

@@ -17,39 +17,39 @@ use quire_base::{DatabaseId, DatabaseName};
 
 use super::as_of::AsOf;
 use super::choice::{explain, list_spans};
-use super::clusters::Scope;
+use super::clusters::PlanScope;
 use super::lineage::{last_timelines, show_cluster};
-use super::readings::{Choice, STEP_MIN_MS, other_reading_by_clock, readings};
-use super::survey::Survey;
-use super::unclear::{Alternative, Unclear};
+use super::readings::{VersionChoice, STEP_MIN_MS, other_reading_by_clock, readings};
+use super::survey::ArchiveSurvey;
+use super::unclear::{Alternative, AmbiguityError};
 use crate::encryption::Identities;
-use crate::history::manifest::{Manifest, Origin};
+use crate::history::manifest::{Manifest, DatabaseOrigin};
 use crate::history::root::REQUESTS_MAX;
 use crate::history::summary::show_time;
 use crate::history::timeline::Timeline;
 
 const DROPPED: &str = "was dropped or replaced";
 
-pub struct Plan<'a> {
+pub struct ClusterPlan<'a> {
     pub cluster: String,
     /// The cluster as lists show it.
     pub title: String,
     /// By the name that each database had then.
-    pub targets: BTreeMap<&'a str, Choice<'a>>,
-    pub missing: Vec<Missing>,
+    pub targets: BTreeMap<&'a str, VersionChoice<'a>>,
+    pub missing: Vec<MissingDatabase>,
     /// Timelines of databases that did not exist then, with the reason.
     pub absent: Vec<(&'a Timeline, &'static str)>,
 }
 
 /// A database that existed, or may have, and has no version to restore.
-pub struct Missing {
+pub struct MissingDatabase {
     pub id: DatabaseId,
     pub database: String,
     pub why: String,
-    pub lack: Lack,
+    pub lack: MissingCause,
 }
 
-pub enum Lack {
+pub enum MissingCause {
     /// The destination has no file of it.
     Files,
     /// Its archive at this destination was turned off. It may have gone on at another one.
@@ -61,20 +61,20 @@ pub enum Lack {
 }
 
 /// The timelines that the wanted time may mean for one name.
-struct Rivals<'a> {
+struct NameConflict<'a> {
     name: &'a str,
     timelines: Vec<&'a Timeline>,
 }
 
 /// What the timelines of one database say about the wanted time.
-enum Finding<'a> {
-    Target(Choice<'a>),
+enum DatabaseFinding<'a> {
+    Target(VersionChoice<'a>),
     Absent(&'static str),
     /// The time is before its first version.
     TooEarly,
     Missing(String),
     /// The readings of a time, after a clock was set back.
-    Unsure(Vec<Choice<'a>>),
+    SeveralReadings(Vec<VersionChoice<'a>>),
     /// The last timeline of each side.
     Fork(Vec<&'a Timeline>),
 }
@@ -85,7 +85,7 @@ async fn find<'a>(
     all: &[&'a Timeline],
     as_of: AsOf,
     keys: &Identities,
-) -> Finding<'a> {
+) -> DatabaseFinding<'a> {
     let last = last_timelines(timelines);
     let is_over = |timeline: &&Timeline| match as_of {
         AsOf::Time(ms) => timeline.was_dropped_by(ms),
@@ -93,7 +93,7 @@ async fn find<'a>(
     };
     let mut found = match readings(timelines, as_of, keys).await {
         Ok(found) => found,
-        Err(error) => return Finding::Missing(format!("{error:#}")),
+        Err(error) => return DatabaseFinding::Missing(format!("{error:#}")),
     };
     if as_of == AsOf::Latest {
         found.retain(|it| !it.timeline.is_dropped());
@@ -102,30 +102,30 @@ async fn find<'a>(
     // Before the fork, both sides have one version. After it, one side may have dropped the database.
     let is_disputed = found.len() > 1 || (found.len() == 1 && last.iter().any(is_over));
     if last.len() > 1 && is_disputed {
-        return Finding::Fork(last);
+        return DatabaseFinding::Fork(last);
     }
     if let [only] = &found[..] {
         match other_reading_by_clock(only, all, keys).await {
             Ok(rival) => found.extend(rival),
-            Err(error) => return Finding::Missing(format!("{error:#}")),
+            Err(error) => return DatabaseFinding::Missing(format!("{error:#}")),
         }
     }
     if found.len() > 1 {
-        return Finding::Unsure(found);
+        return DatabaseFinding::SeveralReadings(found);
     }
     if let Some(choice) = found.pop() {
-        return Finding::Target(choice);
+        return DatabaseFinding::Target(choice);
     }
     if last.iter().all(is_over) {
-        return Finding::Absent(DROPPED);
+        return DatabaseFinding::Absent(DROPPED);
     }
 
-    let AsOf::Time(ms) = as_of else { return Finding::Missing("it has no last version".into()) };
+    let AsOf::Time(ms) = as_of else { return DatabaseFinding::Missing("it has no last version".into()) };
     if timelines.iter().all(|it| ms < it.first_ms()) {
-        return Finding::TooEarly;
+        return DatabaseFinding::TooEarly;
     }
     let spans = list_spans(timelines);
-    Finding::Missing(format!("{as_of} is in a gap of its archive, which has {spans}"))
+    DatabaseFinding::Missing(format!("{as_of} is in a gap of its archive, which has {spans}"))
 }
 
 fn fork_options<'a>(timelines: impl IntoIterator<Item = &'a Timeline>) -> Vec<Alternative> {
@@ -149,13 +149,13 @@ fn option_after_recovery(timeline: &Timeline, name: &str, all: &[Timeline]) -> O
     let mut option = Alternative::of_timeline(timeline);
     option.description += &format!(
         ". An earlier {name} was dropped before the recovery: restore that one alone, with {}",
-        Choice::last(dropped).option().flags
+        VersionChoice::last(dropped).option().flags
     );
     Some(option)
 }
 
 /// Fails if the operator wants the last state of a cluster that has gone on at another destination.
-fn check_not_left(survey: &Survey, cluster: &str, scope: &Scope<'_>) -> Result<()> {
+fn check_not_left(survey: &ArchiveSurvey, cluster: &str, scope: &PlanScope<'_>) -> Result<()> {
     let wants_current = scope.as_of == AsOf::Latest && !scope.allows_stale;
     let manifest = survey.manifest_of(cluster).filter(|it| it.archived.is_empty() && wants_current);
     let Some(manifest) = manifest else { return Ok(()) };
@@ -168,7 +168,7 @@ fn check_not_left(survey: &Survey, cluster: &str, scope: &Scope<'_>) -> Result<(
     );
     let description = survey.describe_cluster(cluster);
     let options = vec![Alternative { flags: "--allow-stale".to_owned(), description }];
-    bail!(Unclear { why, options })
+    bail!(AmbiguityError { why, options })
 }
 
 /// Groups `timelines` by their database. A timeline of `asked` stands alone for its database.
@@ -189,11 +189,11 @@ fn by_database<'a>(
 /// Plans the restore of the databases that have had a name which `is_wanted`. Others may be listed
 /// as missing, but nothing is asked about them.
 pub async fn plan<'a>(
-    survey: &'a Survey,
-    scope: &Scope<'_>,
+    survey: &'a ArchiveSurvey,
+    scope: &PlanScope<'_>,
     keys: &Identities,
     is_wanted: impl Fn(&str) -> bool,
-) -> Result<Plan<'a>> {
+) -> Result<ClusterPlan<'a>> {
     // A plan has the timelines of one cluster, and of one copy of it.
     let as_of = scope.as_of;
     let asked = survey.asked_timelines(scope.timelines)?;
@@ -208,7 +208,7 @@ pub async fn plan<'a>(
 
     let own = survey.timelines_in(&cluster);
     let manifest = survey.manifest_of(&cluster);
-    let mut plan = Plan {
+    let mut plan = ClusterPlan {
         title: show_cluster(&cluster, manifest),
         cluster,
         targets: BTreeMap::new(),
@@ -230,21 +230,21 @@ pub async fn plan<'a>(
     for (timelines, finding) in databases.values().zip(findings) {
         let [.., newest] = timelines[..] else { continue };
         match finding {
-            Finding::Target(choice) => {
+            DatabaseFinding::Target(choice) => {
                 choices.extend(plan.unless_stale(choice, scope, is_asked(newest)));
             }
             // An operator may want a database that was dropped by mistake.
-            Finding::Absent(_)
+            DatabaseFinding::Absent(_)
                 if as_of == AsOf::Latest && is_asked(newest) && !newest.is_fork() =>
             {
-                choices.push(Choice::last(newest));
+                choices.push(VersionChoice::last(newest));
             }
-            Finding::Absent(why) => plan.absent.push((newest, why)),
-            Finding::TooEarly => too_early.push((timelines[0], newest)),
-            Finding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
-            Finding::Unsure(readings) => unsure.push(readings),
-            Finding::Fork(timelines) => {
-                disputes.push(Rivals { name: newest.database(), timelines })
+            DatabaseFinding::Absent(why) => plan.absent.push((newest, why)),
+            DatabaseFinding::TooEarly => too_early.push((timelines[0], newest)),
+            DatabaseFinding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
+            DatabaseFinding::SeveralReadings(readings) => unsure.push(readings),
+            DatabaseFinding::Fork(timelines) => {
+                disputes.push(NameConflict { name: newest.database(), timelines })
             }
         }
     }
@@ -261,7 +261,7 @@ pub async fn plan<'a>(
             "{as_of} fits several histories, because two copies of the cluster wrote here. Give \
              one timeline for each database"
         );
-        bail!(Unclear {
+        bail!(AmbiguityError {
             why,
             options: fork_options(disputes.into_iter().flat_map(|it| it.timelines))
         });
@@ -270,7 +270,7 @@ pub async fn plan<'a>(
         plan.add_conflict(rivals, as_of);
     }
     if as_of == AsOf::Latest {
-        plan.leave_out_created_again(&survey.lines, is_asked);
+        plan.leave_out_created_again(&survey.timelines, is_asked);
     }
 
     for (first, newest) in too_early {
@@ -297,7 +297,7 @@ pub async fn plan<'a>(
     Ok(plan)
 }
 
-impl<'a> Plan<'a> {
+impl<'a> ClusterPlan<'a> {
     /// Returns the databases for which the plan says what becomes of them.
     pub fn ids(&self) -> BTreeSet<DatabaseId> {
         let targets = self.targets.values().map(|it| it.timeline.id());
@@ -306,29 +306,29 @@ impl<'a> Plan<'a> {
     }
 
     fn add_missing(&mut self, id: DatabaseId, database: &str, why: String) {
-        self.missing.push(Missing { id, database: database.to_owned(), why, lack: Lack::Version });
+        self.missing.push(MissingDatabase { id, database: database.to_owned(), why, lack: MissingCause::Version });
     }
 
     /// Records a name that the operator must give to one of its databases.
-    fn add_conflict(&mut self, Rivals { name, timelines }: Rivals<'a>, as_of: AsOf) {
+    fn add_conflict(&mut self, NameConflict { name, timelines }: NameConflict<'a>, as_of: AsOf) {
         let Some((last, others)) = timelines.split_last() else { return };
         self.targets.remove(name);
         self.absent.extend(others.iter().map(|timeline| (*timeline, "may have lost its name")));
-        self.missing.push(Missing {
+        self.missing.push(MissingDatabase {
             id: last.id(),
             database: name.to_owned(),
             why: format!("{as_of} fits several histories, because a clock was set back"),
-            lack: Lack::Choice(fork_options(timelines.iter().copied())),
+            lack: MissingCause::Choice(fork_options(timelines.iter().copied())),
         });
     }
 
     /// Returns `choice`, unless it ends a timeline that its database is known to have outlived.
     fn unless_stale(
         &mut self,
-        choice: Choice<'a>,
-        scope: &Scope<'_>,
+        choice: VersionChoice<'a>,
+        scope: &PlanScope<'_>,
         is_asked: bool,
-    ) -> Option<Choice<'a>> {
+    ) -> Option<VersionChoice<'a>> {
         let timeline = choice.timeline;
         let is_end = scope.as_of == AsOf::Latest || choice.is_past_end;
         let Some(known) = timeline.known().filter(|_| is_end && !timeline.is_dropped()) else {
@@ -348,11 +348,11 @@ impl<'a> Plan<'a> {
         let Some(why) = timeline.why_stale().filter(|_| !scope.allows_stale) else {
             return Some(choice);
         };
-        self.missing.push(Missing {
+        self.missing.push(MissingDatabase {
             id: known.id,
             database: known.name.clone(),
             why: format!("{why} (--allow-stale restores that version)"),
-            lack: if timeline.is_off() { Lack::Off } else { Lack::Version },
+            lack: if timeline.is_off() { MissingCause::Off } else { MissingCause::Version },
         });
         None
     }
@@ -381,11 +381,11 @@ impl<'a> Plan<'a> {
 
             let why = "a last version fits several histories, because that database was dropped, \
                        and a client may have created it again";
-            self.missing.push(Missing {
+            self.missing.push(MissingDatabase {
                 id: timeline.id(),
                 database: (*name).to_owned(),
                 why: why.to_owned(),
-                lack: Lack::Choice(options),
+                lack: MissingCause::Choice(options),
             });
             false
         });
@@ -395,11 +395,11 @@ impl<'a> Plan<'a> {
     /// must give.
     fn assign_names(
         &mut self,
-        choices: Vec<Choice<'a>>,
+        choices: Vec<VersionChoice<'a>>,
         has_forks: bool,
         is_asked: impl Fn(&Timeline) -> bool,
-    ) -> Vec<Rivals<'a>> {
-        let mut claims: BTreeMap<&str, Vec<Choice<'a>>> = BTreeMap::new();
+    ) -> Vec<NameConflict<'a>> {
+        let mut claims: BTreeMap<&str, Vec<VersionChoice<'a>>> = BTreeMap::new();
         for choice in choices {
             claims.entry(choice.database).or_default().push(choice);
         }
@@ -407,15 +407,15 @@ impl<'a> Plan<'a> {
         let mut disputes = Vec::new();
         for (name, mut rivals) in claims {
             // A timeline that was turned off stays open when its database loses the name.
-            let beats = |a: &Choice<'_>, b: &Choice<'_>| {
+            let beats = |a: &VersionChoice<'_>, b: &VersionChoice<'_>| {
                 if is_asked(a.timeline) || is_asked(b.timeline) {
                     return !is_asked(b.timeline);
                 }
                 !has_forks && b.is_open_end() && a.timeline.follows(b.timeline)
             };
-            let wins = |a: &Choice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
+            let wins = |a: &VersionChoice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
             let Some(winner) = rivals.iter().position(wins) else {
-                disputes.push(Rivals {
+                disputes.push(NameConflict {
                     name,
                     timelines: rivals.iter().map(|it| it.timeline).collect(),
                 });
@@ -423,7 +423,7 @@ impl<'a> Plan<'a> {
             };
 
             self.targets.insert(name, rivals.swap_remove(winner));
-            for Choice { timeline, .. } in rivals {
+            for VersionChoice { timeline, .. } in rivals {
                 match timeline.known().filter(|it| it.name != name && it.until_ms.is_none()) {
                     Some(known) => {
                         let why =
@@ -441,18 +441,18 @@ impl<'a> Plan<'a> {
     /// database with that name, returns both.
     fn add_unsure(
         &mut self,
-        readings: &[Choice<'a>],
+        readings: &[VersionChoice<'a>],
         as_of: AsOf,
         is_asked: impl Fn(&Timeline) -> bool,
-    ) -> Option<Rivals<'a>> {
-        let [Choice { timeline, database, .. }, ..] = *readings else { return None };
+    ) -> Option<NameConflict<'a>> {
+        let [VersionChoice { timeline, database, .. }, ..] = *readings else { return None };
         match self.targets.get(database).map(|it| it.timeline) {
             Some(other) if is_asked(other) => {
                 self.absent.push((timeline, "had lost its name to another one"));
                 return None;
             }
             Some(other) if !is_asked(timeline) => {
-                return Some(Rivals { name: database, timelines: vec![timeline, other] });
+                return Some(NameConflict { name: database, timelines: vec![timeline, other] });
             }
             _ => {}
         }
@@ -491,8 +491,8 @@ impl<'a> Plan<'a> {
 
         // A replacement gets its name, and its archive, when the earlier database is dropped.
         let name = first.pieces.first().map_or("", |it| &it.file.name.database);
-        let replaces = |target: &Choice<'_>| {
-            let may_be_import = first.origin() != Some(Origin::Created) || since_ms == 0;
+        let replaces = |target: &VersionChoice<'_>| {
+            let may_be_import = first.origin() != Some(DatabaseOrigin::Created) || since_ms == 0;
             may_be_import && target.timeline.is_dropped() && first.id() > target.timeline.id()
         };
 
@@ -510,7 +510,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    fn add_unread(&mut self, survey: &Survey) {
+    fn add_unread(&mut self, survey: &ArchiveSurvey) {
         let prefix = format!("{}-", self.cluster);
         for (directory, error) in &survey.unread_directories {
             let Some(id) = directory.strip_prefix(&prefix).and_then(|id| id.parse().ok()) else {
@@ -558,11 +558,11 @@ impl<'a> Plan<'a> {
                 _ => known.until_ms.is_none(),
             };
             if existed && !planned.contains(&known.id) {
-                self.missing.push(Missing {
+                self.missing.push(MissingDatabase {
                     id: known.id,
                     database: known.name.clone(),
                     why: "this destination has no file of it".to_owned(),
-                    lack: Lack::Files,
+                    lack: MissingCause::Files,
                 });
             }
         }

@@ -13,9 +13,9 @@ use super::lineage::last_timelines;
 use super::unclear::Alternative;
 use crate::encryption::Identities;
 use crate::history::rebuild::is_damage;
-use crate::history::segment::{self, Time};
+use crate::history::segment::{self, CommitTime};
 use crate::history::summary::{SpanEnd, spans};
-use crate::history::timeline::{File, Piece, Timeline};
+use crate::history::timeline::{ArchiveFile, TimelineFile, Timeline};
 
 /// A step back of this size means that a clock was set. A smaller one is skew between members.
 pub(super) const STEP_MIN_MS: u64 = 1000;
@@ -24,13 +24,13 @@ pub(super) const STEP_MIN_MS: u64 = 1000;
 const MANIFEST_LEAD_MAX_MS: u64 = 10_000;
 
 /// One version of one timeline.
-pub struct Choice<'a> {
+pub struct VersionChoice<'a> {
     pub timeline: &'a Timeline,
     pub version: u64,
     /// Name that the database had then.
     pub database: &'a str,
     /// Two timelines share the files before their fork.
-    file: Option<&'a Arc<File>>,
+    file: Option<&'a Arc<ArchiveFile>>,
     /// True if the wanted time is after the timeline's end. The database may have changed by then.
     pub(super) is_past_end: bool,
     /// For a wanted time: the next time that the archive has after it.
@@ -39,15 +39,15 @@ pub struct Choice<'a> {
     unseen_ms: Option<RangeInclusive<u64>>,
 }
 
-impl<'a> Choice<'a> {
-    fn new(timeline: &'a Timeline, piece: &'a Piece, version: u64) -> Choice<'a> {
+impl<'a> VersionChoice<'a> {
+    fn new(timeline: &'a Timeline, piece: &'a TimelineFile, version: u64) -> VersionChoice<'a> {
         let database = &piece.file.name.database;
-        Choice { version, database, file: Some(&piece.file), ..Choice::last(timeline) }
+        VersionChoice { version, database, file: Some(&piece.file), ..VersionChoice::last(timeline) }
     }
 
-    pub(crate) fn last(timeline: &'a Timeline) -> Choice<'a> {
+    pub(crate) fn last(timeline: &'a Timeline) -> VersionChoice<'a> {
         let version = timeline.last_version();
-        Choice {
+        VersionChoice {
             timeline,
             version,
             database: timeline.database(),
@@ -69,7 +69,7 @@ impl<'a> Choice<'a> {
     }
 
     /// `other` is of the same timeline, or of a later one.
-    fn equals(&self, other: &Choice<'_>) -> bool {
+    fn equals(&self, other: &VersionChoice<'_>) -> bool {
         let shares_file = self.file.zip(other.file).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
         let is_joint =
             self.version == self.timeline.last_version() && self.timeline.meets(other.timeline);
@@ -80,52 +80,52 @@ impl<'a> Choice<'a> {
 
 /// A version, with one time at which it was the newest.
 #[derive(Clone, Copy)]
-struct Moment {
+struct TimedVersion {
     version: u64,
-    time: Time,
+    time: CommitTime,
 }
 
 /// A version, with two times at which it was the newest.
-struct Period {
+struct VersionPeriod {
     version: u64,
-    from: Time,
+    from: CommitTime,
     until_ms: u64,
 }
 
 /// Returns the periods of a segment that `is_wanted` accepts.
 async fn periods(
-    piece: &Piece,
+    piece: &TimelineFile,
     keys: &Identities,
-    is_wanted: impl Fn(&Period) -> bool,
-) -> Result<Vec<Period>> {
+    is_wanted: impl Fn(&VersionPeriod) -> bool,
+) -> Result<Vec<VersionPeriod>> {
     let mut found = Vec::new();
-    let mut previous: Option<Moment> = None;
+    let mut previous: Option<TimedVersion> = None;
     // Each commit ends the period of the version before it, and so does the segment's end.
-    let mut end_period = |head: &segment::Head, next: Moment| {
-        let first = Moment { version: head.begin.version, time: head.begin.time };
+    let mut end_period = |head: &segment::SegmentHead, next: TimedVersion| {
+        let first = TimedVersion { version: head.begin.version, time: head.begin.time };
         let begin = previous.replace(next).unwrap_or(first);
-        let period = Period { version: begin.version, from: begin.time, until_ms: next.time.ms };
+        let period = VersionPeriod { version: begin.version, from: begin.time, until_ms: next.time.ms };
         if next.version <= piece.to && is_wanted(&period) {
             found.push(period);
         }
     };
-    let mut each = |head: &segment::Head, record: segment::Record<'_>| {
-        end_period(head, Moment { version: record.header.base_version + 1, time: record.time });
+    let mut each = |head: &segment::SegmentHead, record: segment::DeltaRecord<'_>| {
+        end_period(head, TimedVersion { version: record.header.base_version + 1, time: record.time });
         Ok(())
     };
 
     let head = segment::read(&piece.file.path, piece.file.bytes, keys, &mut each).await?;
-    end_period(&head, Moment { version: head.end.version, time: head.end.time });
+    end_period(&head, TimedVersion { version: head.end.version, time: head.end.time });
     Ok(found)
 }
 
 /// Returns another version that the time of `choice` may mean, because a clock was set back. The
 /// archive does not say whether that clock was wrong before the step or after it.
 pub(super) async fn other_reading_by_clock<'a>(
-    choice: &Choice<'a>,
+    choice: &VersionChoice<'a>,
     timelines: &[&'a Timeline],
     keys: &Identities,
-) -> Result<Option<Choice<'a>>> {
+) -> Result<Option<VersionChoice<'a>>> {
     match later_reading(choice, timelines, keys).await? {
         Some(rival) => Ok(Some(rival)),
         None => earlier_reading(choice, keys).await,
@@ -135,21 +135,21 @@ pub(super) async fn other_reading_by_clock<'a>(
 /// A clock that was behind has stamped commits too early. If the time goes back before `choice`, and
 /// has not caught up there, those commits may be from after the wanted time. Returns the version
 /// before them.
-async fn earlier_reading<'a>(choice: &Choice<'a>, keys: &Identities) -> Result<Option<Choice<'a>>> {
+async fn earlier_reading<'a>(choice: &VersionChoice<'a>, keys: &Identities) -> Result<Option<VersionChoice<'a>>> {
     let Some(unseen_ms) = &choice.unseen_ms else { return Ok(None) };
     let since_ms = *unseen_ms.start();
-    let may_have_step = |piece: &&Piece| {
+    let may_have_step = |piece: &&TimelineFile| {
         let name = &piece.file.name;
         name.from < choice.version && (name.earliest_ms..name.latest_ms).contains(&since_ms)
     };
-    let goes_back = |it: &Period| {
+    let goes_back = |it: &VersionPeriod| {
         it.version < choice.version && it.until_ms < it.from.ms && unseen_ms.contains(&it.from.ms)
     };
 
     for piece in choice.timeline.segments().filter(may_have_step) {
         if let Some(step) = periods(piece, keys, goes_back).await?.first() {
-            let rival = Choice::new(choice.timeline, piece, step.version);
-            return Ok(Some(Choice { until_ms: Some(step.until_ms), ..rival }));
+            let rival = VersionChoice::new(choice.timeline, piece, step.version);
+            return Ok(Some(VersionChoice { until_ms: Some(step.until_ms), ..rival }));
         }
     }
     Ok(None)
@@ -159,32 +159,32 @@ async fn earlier_reading<'a>(choice: &Choice<'a>, keys: &Identities) -> Result<O
 /// commits may be from before the wanted time. Returns the version at which it goes back.
 /// `timelines` are those that may have followed.
 async fn later_reading<'a>(
-    choice: &Choice<'a>,
+    choice: &VersionChoice<'a>,
     timelines: &[&'a Timeline],
     keys: &Identities,
-) -> Result<Option<Choice<'a>>> {
+) -> Result<Option<VersionChoice<'a>>> {
     let Some(until_ms) = choice.until_ms else { return Ok(None) };
     let is_before = |ms: u64| ms.saturating_add(STEP_MIN_MS) <= until_ms;
 
     // In the timeline of `choice`, a step is a commit that is stamped before the previous one.
     let own = choice.timeline;
-    let goes_back = |it: &Period| {
+    let goes_back = |it: &VersionPeriod| {
         it.version > choice.version && is_before(it.until_ms) && it.until_ms < it.from.ms
     };
     for piece in own.segments().filter(|it| it.to > choice.version) {
         if is_before(piece.file.name.earliest_ms)
             && let Some(step) = periods(piece, keys, goes_back).await?.first()
         {
-            return Ok(Some(Choice::new(own, piece, step.version)));
+            return Ok(Some(VersionChoice::new(own, piece, step.version)));
         }
     }
 
     // A later timeline may contain the step, or may have begun after it.
-    let is_early = |it: &&Piece| {
+    let is_early = |it: &&TimelineFile| {
         it.file.name.database == choice.database && is_before(it.file.name.earliest_ms)
     };
     for timeline in timelines.iter().copied().filter(|it| it.follows(own)) {
-        let early: Vec<&Piece> = timeline.segments().filter(is_early).collect();
+        let early: Vec<&TimelineFile> = timeline.segments().filter(is_early).collect();
         let (Some(first), Some(last)) = (early.first(), early.last()) else { continue };
         // Another database may have had the name before, and end later under another one.
         let index = segment::read_head(&last.file.path, last.file.bytes).await?.end.index;
@@ -194,7 +194,7 @@ async fn later_reading<'a>(
 
         let steps = periods(first, keys, |it| it.until_ms < it.from.ms).await?;
         let version = steps.first().map_or(first.file.name.from, |it| it.version);
-        let rival = Choice::new(timeline, first, version);
+        let rival = VersionChoice::new(timeline, first, version);
         if !choice.equals(&rival) {
             return Ok(Some(rival));
         }
@@ -205,7 +205,7 @@ async fn later_reading<'a>(
     // clock went back in between. The wanted time may then mean the end of the timeline.
     let passed_ms = own.passed_by_ms(choice.version).filter(|_| !own.is_fork());
     let is_early = passed_ms.is_some_and(|ms| is_before(ms.saturating_add(MANIFEST_LEAD_MAX_MS)));
-    Ok(is_early.then(|| Choice::last(own)))
+    Ok(is_early.then(|| VersionChoice::last(own)))
 }
 
 /// Returns the versions of `timeline` that fit `as_of`, and can be reached from a backup.
@@ -213,13 +213,13 @@ async fn fitting<'a>(
     timeline: &'a Timeline,
     as_of: AsOf,
     keys: &Identities,
-) -> Result<Vec<Choice<'a>>> {
+) -> Result<Vec<VersionChoice<'a>>> {
     let mut found = match as_of {
-        AsOf::Latest => return Ok(vec![Choice::last(timeline)]),
+        AsOf::Latest => return Ok(vec![VersionChoice::last(timeline)]),
         AsOf::Version(version) => {
             // A missing file has its versions too. The restore then names that file.
             let piece = timeline.pieces.iter().find(|it| version <= it.to);
-            Vec::from_iter(piece.map(|piece| Choice::new(timeline, piece, version)))
+            Vec::from_iter(piece.map(|piece| VersionChoice::new(timeline, piece, version)))
         }
         AsOf::Time(ms) => {
             let mut found = in_missing_files(timeline, ms)?;
@@ -236,7 +236,7 @@ async fn fitting<'a>(
 
 /// Returns a version of each missing file that had the time `ms`. Its restore names that file.
 /// Fails if a backup has that version: the restore would succeed, but perhaps with a later commit.
-fn in_missing_files(timeline: &Timeline, ms: u64) -> Result<Vec<Choice<'_>>> {
+fn in_missing_files(timeline: &Timeline, ms: u64) -> Result<Vec<VersionChoice<'_>>> {
     let mut found = Vec::new();
     let before_holes = spans(timeline).into_iter().filter(|it| it.end == SpanEnd::MissingFile);
     for span in before_holes.filter(|it| it.last_ms <= ms) {
@@ -249,7 +249,7 @@ fn in_missing_files(timeline: &Timeline, ms: u64) -> Result<Vec<Choice<'_>>> {
                  last version before it is {before}, and a backup has version {}",
                 before + 1
             );
-            found.push(Choice::new(timeline, next, before + 1));
+            found.push(VersionChoice::new(timeline, next, before + 1));
         }
     }
     Ok(found)
@@ -260,9 +260,9 @@ async fn in_segments<'a>(
     timeline: &'a Timeline,
     ms: u64,
     keys: &Identities,
-) -> Result<Vec<Choice<'a>>> {
-    let covers = |it: &&Piece| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
-    let has_time = |it: &Period| (it.from.ms..it.until_ms).contains(&ms);
+) -> Result<Vec<VersionChoice<'a>>> {
+    let covers = |it: &&TimelineFile| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
+    let has_time = |it: &VersionPeriod| (it.from.ms..it.until_ms).contains(&ms);
 
     let mut found = Vec::new();
     for piece in timeline.segments().filter(covers) {
@@ -272,16 +272,16 @@ async fn in_segments<'a>(
             }
             read => read?,
         };
-        for Period { version, from, until_ms } in fitting {
+        for VersionPeriod { version, from, until_ms } in fitting {
             ensure!(
                 from.is_known,
                 "the commits up to version {version} have no time, because their leader ran an \
                  earlier version of quire: name a version"
             );
-            found.push(Choice {
+            found.push(VersionChoice {
                 until_ms: Some(until_ms),
                 unseen_ms: Some(from.ms..=ms),
-                ..Choice::new(timeline, piece, version)
+                ..VersionChoice::new(timeline, piece, version)
             });
         }
     }
@@ -293,13 +293,13 @@ pub(crate) async fn readings<'a>(
     timelines: &[&'a Timeline],
     as_of: AsOf,
     keys: &Identities,
-) -> Result<Vec<Choice<'a>>> {
+) -> Result<Vec<VersionChoice<'a>>> {
     let last = last_timelines(timelines);
     if as_of == AsOf::Latest {
-        return Ok(last.into_iter().map(Choice::last).collect());
+        return Ok(last.into_iter().map(VersionChoice::last).collect());
     }
 
-    let mut found: Vec<Choice<'a>> = Vec::new();
+    let mut found: Vec<VersionChoice<'a>> = Vec::new();
     for timeline in timelines {
         for choice in fitting(timeline, as_of, keys).await? {
             found.retain(|other| !other.equals(&choice));
@@ -321,7 +321,7 @@ pub(crate) async fn readings<'a>(
             .any(|next| timeline.meets(next) && has_same_name(next) && ms < next.first_ms());
         let is_open = last.iter().any(|it| it.name == timeline.name);
         let unseen_ms = Some(timeline.end_ms()..=ms);
-        let choice = Choice { is_past_end: !is_unchanged, unseen_ms, ..Choice::last(timeline) };
+        let choice = VersionChoice { is_past_end: !is_unchanged, unseen_ms, ..VersionChoice::last(timeline) };
 
         // Several timelines in a row may have that one version.
         if (is_unchanged || is_open) && !found.iter().any(|it| choice.equals(it)) {

@@ -1,4 +1,4 @@
-//! Lists a destination, and reads what a [`Survey`] needs of its files.
+//! Lists a destination, and reads what a [`ArchiveSurvey`] needs of its files.
 //!
 //! *Invariant*: a part that cannot be read is recorded, and does not hide the others.
 
@@ -11,25 +11,25 @@ use futures::{StreamExt as _, stream};
 use quire_base::DatabaseId;
 
 use super::copies;
-use super::survey::Survey;
-use crate::history::directory::Directory;
+use super::survey::ArchiveSurvey;
+use crate::history::directory::ArchiveListing;
 use crate::history::manifest::Manifest;
 use crate::history::root::{REQUESTS_MAX, root_of};
 use crate::history::segment::read_head;
 use crate::history::timeline::Timeline;
-use crate::place::Place;
+use crate::place::StoragePath;
 
 /// The directories that a survey lists.
 #[derive(Clone, Copy)]
-enum Listed<'a> {
+enum DirectoryFilter<'a> {
     All,
     /// Those that the manifests do not rule out for this name, and those of these databases.
     Likely(&'a str, &'a [DatabaseId]),
 }
 
-impl Listed<'_> {
+impl DirectoryFilter<'_> {
     fn has(self, directory: &str, stored: &BTreeMap<String, Vec<Manifest>>) -> bool {
-        let Listed::Likely(name, ids) = self else { return true };
+        let DirectoryFilter::Likely(name, ids) = self else { return true };
         let Some((cluster, id)) = parse_directory_name(directory) else { return true };
         let Some(all) = stored.get(cluster).filter(|all| !all.is_empty()) else { return true };
         let may_have_had_name =
@@ -39,7 +39,7 @@ impl Listed<'_> {
 }
 
 /// One copy of a cluster with a fork, and all its copies.
-type View<'a> = (&'a Arc<Manifest>, &'a [Arc<Manifest>]);
+type CopyView<'a> = (&'a Arc<Manifest>, &'a [Arc<Manifest>]);
 
 /// Reads `CLUSTER-ID`. Other programs leave directories such as `CLUSTER-ID (1)`.
 fn parse_directory_name(name: &str) -> Option<(&str, DatabaseId)> {
@@ -47,18 +47,18 @@ fn parse_directory_name(name: &str) -> Option<(&str, DatabaseId)> {
     cluster.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some((cluster, id.parse().ok()?))
 }
 
-impl Survey {
+impl ArchiveSurvey {
     /// With `database`, it has only the timelines of the databases that have ever had this name.
-    pub async fn read(archive: &Place, database: Option<&str>) -> Result<Survey> {
-        Survey::read_view(archive, database, Listed::All, None).await
+    pub async fn read(archive: &StoragePath, database: Option<&str>) -> Result<ArchiveSurvey> {
+        ArchiveSurvey::read_view(archive, database, DirectoryFilter::All, None).await
     }
 
-    /// Like [`Survey::read`] for one name, but the manifests spare it the listings of all other
+    /// Like [`ArchiveSurvey::read`] for one name, but the manifests spare it the listings of all other
     /// databases. They can lag behind a rename, so `ids` are those that have the name in a running
     /// cluster. If the files show that a manifest is outdated, it lists all.
-    pub async fn read_one(archive: &Place, name: &str, ids: &[DatabaseId]) -> Result<Survey> {
+    pub async fn read_one(archive: &StoragePath, name: &str, ids: &[DatabaseId]) -> Result<ArchiveSurvey> {
         let survey =
-            Survey::read_view(archive, Some(name), Listed::Likely(name, ids), None).await?;
+            ArchiveSurvey::read_view(archive, Some(name), DirectoryFilter::Likely(name, ids), None).await?;
         let agrees = |timeline: &Timeline| {
             let is_as_listed = timeline.known().is_some_and(|known| {
                 known.name == timeline.database()
@@ -66,28 +66,28 @@ impl Survey {
             });
             is_as_listed && survey.has_current_manifest(timeline.cluster())
         };
-        let is_settled = !survey.lines.is_empty() && survey.lines.iter().all(agrees);
+        let is_settled = !survey.timelines.is_empty() && survey.timelines.iter().all(agrees);
         if is_settled && survey.unread_manifests.is_empty() {
             return Ok(survey);
         }
-        Survey::read(archive, Some(name)).await
+        ArchiveSurvey::read(archive, Some(name)).await
     }
 
     /// Reads the destination again, without the files of all copies of the cluster but `copy`.
-    pub async fn read_copy(&self, archive: &Place, copy: &Arc<Manifest>) -> Result<Survey> {
+    pub async fn read_copy(&self, archive: &StoragePath, copy: &Arc<Manifest>) -> Result<ArchiveSurvey> {
         let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
-        Survey::read_view(archive, None, Listed::All, Some((copy, all))).await
+        ArchiveSurvey::read_view(archive, None, DirectoryFilter::All, Some((copy, all))).await
     }
 
     async fn read_view(
-        archive: &Place,
+        archive: &StoragePath,
         database: Option<&str>,
-        listed: Listed<'_>,
-        view: Option<View<'_>>,
-    ) -> Result<Survey> {
+        listed: DirectoryFilter<'_>,
+        view: Option<CopyView<'_>>,
+    ) -> Result<ArchiveSurvey> {
         // The manifests come first, because they can spare the listings of many directories.
         let root = root_of(archive);
-        let mut survey = Survey::default();
+        let mut survey = ArchiveSurvey::default();
         let mut directories = Vec::new();
         let mut stored: BTreeMap<String, Vec<Manifest>> = BTreeMap::new();
         for entry in root.list().await? {
@@ -114,7 +114,7 @@ impl Survey {
         let found: Vec<_> = stream::iter(reads).buffered(REQUESTS_MAX).collect().await;
         for (name, timelines) in directories.into_iter().zip(found) {
             match timelines {
-                Ok(timelines) => survey.lines.extend(timelines),
+                Ok(timelines) => survey.timelines.extend(timelines),
                 Err(error) => {
                     survey.unread_directories.insert(name, error);
                 }
@@ -129,9 +129,9 @@ impl Survey {
                         copies::owners(timeline, all).iter().any(|it| Arc::ptr_eq(it, copy))
                     };
                     survey
-                        .lines
+                        .timelines
                         .retain(|timeline| timeline.cluster() != cluster || is_own(timeline));
-                    copies::order_timelines(&mut survey.lines, copy);
+                    copies::order_timelines(&mut survey.timelines, copy);
                     survey.add_manifest(cluster, vec![copy.clone()]);
                 }
                 None => {
@@ -148,7 +148,7 @@ impl Survey {
         }
 
         // A database's id is a position in the log, which a recovered cluster continues.
-        survey.lines.sort_by_cached_key(|timeline| {
+        survey.timelines.sort_by_cached_key(|timeline| {
             let recoveries = timeline.manifest.as_ref().map_or(0, |it| it.recovered_from.len());
             (recoveries, timeline.cluster().to_owned(), timeline.id(), timeline.run())
         });
@@ -159,7 +159,7 @@ impl Survey {
     /// timeline after a recovery begins.
     async fn add_recoveries(&mut self) {
         let mut reads = Vec::new();
-        for timeline in &mut self.lines {
+        for timeline in &mut self.timelines {
             let successors =
                 self.manifests.values().filter(|it| it.descends_from(timeline.cluster()));
             let first_leaders = successors.filter_map(|it| it.leaders.first());
@@ -187,10 +187,10 @@ impl Survey {
         let mut without_timelines: Vec<&Arc<Manifest>> = self.manifests.values().collect();
         without_timelines.retain(|manifest| {
             manifest.databases.iter().any(|known| known.name == name)
-                && self.lines.iter().all(|timeline| timeline.cluster() != manifest.cluster)
+                && self.timelines.iter().all(|timeline| timeline.cluster() != manifest.cluster)
         });
 
-        for timeline in &mut self.lines {
+        for timeline in &mut self.timelines {
             let is_no_ancestor = |manifest: &&Arc<Manifest>| {
                 let succession = self.successions.get(&manifest.cluster);
                 !timeline.descends_from(&manifest.cluster)
@@ -205,7 +205,7 @@ impl Survey {
     fn add_manifest(&mut self, cluster: String, all: Vec<Arc<Manifest>>) {
         let Some(newest) = all.last() else { return };
         let has_fork = all.len() > 1;
-        for timeline in self.lines.iter_mut().filter(|it| it.cluster() == cluster) {
+        for timeline in self.timelines.iter_mut().filter(|it| it.cluster() == cluster) {
             let owner = copies::owners(timeline, &all).pop().unwrap_or(newest);
             timeline.manifest = Some(owner.clone());
             if has_fork {
@@ -221,11 +221,11 @@ impl Survey {
 }
 
 async fn read_timelines(
-    directory: Place,
+    directory: StoragePath,
     database: Option<&str>,
-    view: Option<View<'_>>,
+    view: Option<CopyView<'_>>,
 ) -> Result<Vec<Timeline>> {
-    let mut listed = Directory::list_names(directory).await?;
+    let mut listed = ArchiveListing::list_names(directory).await?;
     if let Some((copy, all)) = view {
         listed.retain_runs(|run| !copies::is_foreign(run, copy, all));
     }

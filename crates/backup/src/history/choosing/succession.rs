@@ -14,13 +14,13 @@ use std::sync::Arc;
 use quire_base::DatabaseName;
 
 use super::as_of::AsOf;
-use super::survey::Survey;
+use super::survey::ArchiveSurvey;
 use crate::format::Predecessor;
-use crate::history::manifest::{Known, Manifest, Origin};
+use crate::history::manifest::{ManifestEntry, Manifest, DatabaseOrigin};
 use crate::history::timeline::{Succession, Timeline};
 
 /// What a destination knows of one cluster.
-pub struct Claim<'a> {
+pub struct SuccessorClaim<'a> {
     pub cluster: &'a str,
     pub name: Option<&'a str>,
     pub restored_from: &'a [Predecessor],
@@ -31,10 +31,10 @@ pub struct Claim<'a> {
 /// Returns the successor of each cluster that has one, with the time at which it took over.
 /// `has_gone_on` tells whether a predecessor has written since it was restored.
 pub fn successors<'a>(
-    clusters: &[Claim<'a>],
+    clusters: &[SuccessorClaim<'a>],
     has_gone_on: impl Fn(&Predecessor) -> bool,
 ) -> BTreeMap<&'a str, (&'a str, u64)> {
-    let mut claims: BTreeMap<&str, Vec<(&Claim<'a>, &Predecessor)>> = BTreeMap::new();
+    let mut claims: BTreeMap<&str, Vec<(&SuccessorClaim<'a>, &Predecessor)>> = BTreeMap::new();
     for claim in clusters {
         for predecessor in claim.restored_from {
             claims.entry(&predecessor.cluster).or_default().push((claim, predecessor));
@@ -65,7 +65,7 @@ fn is_system(database: &str) -> bool {
     database == DatabaseName::system().as_str()
 }
 
-impl Survey {
+impl ArchiveSurvey {
     /// Returns the sum of the versions of the databases that `cluster` archives here. The manifest
     /// tells those whose timelines this survey has not read.
     fn commits_of(&self, cluster: &str) -> u64 {
@@ -121,9 +121,9 @@ impl Survey {
         // Any client can create an empty database of that name. A restore from its own archive only
         // continues that one.
         let lineage =
-            |it: &Known| it.lineage.clone().unwrap_or_else(|| format!("{cluster}-{}", it.id));
+            |it: &ManifestEntry| it.lineage.clone().unwrap_or_else(|| format!("{cluster}-{}", it.id));
         let living = own.databases.iter().filter(|it| it.until_ms.is_none());
-        let created = own.databases.iter().filter(|it| it.origin == Some(Origin::Created));
+        let created = own.databases.iter().filter(|it| it.origin == Some(DatabaseOrigin::Created));
         let strays =
             &BTreeSet::from_iter(living.map(lineage)) & &BTreeSet::from_iter(created.map(lineage));
         let has_had = |name: &str| {
@@ -145,13 +145,13 @@ impl Survey {
     /// False only if the destination shows that no client has changed what the restore has brought.
     fn is_written(&self, manifest: &Manifest) -> bool {
         let timelines = self.timelines_in(&manifest.cluster);
-        let is_changed = |known: &Known| {
+        let is_changed = |known: &ManifestEntry| {
             let first =
                 timelines.iter().find(|it| it.id() == known.id).map(|it| it.first_version());
             let last = timelines.iter().rfind(|it| it.id() == known.id).map(|it| it.last_version());
             let version = last.max(manifest.archived.get(&known.id).copied());
             let is_as_restored =
-                known.origin == Some(Origin::Imported) && version <= first.max(Some(1));
+                known.origin == Some(DatabaseOrigin::Imported) && version <= first.max(Some(1));
             let has_no_commit = known.is_empty || known.is_unwritten || version == Some(0);
             !is_system(&known.name) && !is_as_restored && !has_no_commit
         };
@@ -173,7 +173,7 @@ impl Survey {
         let mut claims = Vec::new();
         for manifest in self.manifests.values() {
             let name = manifest.name.as_deref();
-            claims.push(Claim {
+            claims.push(SuccessorClaim {
                 cluster: &manifest.cluster,
                 name,
                 restored_from: &manifest.restored_from,
@@ -197,7 +197,7 @@ impl Survey {
             successions.insert((*predecessor).to_owned(), Arc::new(succession));
         }
 
-        for timeline in &mut self.lines {
+        for timeline in &mut self.timelines {
             timeline.succession = successions.get(timeline.cluster()).cloned();
         }
         self.successions = successions;
@@ -239,15 +239,15 @@ mod tests {
             is_partial: false,
         }];
         let heir =
-            |cluster, name| Claim { cluster, name, restored_from: &from_a, is_written: true };
-        let successor = |heirs: Vec<Claim<'_>>, has_gone_on: bool| {
-            let mut clusters = vec![Claim { restored_from: &[], ..heir("a", Some("production")) }];
+            |cluster, name| SuccessorClaim { cluster, name, restored_from: &from_a, is_written: true };
+        let successor = |heirs: Vec<SuccessorClaim<'_>>, has_gone_on: bool| {
+            let mut clusters = vec![SuccessorClaim { restored_from: &[], ..heir("a", Some("production")) }];
             clusters.extend(heirs);
             let found = successors(&clusters, |_| has_gone_on);
             let next = |cluster: &&str| found.get(cluster).map(|(it, _)| *it);
             std::iter::successors(next(&"a"), next).last().map(str::to_owned)
         };
-        let discarded = Claim { is_written: false, ..heir("c", None) };
+        let discarded = SuccessorClaim { is_written: false, ..heir("c", None) };
         assert_eq!(successor(vec![heir("b", None), discarded], false).as_deref(), Some("b"));
 
         assert_eq!(successor(vec![heir("b", Some("production"))], false).as_deref(), Some("b"));

@@ -9,9 +9,9 @@ use crate::history::manifest::Manifest;
 use crate::history::timeline::{Succession, Timeline};
 
 #[derive(Default)]
-pub struct Survey {
+pub struct ArchiveSurvey {
     /// A timeline stands after the timelines of its cluster that began before it.
-    pub lines: Vec<Timeline>,
+    pub timelines: Vec<Timeline>,
     /// By cluster. Quire 0.15 wrote none.
     pub manifests: BTreeMap<String, Arc<Manifest>>,
     /// The last manifest of each copy, for the clusters that have a fork.
@@ -24,15 +24,15 @@ pub struct Survey {
     pub(super) successions: BTreeMap<String, Arc<Succession>>,
 }
 
-impl Survey {
+impl ArchiveSurvey {
     /// True when the destination has no file of any archive.
     pub fn is_empty(&self) -> bool {
         let has_no_faults = self.unread_manifests.is_empty() && self.unread_directories.is_empty();
-        self.lines.is_empty() && self.manifests.is_empty() && has_no_faults
+        self.timelines.is_empty() && self.manifests.is_empty() && has_no_faults
     }
 
     /// Fails if a directory could not be read. It may be that of the wanted database.
-    pub fn require_directories(mut self) -> Result<Survey> {
+    pub fn require_directories(mut self) -> Result<ArchiveSurvey> {
         match self.unread_directories.pop_first() {
             Some((_, error)) => Err(error),
             None => Ok(self),
@@ -49,6 +49,6 @@ impl Survey {
     }
 
     pub(super) fn timelines_in(&self, cluster: &str) -> Vec<&Timeline> {
-        self.lines.iter().filter(|timeline| timeline.cluster() == cluster).collect()
+        self.timelines.iter().filter(|timeline| timeline.cluster() == cluster).collect()
     }
 }

@@ -9,7 +9,7 @@ const LISTED_MAX: usize = 8;
 
 /// The error for a target that the operator must say more about.
 #[derive(Clone, Debug)]
-pub struct Unclear {
+pub struct AmbiguityError {
     pub why: String,
     pub options: Vec<Alternative>,
 }
@@ -33,7 +33,7 @@ impl Alternative {
     }
 }
 
-impl Unclear {
+impl AmbiguityError {
     /// Returns the error without the descriptions, for a caller that has shown those.
     pub fn summary(&self) -> String {
         let mut flags: Vec<&str> = self.options.iter().map(|it| it.flags.as_str()).collect();
@@ -45,14 +45,14 @@ impl Unclear {
     }
 }
 
-impl fmt::Display for Unclear {
+impl fmt::Display for AmbiguityError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let options = self.options.iter().map(|it| format!("{} ({})", it.flags, it.description));
         write!(f, "{}: choose from {}", self.why, listed(options))
     }
 }
 
-impl std::error::Error for Unclear {}
+impl std::error::Error for AmbiguityError {}
 
 /// Joins the last items, the newest first.
 pub(crate) fn listed(all: impl DoubleEndedIterator<Item = String>) -> String {

@@ -21,7 +21,7 @@ const SAME_SCHEMA: &str =
     "/* the same schema as before: an ANALYZE, a VACUUM, or a DROP with the same CREATE */";
 
 /// A row of `sqlite_schema`.
-struct Object {
+struct SchemaRow {
     rowid: i64,
     kind: String,
     name: String,
@@ -34,7 +34,7 @@ struct Object {
 }
 
 /// The objects by kind and name.
-pub(super) struct Schema(BTreeMap<(String, String), Object>);
+pub(super) struct SchemaRows(BTreeMap<(String, String), SchemaRow>);
 
 /// Quotes a name only if a reader could not tell where it ends.
 fn shown(name: &str) -> String {
@@ -43,21 +43,21 @@ fn shown(name: &str) -> String {
     if is_plain { name.to_owned() } else { quoted(name) }
 }
 
-impl Object {
+impl SchemaRow {
     fn is_table(&self) -> bool {
         self.kind == "table"
     }
 
     /// True when `after` looks like this table after an ALTER TABLE. A table that is dropped and
     /// created in one commit may get the same row and root page, but then that page is emptied.
-    fn lives_on_in(&self, after: &Object, changed: &BTreeSet<PageNo>) -> bool {
+    fn lives_on_in(&self, after: &SchemaRow, changed: &BTreeSet<PageNo>) -> bool {
         let has_same_position = (self.rowid, self.root) == (after.rowid, after.root);
         let has_kept_rows = after.has_rows || !changed.contains(&self.root);
         self.is_table() && after.is_table() && has_same_position && has_kept_rows
     }
 
     /// Returns the ALTER TABLE that changes one column, if that explains `after`.
-    fn alteration(&self, after: &Object, changed: &BTreeSet<PageNo>) -> Option<String> {
+    fn alteration(&self, after: &SchemaRow, changed: &BTreeSet<PageNo>) -> Option<String> {
         let gone: Vec<_> = self.columns.iter().filter(|it| !after.columns.contains(it)).collect();
         let new: Vec<_> = after.columns.iter().filter(|it| !self.columns.contains(it)).collect();
         let is_rename = |from: &str, to: &str| {
@@ -100,8 +100,8 @@ fn differs_only_in(before: &str, from: &str, after: &str, to: &str) -> bool {
     before.len() == after.len() && before.iter().zip(&after).all(is_same)
 }
 
-impl Schema {
-    pub(super) fn read(connection: &Connection) -> Result<Schema> {
+impl SchemaRows {
+    pub(super) fn read(connection: &Connection) -> Result<SchemaRows> {
         let mut list = connection.prepare(
             "SELECT rowid, type, name, tbl_name, coalesce(rootpage, 0), sql FROM sqlite_schema
              WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'",
@@ -111,7 +111,7 @@ impl Schema {
         let mut objects = BTreeMap::new();
         let mut rows = list.query([])?;
         while let Some(row) = rows.next()? {
-            let mut object = Object {
+            let mut object = SchemaRow {
                 rowid: row.get(0)?,
                 kind: row.get(1)?,
                 name: row.get(2)?,
@@ -132,33 +132,33 @@ impl Schema {
             }
             objects.insert((object.kind.clone(), object.name.clone()), object);
         }
-        Ok(Schema(objects))
+        Ok(SchemaRows(objects))
     }
 
     /// Leaves out the node's own tables, which appear with the first write that needs them.
-    pub(super) fn without_reserved(mut self) -> Schema {
+    pub(super) fn without_reserved(mut self) -> SchemaRows {
         self.0.retain(|_, object| !object.table.starts_with("_quire_"));
         self
     }
 
-    fn find(&self, like: &Object) -> Option<&Object> {
+    fn find(&self, like: &SchemaRow) -> Option<&SchemaRow> {
         self.0.get(&(like.kind.clone(), like.name.clone()))
     }
 
-    fn in_order(&self) -> Vec<&Object> {
-        let mut objects: Vec<&Object> = self.0.values().collect();
+    fn in_order(&self) -> Vec<&SchemaRow> {
+        let mut objects: Vec<&SchemaRow> = self.0.values().collect();
         objects.sort_by_key(|it| it.rowid);
         objects
     }
 
-    fn equals_but_for_positions(&self, other: &Schema) -> bool {
-        let is_equal = |(a, b): (&Object, &Object)| a.sql == b.sql && a.has_rows == b.has_rows;
+    fn equals_but_for_positions(&self, other: &SchemaRows) -> bool {
+        let is_equal = |(a, b): (&SchemaRow, &SchemaRow)| a.sql == b.sql && a.has_rows == b.has_rows;
         self.0.len() == other.0.len() && self.0.values().zip(other.0.values()).all(is_equal)
     }
 
     /// Returns statements that lead to the schema `after`. The commit wrote the pages `changed`.
-    pub(super) fn statements_to(&self, after: &Schema, changed: &BTreeSet<PageNo>) -> Vec<String> {
-        let by_rowid: BTreeMap<i64, &Object> = after.0.values().map(|it| (it.rowid, it)).collect();
+    pub(super) fn statements_to(&self, after: &SchemaRows, changed: &BTreeSet<PageNo>) -> Vec<String> {
+        let by_rowid: BTreeMap<i64, &SchemaRow> = after.0.values().map(|it| (it.rowid, it)).collect();
 
         // First the tables that have kept their row and root page, with another name or definition.
         let mut alterations = Vec::new();
@@ -183,7 +183,7 @@ impl Schema {
         let has_renamed = alterations.iter().any(|it| it.contains(" RENAME "));
         // Only VACUUM moves an object to another row. Otherwise it was dropped and created again.
         let may_be_vacuum = self.equals_but_for_positions(after);
-        let is_explained = |object: &Object, other: Option<&Object>| {
+        let is_explained = |object: &SchemaRow, other: Option<&SchemaRow>| {
             let stayed = other.filter(|it| it.rowid == object.rowid || may_be_vacuum);
             altered_rowids.contains(&object.rowid)
                 || stayed.is_some_and(|it| it.sql == object.sql)
@@ -199,7 +199,7 @@ impl Schema {
             dropped.iter().filter(|it| it.name == it.table).map(|it| it.name.as_str()).collect();
         dropped.retain(|it| it.name == it.table || !dropped_tables.contains(it.table.as_str()));
 
-        let drop = |it: &&Object| format!("DROP {} {}", it.kind.to_uppercase(), shown(&it.name));
+        let drop = |it: &&SchemaRow| format!("DROP {} {}", it.kind.to_uppercase(), shown(&it.name));
         let creations = created.iter().map(|it| it.sql.clone());
         dropped.iter().map(drop).chain(alterations).chain(creations).collect()
     }
@@ -264,14 +264,14 @@ mod tests {
             let file = tempfile::NamedTempFile::new()?;
             let connection = Connection::open(file.path())?;
             connection.execute_batch(&format!("PRAGMA synchronous = OFF; {start}"))?;
-            let before = Schema::read(&connection)?;
+            let before = SchemaRows::read(&connection)?;
             let old = std::fs::read(file.path())?;
 
             connection.execute_batch(sql)?;
             let new = std::fs::read(file.path())?;
             let pages = old.chunks(4096).zip(new.chunks(4096)).zip(1..);
             let changed = pages.filter(|((old, new), _)| old != new).map(|(_, at)| at).collect();
-            let statements = before.statements_to(&Schema::read(&connection)?, &changed);
+            let statements = before.statements_to(&SchemaRows::read(&connection)?, &changed);
             assert_eq!(join(&statements), expected, "{sql}");
         }
         Ok(())

@@ -12,19 +12,19 @@ use tempfile::NamedTempFile;
 
 use quire_store::pages::PageNo;
 
-use super::schema::{self, Schema};
+use super::schema::{self, SchemaRows};
 use super::{REPLAYED_BYTES_MAX, add_pages, connect, database_bytes, file_bytes, tables_with};
 use crate::encryption::Identities;
-use crate::history::rebuild::{Rebuilt, rebuild};
-use crate::history::segment::{self, Record};
+use crate::history::rebuild::{RebuiltFile, rebuild};
+use crate::history::segment::{self, DeltaRecord};
 use crate::history::summary::spans;
-use crate::history::timeline::{Piece, Timeline};
+use crate::history::timeline::{TimelineFile, Timeline};
 
 /// Each step reads the whole database, so a walk through a large one has fewer steps.
 const WALKED_BYTES_MAX: u64 = 64 << 20;
 
 /// One commit of a walk.
-pub struct Step {
+pub struct WalkStep {
     pub version: u64,
     pub time_ms: u64,
     pub pages: usize,
@@ -114,7 +114,7 @@ impl<'a> Walk<'a> {
     pub async fn run(
         &self,
         directory: &Path,
-        visit: &mut dyn FnMut(Step) -> Result<()>,
+        visit: &mut dyn FnMut(WalkStep) -> Result<()>,
     ) -> Result<()> {
         let keys = Identities::default();
         let mut rebuilt = rebuild(self.timeline, self.from, &keys, directory).await?;
@@ -122,10 +122,10 @@ impl<'a> Walk<'a> {
         std::fs::copy(rebuilt.file.path(), earlier.path())?;
 
         let mut pages = BTreeSet::new();
-        let mut watched = self.table.map(|name| Watched::at(&mut rebuilt, name)).transpose()?;
+        let mut watched = self.table.map(|name| WatchedTable::at(&mut rebuilt, name)).transpose()?;
         let (segments, _) = self.timeline.chain(self.from, self.to);
-        for Piece { file, to } in segments {
-            let mut each = |_: &segment::Head, record: Record<'_>| {
+        for TimelineFile { file, to } in segments {
+            let mut each = |_: &segment::SegmentHead, record: DeltaRecord<'_>| {
                 if !(rebuilt.version..self.to.min(*to)).contains(&record.header.base_version) {
                     return Ok(());
                 }
@@ -152,14 +152,14 @@ impl<'a> Walk<'a> {
 
 /// The pages of one table. A commit that changes its rows changes one of these, even if it only adds
 /// a page below them.
-struct Watched<'a> {
+struct WatchedTable<'a> {
     name: &'a str,
     pages: BTreeSet<PageNo>,
     schema_cookie: [u8; 4],
 }
 
-impl<'a> Watched<'a> {
-    fn at(rebuilt: &mut Rebuilt, name: &'a str) -> Result<Watched<'a>> {
+impl<'a> WatchedTable<'a> {
+    fn at(rebuilt: &mut RebuiltFile, name: &'a str) -> Result<WatchedTable<'a>> {
         let connection = connect(rebuilt)?;
         connection.execute_batch("CREATE VIRTUAL TABLE temp.pages USING dbstat(main)")?;
         let mut select = connection.prepare(
@@ -167,22 +167,22 @@ impl<'a> Watched<'a> {
                (SELECT name FROM main.sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE)",
         )?;
         let pages = select.query_map([name], |row| row.get(0))?.collect::<Result<_, _>>()?;
-        Ok(Watched { name, pages, schema_cookie: schema_cookie(rebuilt)? })
+        Ok(WatchedTable { name, pages, schema_cookie: schema_cookie(rebuilt)? })
     }
 
     /// Moves on to the next commit. Returns true if that may have changed the table.
-    fn follow(&mut self, rebuilt: &mut Rebuilt, changed: &BTreeSet<PageNo>) -> Result<bool> {
+    fn follow(&mut self, rebuilt: &mut RebuiltFile, changed: &BTreeSet<PageNo>) -> Result<bool> {
         let has_same_schema = schema_cookie(rebuilt)? == self.schema_cookie;
         if has_same_schema && self.pages.is_disjoint(changed) {
             return Ok(false);
         }
-        *self = Watched::at(rebuilt, self.name)?;
+        *self = WatchedTable::at(rebuilt, self.name)?;
         Ok(true)
     }
 }
 
 /// Returns the field of SQLite's header that counts the changes of the schema.
-fn schema_cookie(rebuilt: &mut Rebuilt) -> Result<[u8; 4]> {
+fn schema_cookie(rebuilt: &mut RebuiltFile) -> Result<[u8; 4]> {
     const OFFSET: u64 = 40;
     let mut cookie = [0; 4];
     rebuilt.flush()?;
@@ -193,10 +193,10 @@ fn schema_cookie(rebuilt: &mut Rebuilt) -> Result<[u8; 4]> {
 }
 
 fn describe(
-    rebuilt: &mut Rebuilt,
+    rebuilt: &mut RebuiltFile,
     earlier: &NamedTempFile,
     pages: &BTreeSet<PageNo>,
-) -> Result<Step> {
+) -> Result<WalkStep> {
     let connection = connect(rebuilt)?;
     let tables = tables_with(&connection, pages)?;
 
@@ -205,7 +205,7 @@ fn describe(
 
     let path = earlier.path().to_str().context("the path of TMPDIR is not UTF-8")?;
     connection.execute("ATTACH ? AS earlier", [path])?;
-    Ok(Step {
+    Ok(WalkStep {
         version: rebuilt.version,
         time_ms: rebuilt.time_ms,
         pages: pages.len(),
@@ -231,8 +231,8 @@ fn sql_between(
     let mut statements = Vec::new();
     let mut is_rewritten = false;
     if new_value("schema_version")?.is_some() {
-        let old = Schema::read(before)?;
-        let new = Schema::read(after)?;
+        let old = SchemaRows::read(before)?;
+        let new = SchemaRows::read(after)?;
         is_rewritten = old.statements_to(&new, pages).is_empty();
         statements = old.without_reserved().statements_to(&new.without_reserved(), pages);
     }
@@ -278,7 +278,7 @@ fn counters(connection: &Connection) -> Result<BTreeMap<String, i64>> {
 }
 
 /// Brings `earlier` to the version of `rebuilt`, from which it differs in `pages`.
-fn copy_pages(rebuilt: &Rebuilt, earlier: &NamedTempFile, pages: &BTreeSet<PageNo>) -> Result<()> {
+fn copy_pages(rebuilt: &RebuiltFile, earlier: &NamedTempFile, pages: &BTreeSet<PageNo>) -> Result<()> {
     let mut page = vec![0; rebuilt.page_size as usize];
     for number in pages {
         let offset = rebuilt.offset(*number);

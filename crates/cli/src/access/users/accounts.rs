@@ -11,22 +11,22 @@ const FIRST_ADMIN: &str = "admin";
 
 /// The body of `GET /accounts` and of `PUT /accounts`.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Accounts {
+pub(crate) struct AccountsBody {
     access: String,
-    users: Vec<Account>,
+    users: Vec<AccountRecord>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Account {
+struct AccountRecord {
     name: String,
     password_hash: Option<String>,
     /// By database.
     roles: BTreeMap<String, String>,
-    tokens: Vec<Token>,
+    tokens: Vec<TokenRecord>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Token {
+struct TokenRecord {
     id: String,
     hash: String,
     database: Option<String>,
@@ -34,7 +34,7 @@ struct Token {
     expires: Option<i64>,
 }
 
-impl Account {
+impl AccountRecord {
     fn show_roles(&self) -> String {
         let roles: Vec<String> =
             self.roles.iter().map(|(on, role)| format!("{on}={role}")).collect();
@@ -42,10 +42,10 @@ impl Account {
     }
 }
 
-impl Accounts {
+impl AccountsBody {
     /// True when an operator has made a user or a token here. Users may then also have been
     /// removed on purpose. `archived` tells a restored admin from the automatic one.
-    pub(crate) fn has_own_users(&self, archived: &Accounts) -> bool {
+    pub(crate) fn has_own_users(&self, archived: &AccountsBody) -> bool {
         let is_restored = |token| archived.users.iter().any(|user| user.tokens.contains(token));
         match &self.users[..] {
             [] => false,
@@ -61,12 +61,12 @@ impl Accounts {
 
     /// Returns the databases and database sets (`t_*`) that a token or a role names.
     pub(crate) fn granted_names(&self) -> BTreeSet<&str> {
-        Accounts { access: String::new(), users: Vec::new() }.names_granted_by(self)
+        AccountsBody { access: String::new(), users: Vec::new() }.names_granted_by(self)
     }
 
     /// Returns the names of the databases on which an import of `saved` would add a token or a
     /// role.
-    pub(crate) fn names_granted_by<'a>(&self, saved: &'a Accounts) -> BTreeSet<&'a str> {
+    pub(crate) fn names_granted_by<'a>(&self, saved: &'a AccountsBody) -> BTreeSet<&'a str> {
         let ids: BTreeSet<&String> =
             self.users.iter().flat_map(|it| &it.tokens).map(|it| &it.id).collect();
         let mut names = BTreeSet::new();
@@ -83,7 +83,7 @@ impl Accounts {
     /// Removes the tokens and roles for the databases `names`. Returns the names that had some.
     pub(crate) fn remove_grants(&mut self, names: &BTreeSet<String>) -> BTreeSet<String> {
         let is_named =
-            |token: &mut Token| token.database.as_ref().is_some_and(|it| names.contains(it));
+            |token: &mut TokenRecord| token.database.as_ref().is_some_and(|it| names.contains(it));
         let mut found = BTreeSet::new();
         for user in &mut self.users {
             found.extend(names.iter().filter(|name| user.roles.remove(*name).is_some()).cloned());
@@ -98,13 +98,13 @@ impl Accounts {
 
     /// Returns the users that `archived` lacks. An earlier restore may have brought back one that
     /// was removed since.
-    pub(crate) fn unknown_to(&self, archived: &Accounts) -> Vec<&str> {
+    pub(crate) fn unknown_to(&self, archived: &AccountsBody) -> Vec<&str> {
         let is_unknown = |name: &&str| archived.users.iter().all(|user| user.name != *name);
         self.users.iter().map(|user| user.name.as_str()).filter(is_unknown).collect()
     }
 
     /// Names each change that an import of `archived` would make, after its topic.
-    pub(crate) fn changes(&self, archived: &Accounts) -> Vec<(&'static str, String)> {
+    pub(crate) fn changes(&self, archived: &AccountsBody) -> Vec<(&'static str, String)> {
         let mut changes = Vec::new();
         for user in &archived.users {
             let name = &user.name;
@@ -131,7 +131,7 @@ impl Accounts {
             // A token that exists keeps its database.
             let ids =
                 BTreeSet::from_iter(present.iter().flat_map(|it| &it.tokens).map(|it| &it.id));
-            let is_new = |token: &&Token| !ids.contains(&token.id);
+            let is_new = |token: &&TokenRecord| !ids.contains(&token.id);
             for token in user.tokens.iter().filter(is_new) {
                 changes.push(("tokens", format!("the token {} of {name}", token.id)));
             }

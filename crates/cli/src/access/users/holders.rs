@@ -8,31 +8,31 @@ use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseSet;
 
-use super::accounts::Accounts;
-use crate::api::answers::{Identity, Listed};
+use super::accounts::AccountsBody;
+use crate::api::answers::{ClusterIdentity, ListedDatabase};
 use crate::api::{Api, unless_refused};
 use crate::data::sets;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Holders {
+pub(super) struct NameHolders {
     cluster: String,
     /// By the database's name. A lineage, `CLUSTER-ID`, identifies a database across restores. A
     /// recovered cluster has had several ids, so its database has a lineage for each.
     lineages: BTreeMap<String, Vec<String>>,
 }
 
-impl Holders {
+impl NameHolders {
     /// Returns `None` if no database has a token or a role of its own.
-    pub(super) async fn read(api: &Api, accounts: &Accounts) -> Result<Option<Holders>> {
+    pub(super) async fn read(api: &Api, accounts: &AccountsBody) -> Result<Option<NameHolders>> {
         let (identity, databases) = granted(api, &accounts.granted_names()).await?;
-        let entry = |it: &Listed| (it.name.clone(), lineages(&identity, it));
+        let entry = |it: &ListedDatabase| (it.name.clone(), lineages(&identity, it));
         let lineages = BTreeMap::from_iter(databases.iter().map(entry));
-        Ok((!lineages.is_empty()).then_some(Holders { cluster: identity.cluster, lineages }))
+        Ok((!lineages.is_empty()).then_some(NameHolders { cluster: identity.cluster, lineages }))
     }
 
     /// Returns those of `names` that are known to belong to another database now. A database that
     /// was created or imported in another cluster has no lineage to compare, and is not returned.
-    pub(super) async fn passed_on(
+    pub(super) async fn reassigned(
         &self,
         api: &Api,
         names: &BTreeSet<&str>,
@@ -47,18 +47,18 @@ impl Holders {
     }
 }
 
-async fn granted(api: &Api, names: &BTreeSet<&str>) -> Result<(Identity, Vec<Listed>)> {
+async fn granted(api: &Api, names: &BTreeSet<&str>) -> Result<(ClusterIdentity, Vec<ListedDatabase>)> {
     let listed = unless_refused(sets::list(api, &DatabaseSet::all()).await)?;
     let mut databases = listed.unwrap_or_default();
     databases.retain(|it| names.contains(it.name.as_str()));
-    Ok((Identity::read(api).await?, databases))
+    Ok((ClusterIdentity::read(api).await?, databases))
 }
 
-fn restored_lineage(database: &Listed) -> Option<&String> {
+fn restored_lineage(database: &ListedDatabase) -> Option<&String> {
     database.import.as_ref()?.lineage.as_ref()
 }
 
-fn lineages(identity: &Identity, database: &Listed) -> Vec<String> {
+fn lineages(identity: &ClusterIdentity, database: &ListedDatabase) -> Vec<String> {
     if let Some(lineage) = restored_lineage(database) {
         return vec![lineage.clone()];
     }

@@ -15,11 +15,11 @@ use serde_json::Value as Json;
 use quire_base::limits;
 use quire_client::{Client, Options, Schedule};
 
-use super::accounts::Accounts;
-use super::holders::Holders;
+use super::accounts::AccountsBody;
+use super::holders::NameHolders;
 use super::warn;
 use crate::api::Api;
-use crate::api::answers::{Access, Users};
+use crate::api::answers::{AccessMode, Users};
 use crate::backup::keys::write_new;
 use crate::credentials;
 use crate::data::database::explain;
@@ -35,7 +35,7 @@ pub type CheckAccounts = fn(&[u8]) -> Result<()>;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Saved {
+struct UserExport {
     format: u32,
     accounts: Json,
     schedules: Vec<SavedSchedule>,
@@ -43,11 +43,11 @@ struct Saved {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     recipients: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    holders: Option<Holders>,
+    holders: Option<NameHolders>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Wish {
+pub(super) struct UserImportOptions {
     pub with_schedules: bool,
     pub keeps_tokens: bool,
 }
@@ -97,9 +97,9 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
 
     let accounts = api.get("/accounts").await?;
     let recipients = api.recipients().await?;
-    let holders = Holders::read(api, &Accounts::deserialize(&accounts)?).await?;
+    let holders = NameHolders::read(api, &AccountsBody::deserialize(&accounts)?).await?;
     let format = if holders.is_some() { FORMAT } else { 1 + u32::from(!recipients.is_empty()) };
-    let mut saved = Saved { format, accounts, schedules: Vec::new(), recipients, holders };
+    let mut saved = UserExport { format, accounts, schedules: Vec::new(), recipients, holders };
     for status in client(api)?.schedules().await.map_err(explain)? {
         let Schedule { database, destination, every_ms, keep } = status.schedule;
         let (database, destination) = (database.to_string(), destination.to_string());
@@ -116,9 +116,9 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
     Ok(())
 }
 
-fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
+fn read(path: &Path, check: CheckAccounts) -> Result<UserExport> {
     #[derive(Deserialize)]
-    struct Format {
+    struct FormatField {
         format: u32,
     }
     let mut bytes = Vec::new();
@@ -130,17 +130,17 @@ fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
     input.take(limits::FRAME_BYTES_MAX as u64).read_to_end(&mut bytes)?;
     let bytes = quire_base::text::decode(&bytes)?.into_bytes();
     let wrong = |error| anyhow!("it is damaged, or no file of `quire user export` ({error})");
-    let Format { format } = serde_json::from_slice(&bytes).map_err(wrong)?;
+    let FormatField { format } = serde_json::from_slice(&bytes).map_err(wrong)?;
     ensure!(format <= FORMAT, "it has format {format}, of a newer version of quire");
-    let saved: Saved = serde_json::from_slice(&bytes).map_err(wrong)?;
+    let saved: UserExport = serde_json::from_slice(&bytes).map_err(wrong)?;
     check(&bytes).map_err(|error| error.downcast().map_or_else(|other| other, wrong))?;
     Ok(saved)
 }
 
 /// Returns the databases on which an import of `saved` would add a token or a role.
 async fn databases_reached_by(api: &Api, client: &Client, saved: &Json) -> Result<Vec<String>> {
-    let present: Accounts = api.get_as("/accounts").await?;
-    let saved = Accounts::deserialize(saved)?;
+    let present: AccountsBody = api.get_as("/accounts").await?;
+    let saved = AccountsBody::deserialize(saved)?;
     let granted = present.names_granted_by(&saved);
     let mut names = client.databases().await?;
     names.retain(|name| granted.contains(name.as_str()));
@@ -150,11 +150,11 @@ async fn databases_reached_by(api: &Api, client: &Client, saved: &Json) -> Resul
 
 /// Removes the new tokens and roles that would reach another database than they were given for.
 /// Returns their names.
-async fn withhold_grants(api: &Api, accounts: &mut Json, holders: &Holders) -> Result<Vec<String>> {
-    let present: Accounts = api.get_as("/accounts").await?;
-    let mut saved = Accounts::deserialize(&*accounts)?;
-    let passed_on = holders.passed_on(api, &present.names_granted_by(&saved)).await?;
-    let withheld = Vec::from_iter(saved.remove_grants(&passed_on));
+async fn withhold_grants(api: &Api, accounts: &mut Json, holders: &NameHolders) -> Result<Vec<String>> {
+    let present: AccountsBody = api.get_as("/accounts").await?;
+    let mut saved = AccountsBody::deserialize(&*accounts)?;
+    let reassigned = holders.reassigned(api, &present.names_granted_by(&saved)).await?;
+    let withheld = Vec::from_iter(saved.remove_grants(&reassigned));
     *accounts = serde_json::to_value(saved)?;
     Ok(withheld)
 }
@@ -162,14 +162,14 @@ async fn withhold_grants(api: &Api, accounts: &mut Json, holders: &Holders) -> R
 pub(super) async fn import(
     api: &Api,
     path: &Path,
-    options: Wish,
+    options: UserImportOptions,
     check: CheckAccounts,
 ) -> Result<()> {
     let saved = read(path, check).with_context(|| path.display().to_string())?;
-    let Saved { mut accounts, schedules, recipients: keys, holders, .. } = saved;
+    let UserExport { mut accounts, schedules, recipients: keys, holders, .. } = saved;
     let with_schedules = options.with_schedules;
     // Fails early for a caller that is no admin.
-    let was_open = api.get_as::<Users>("/users").await?.access == Access::Open;
+    let was_open = api.get_as::<Users>("/users").await?.access == AccessMode::Open;
 
     let withheld = match holders.as_ref().filter(|_| !options.keeps_tokens) {
         Some(holders) => withhold_grants(api, &mut accounts, holders).await?,

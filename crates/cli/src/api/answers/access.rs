@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Access {
+pub enum AccessMode {
     /// Access control is off.
     Open,
     #[default]
@@ -16,22 +16,22 @@ pub enum Access {
 /// Answer to `GET /users`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Users {
-    pub access: Access,
-    pub users: Vec<User>,
+    pub access: AccessMode,
+    pub users: Vec<UserInfo>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct User {
+pub struct UserInfo {
     pub name: String,
     pub has_password: bool,
     /// Role by database. `*` stands for all databases.
     pub roles: BTreeMap<String, String>,
-    pub tokens: Vec<Token>,
+    pub tokens: Vec<TokenInfo>,
 }
 
 /// A token's id and limits.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Token {
+pub struct TokenInfo {
     pub id: String,
     pub database: Option<String>,
     pub role: Option<String>,
@@ -41,7 +41,7 @@ pub struct Token {
 
 /// Answer to `GET /caller`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Caller {
+pub struct CallerInfo {
     /// `None` for a caller that is no user.
     pub user: Option<String>,
     pub is_admin: bool,

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use quire_backup::bucket::Requests;
+use quire_backup::bucket::RequestCounts;
 use quire_base::DatabaseId;
 
 /// Answer to `GET /archives`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Archives {
+pub struct ArchiveList {
     pub archives: Vec<ArchiveStatus>,
     pub rules: Vec<ArchiveRule>,
     pub cluster: Option<String>,
     /// The requests that the leader has sent, by bucket.
-    pub requests: BTreeMap<String, Requests>,
+    pub requests: BTreeMap<String, RequestCounts>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub struct ArchiveStatus {
     pub error: Option<String>,
     /// The alarm that `quire health` shows for this archive.
     #[serde(rename = "concern")]
-    pub concern: Option<String>,
+    pub alarm: Option<String>,
     /// True when the cluster's keys of today suffice to restore the newest version.
     pub has_current_keys: bool,
     /// `id` and `keys` are for the leader's own use, and are not sent.
@@ -63,7 +63,7 @@ pub struct ArchiveChange {
 
 /// Answer to a `POST` for archives: those that it has brought up to date.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Flushed {
+pub struct FlushedArchives {
     /// The newest last.
     pub destinations: Vec<String>,
     pub cluster: String,

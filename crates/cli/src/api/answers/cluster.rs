@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
-use super::Access;
+use super::AccessMode;
 use crate::api::Api;
 use quire_backup::history::Predecessor;
 use quire_base::NodeId;
@@ -17,14 +17,14 @@ pub struct ClusterState {
     pub term: u64,
     /// `None` while the member knows no leader.
     pub leader: Option<NodeId>,
-    pub members: Vec<Member>,
+    pub members: Vec<MemberSummary>,
     /// Reason why the member cannot serve clients.
     pub trouble: Option<String>,
     pub warnings: Vec<String>,
     /// The leader's warning about members that do not answer.
     pub unreachable: Option<String>,
     pub roles: RoleTargets,
-    pub access: Access,
+    pub access: AccessMode,
     /// Fingerprints of the CAs that the secret gives.
     pub authorities: Vec<String>,
     pub disk_free_bytes: u64,
@@ -38,7 +38,7 @@ impl ClusterState {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Member {
+pub struct MemberSummary {
     pub id: NodeId,
     pub address: String,
     pub role: String,
@@ -58,7 +58,7 @@ pub struct RoleTargets {
 
 /// Answer to `GET /cluster/name`. A restore uses it to tell this cluster from others.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Identity {
+pub struct ClusterIdentity {
     /// The id under which archives and backups know the cluster.
     pub cluster: String,
     pub name: Option<String>,
@@ -71,8 +71,8 @@ pub struct Identity {
     pub has_revoked: bool,
 }
 
-impl Identity {
-    pub(crate) async fn read(api: &Api) -> Result<Identity> {
+impl ClusterIdentity {
+    pub(crate) async fn read(api: &Api) -> Result<ClusterIdentity> {
         api.get_as("/cluster/name").await
     }
 

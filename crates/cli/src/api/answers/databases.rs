@@ -8,7 +8,7 @@ use quire_base::{DatabaseId, NodeId};
 
 /// Answer to `GET /db`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Databases {
+pub struct DatabaseNames {
     pub databases: Vec<String>,
 }
 
@@ -16,28 +16,28 @@ pub struct Databases {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DatabasePage {
     pub databases: Vec<String>,
-    pub details: Vec<Listed>,
+    pub details: Vec<ListedDatabase>,
     pub next: Option<String>,
     /// Number of further databases that the cluster allows. Only an admin gets it.
     pub room: Option<usize>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Listed {
+pub struct ListedDatabase {
     pub name: String,
     pub id: DatabaseId,
     pub version: u64,
     pub pages: u64,
     pub bytes: u64,
     /// Set if an import, a copy or a restore has made the database.
-    pub import: Option<Import>,
+    pub import: Option<ImportOrigin>,
     /// True if the leader can prove that no client has written to it.
     #[serde(default)]
     pub is_unwritten: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Import {
+pub struct ImportOrigin {
     pub is_copy: bool,
     /// For a restore: the saved version, in the words of the command that has restored it.
     pub source: Option<String>,
@@ -47,7 +47,7 @@ pub struct Import {
 
 /// Answer to an upload or a copy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Imported {
+pub struct ImportSummary {
     pub bytes: u64,
     /// For a copy: the version of its source.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,7 +61,7 @@ pub struct Imported {
     pub unrepeated_erasures: Vec<String>,
 }
 
-impl Imported {
+impl ImportSummary {
     pub fn warn(&mut self, warning: String) {
         self.warning = Some(match self.warning.take() {
             Some(earlier) => format!("{earlier}; {warning}"),
@@ -72,7 +72,7 @@ impl Imported {
 
 /// Answer to `GET /db/NAME/settings`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Settings {
+pub struct SettingsInfo {
     pub concurrent: bool,
     pub changes: bool,
     pub reads: String,
@@ -81,7 +81,7 @@ pub struct Settings {
 
 /// Answer to `GET /db/NAME/supervised`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Supervision {
+pub struct SupervisionInfo {
     pub is_on: bool,
     /// The machine that has the lease.
     pub primary: Option<String>,
@@ -94,13 +94,13 @@ pub struct Supervision {
 
 /// Answer to `GET /db/NAME/lease-reads`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct DefaultLevel {
+pub struct DefaultReadLevel {
     pub level: String,
 }
 
 /// Answer to `PUT /db/NAME/changes`. The answer to `DELETE` has no limits.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct KeptChanges {
+pub struct ChangeLimits {
     pub keep_bytes: Option<u64>,
     pub keep_seconds: Option<u64>,
 }
@@ -121,14 +121,14 @@ pub struct RestoredLog {
 
 /// Answer to `GET /db/NAME/statements`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Statements {
+pub struct StatementList {
     pub node: NodeId,
-    pub statements: Vec<Totals>,
+    pub statements: Vec<StatementTotals>,
 }
 
 /// The sums of all calls of one statement.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Totals {
+pub struct StatementTotals {
     pub statement: String,
     /// Unix time of the first call that is counted here, in seconds.
     pub since: u64,

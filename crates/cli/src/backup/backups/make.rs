@@ -11,20 +11,20 @@ use bytesize::ByteSize;
 use tokio::sync::OnceCell;
 
 use quire_backup::encryption::{self, Recipients};
-use quire_backup::inventory::{Inventory, Listed};
-use quire_backup::listing::{self, Found};
+use quire_backup::inventory::{Inventory, InventoryEntry};
+use quire_backup::listing::{self, ListedBackup};
 use quire_backup::retention::Retention;
-use quire_backup::{self as backup, Header, Place};
+use quire_backup::{self as backup, Header, StoragePath};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::wire::code;
 use quire_client::{Client, Digest, DriverError, Dump};
 use quire_store::pages::PAGE_SIZE;
 
 use super::{BackupArgs, names_file};
-use crate::api::answers::{Archives, Caller, ClusterState, Encryption, Identity};
+use crate::api::answers::{ArchiveList, CallerInfo, ClusterState, Encryption, ClusterIdentity};
 use crate::data::database::{explain, look_up};
-use crate::data::sets::{self, Round};
-use crate::piped::{self, Spool};
+use crate::data::sets::{self, TenantRun};
+use crate::piped::{self, PipeSpool};
 use crate::process::{note, progress_bar, say};
 
 /// Failed databases after which `--all` gives up. The cluster or the destination is likely down.
@@ -37,8 +37,8 @@ pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -
         "a backup is compressed: name it {text}.zst, or use `quire dump`"
     );
     let set = DatabaseSet::parse(database.unwrap_or_default())?;
-    let spool = (text == piped::NAME).then(Spool::for_output).transpose()?;
-    let destination = Place::parse(spool.as_ref().map_or(text, |spool| &spool.path)).await?;
+    let spool = (text == piped::NAME).then(PipeSpool::for_output).transpose()?;
+    let destination = StoragePath::parse(spool.as_ref().map_or(text, |spool| &spool.path)).await?;
     let is_file = spool.is_some() || names_file(text);
     let mut to = Recipients::parse(&args.encrypt_to)?;
     let is_encrypted = text.ends_with(encryption::SUFFIX);
@@ -87,7 +87,7 @@ pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -
     // Only the leader answers this, and a backup from one member must work without a leader.
     let named = match args.at {
         Some(_) => None,
-        None => look_up::<Identity>(&client, None, "/cluster/name").await.ok(),
+        None => look_up::<ClusterIdentity>(&client, None, "/cluster/name").await.ok(),
     };
     let given_name = named.and_then(|it| it.name);
     let cluster = OnceCell::new();
@@ -126,7 +126,7 @@ async fn cluster_keys(client: &Client, at: Option<&str>) -> Result<Recipients> {
 }
 
 /// True when the last backup of one of these databases is encrypted.
-async fn has_encrypted(destination: &Place, names: &[String]) -> Result<bool> {
+async fn has_encrypted(destination: &StoragePath, names: &[String]) -> Result<bool> {
     for name in names {
         let backups = listing::backups(destination, &DatabaseName::new(name)?).await?;
         if backups.last().is_some_and(|it| it.file.to_string().ends_with(encryption::SUFFIX)) {
@@ -160,7 +160,7 @@ async fn back_up_set(copier: &Copier<'_>, set: &DatabaseSet, names: &[String]) -
         return Err(sets::no_match(set));
     }
     let api = copier.args.cluster.api();
-    let mut round = Round::new(copier.args.at.is_none().then_some(&api));
+    let mut round = TenantRun::new(copier.args.at.is_none().then_some(&api));
     let outcomes = RefCell::new(BTreeMap::new());
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let back_up = async |name: &str| {
@@ -175,7 +175,7 @@ async fn back_up_set(copier: &Copier<'_>, set: &DatabaseSet, names: &[String]) -
     round.run(&names, back_up, |_, ()| ()).await?;
 
     let count = |outcome| outcomes.borrow().values().filter(|it| **it == outcome).count();
-    let [made, unchanged, empty] = [Outcome::Made, Outcome::Unchanged, Outcome::Empty].map(count);
+    let [made, unchanged, empty] = [BackupOutcome::Made, BackupOutcome::Unchanged, BackupOutcome::Empty].map(count);
     let tally = format!("{set}: {made} backed up, {unchanged} unchanged, {empty} empty");
     round.finish(&tally)?;
     say(tally);
@@ -183,7 +183,7 @@ async fn back_up_set(copier: &Copier<'_>, set: &DatabaseSet, names: &[String]) -
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Outcome {
+enum BackupOutcome {
     Made,
     Unchanged,
     Empty,
@@ -192,10 +192,10 @@ enum Outcome {
 struct Copier<'a> {
     args: &'a BackupArgs,
     client: Client,
-    destination: Place,
+    destination: StoragePath,
     is_file: bool,
     /// Has `destination`, if the backup goes to standard output.
-    spool: Option<Spool>,
+    spool: Option<PipeSpool>,
     to: Recipients,
     /// The cluster's name, once it is known.
     cluster: OnceCell<String>,
@@ -218,7 +218,7 @@ fn explain_for(name: &str, error: DriverError) -> anyhow::Error {
 
 impl Copier<'_> {
     /// Also returns which database had the name.
-    async fn back_up(&self, name: &str) -> Result<(DatabaseId, Outcome)> {
+    async fn back_up(&self, name: &str) -> Result<(DatabaseId, BackupOutcome)> {
         let Copier { args, client, destination, is_file, to, .. } = self;
         // The node ends a copy that is not read. So the destination is read before the copy begins.
         let mut earlier = Vec::new();
@@ -228,17 +228,17 @@ impl Copier<'_> {
         if args.skip_unchanged
             && let Some(id) = self.id_if_unchanged(name, &earlier).await?
         {
-            let Found { backup, header } = earlier.remove(earlier.len() - 1);
+            let ListedBackup { backup, header } = earlier.remove(earlier.len() - 1);
             say(format_args!("{name} is unchanged since {}", backup.file));
             self.remove_old(&header?, earlier).await?;
-            return Ok((id, Outcome::Unchanged));
+            return Ok((id, BackupOutcome::Unchanged));
         }
 
         let (mut dump, digest) = self.begin_copy(name).await?;
         if digest.pages == 0 && !*is_file {
             // Its backups would push useful ones out, if a client's Open created it after a drop.
             say(format_args!("{name} is empty, and gets no backup"));
-            return Ok((digest.database, Outcome::Empty));
+            return Ok((digest.database, BackupOutcome::Empty));
         }
         // A database without pages has no page size of its own.
         let page_size = dump.bytes().checked_div(digest.pages).unwrap_or(PAGE_SIZE as u64);
@@ -246,7 +246,7 @@ impl Copier<'_> {
         if args.at.is_none() {
             // Without an answer, a restore only asks more often which backup is meant.
             let path = format!("/cluster/name?database_id={}", digest.database);
-            let identity: Identity = look_up(client, None, &path).await.unwrap_or_default();
+            let identity: ClusterIdentity = look_up(client, None, &path).await.unwrap_or_default();
             header.is_imported = identity.is_imported == Some(true);
             header.lineage = identity.lineage;
             header.restored_from = identity.restored_from;
@@ -279,7 +279,7 @@ impl Copier<'_> {
 
         // Older backups go only now that the new one was read back.
         self.remove_old(&header, earlier).await?;
-        Ok((digest.database, Outcome::Made))
+        Ok((digest.database, BackupOutcome::Made))
     }
 
     async fn begin_copy(&self, name: &str) -> Result<(Dump, Digest)> {
@@ -297,12 +297,12 @@ impl Copier<'_> {
 
         // A caller who sees only some of the databases would declare the others dropped.
         let path = format!("/caller?prefix={}&limit=1", set.prefix());
-        let caller: Caller = look_up(&self.client, self.args.at.as_deref(), &path).await?;
+        let caller: CallerInfo = look_up(&self.client, self.args.at.as_deref(), &path).await?;
         if !caller.page.is_some_and(|page| page.reads_all) {
             return Ok(());
         }
 
-        let listed = |(name, it): (String, Digest)| Listed {
+        let listed = |(name, it): (String, Digest)| InventoryEntry {
             id: it.database,
             name,
             version: if it.pages == 0 { 0 } else { it.version },
@@ -314,7 +314,7 @@ impl Copier<'_> {
         if self.args.at.is_none()
             && let Ok(answer) = look_up(&self.client, None, "/archives").await
         {
-            let archived = serde_json::from_value::<Archives>(answer)?.archives.into_iter();
+            let archived = serde_json::from_value::<ArchiveList>(answer)?.archives.into_iter();
             list.archived_to
                 .extend(archived.filter(|it| set.contains(&it.database)).map(|it| it.destination));
         }
@@ -322,7 +322,7 @@ impl Copier<'_> {
     }
 
     /// Returns the database's id if the newest of `earlier` can stand for a new backup.
-    async fn id_if_unchanged(&self, name: &str, earlier: &[Found]) -> Result<Option<DatabaseId>> {
+    async fn id_if_unchanged(&self, name: &str, earlier: &[ListedBackup]) -> Result<Option<DatabaseId>> {
         let Some(newest) = earlier.last() else { return Ok(None) };
         // Unlike a request for the digest, this one makes sure that the member is up to date.
         let (dump, digest) = self.begin_copy(name).await?;
@@ -353,7 +353,7 @@ impl Copier<'_> {
     }
 
     /// Applies `--keep` to the backups before `newest`.
-    async fn remove_old(&self, newest: &Header, earlier: Vec<Found>) -> Result<()> {
+    async fn remove_old(&self, newest: &Header, earlier: Vec<ListedBackup>) -> Result<()> {
         let args = self.args;
         let name = &newest.database;
         let Some(keep) = args.keep else { return Ok(()) };

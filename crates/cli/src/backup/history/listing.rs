@@ -7,16 +7,16 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value as Json, json};
 
-use crate::api::answers::Archives;
-use crate::output::table::{Mode, Output};
+use crate::api::answers::ArchiveList;
+use crate::output::table::{OutputMode, Output};
 use crate::scratch;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{self, Notable, REPLAYED_BYTES_MAX, Report, Span, Timeline, show_time};
+use quire_backup::history::{self, NotableCommit, REPLAYED_BYTES_MAX, HistoryReport, VersionSpan, Timeline, show_time};
 use quire_base::DatabaseName;
 use quire_client::Value;
 
 use super::past::timelines_at;
-use crate::api::{Api, Unanswered};
+use crate::api::{Api, UnansweredRequest};
 use crate::backup::keys::IdentityArgs;
 use crate::data::database::ClusterArgs;
 use crate::process::{note, unless_interrupted};
@@ -27,7 +27,7 @@ pub struct HistoryArgs {
     cluster: ClusterArgs,
     /// Output format; the tables for people have local times, and the others UTC
     #[arg(long, value_enum, default_value_t)]
-    mode: Mode,
+    mode: OutputMode,
     /// Find the SQL and the tables of all listed commits, however much must be replayed here
     #[arg(long)]
     full: bool,
@@ -51,7 +51,7 @@ pub(crate) async fn history(args: &HistoryArgs) -> Result<()> {
     Ok(())
 }
 
-async fn read(args: &HistoryArgs) -> Result<Report> {
+async fn read(args: &HistoryArgs) -> Result<HistoryReport> {
     let HistoryArgs { cluster, full, identity, database, destination, .. } = args;
     let keys = identity.read()?;
     let bytes_max = if *full { u64::MAX } else { REPLAYED_BYTES_MAX };
@@ -70,7 +70,7 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
     let flushed = api.call(Method::POST, &path, Json::Null).await;
     // Each further request would wait for a leader just as long.
     let flushed = match flushed {
-        Err(error) if error.is::<Unanswered>() => {
+        Err(error) if error.is::<UnansweredRequest>() => {
             bail!(
                 "{error:#}. With the directory or bucket of the archive, this command needs no \
                  cluster"
@@ -82,22 +82,22 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
     // The leader never gets a private key, and must not spend long on a replay.
     let replays_here = *full || !keys.is_empty();
     let option = if replays_here { "" } else { "?details" };
-    let mut report: Report = api.get_as(&format!("{path}{option}")).await?;
+    let mut report: HistoryReport = api.get_as(&format!("{path}{option}")).await?;
 
     if let Err(error) = flushed {
-        report.note(format!("the newest commits may be missing: {error}"));
+        report.add_note(format!("the newest commits may be missing: {error}"));
     }
     if replays_here {
         match read_timelines(&api, database).await {
             Ok(timelines) => add_details(&mut report, &timelines, &keys, bytes_max).await,
-            Err(error) => report.note(format!("SQL and tables are not shown: {error:#}")),
+            Err(error) => report.add_note(format!("SQL and tables are not shown: {error:#}")),
         }
     }
     Ok(report)
 }
 
 async fn add_details(
-    report: &mut Report,
+    report: &mut HistoryReport,
     timelines: &[Timeline],
     keys: &Identities,
     bytes_max: u64,
@@ -107,7 +107,7 @@ async fn add_details(
 
 /// Reads the timelines of the database at the destinations where the cluster archives it.
 async fn read_timelines(api: &Api, database: &DatabaseName) -> Result<Vec<Timeline>> {
-    let listed = Archives::get(api, Some(database.as_str())).await?;
+    let listed = ArchiveList::get(api, Some(database.as_str())).await?;
     let mut timelines = Vec::new();
     for destination in listed.destinations_of(database.as_str()) {
         let found = timelines_at(destination, database).await?;
@@ -127,7 +127,7 @@ fn show_in(zone: &TimeZone, ms: u64) -> String {
     }
 }
 
-fn show(report: &Report, mode: Mode) -> Result<()> {
+fn show(report: &HistoryReport, mode: OutputMode) -> Result<()> {
     let is_for_people = mode.is_for_people();
     if !is_for_people {
         super::time::print_utc_hint();
@@ -140,7 +140,7 @@ fn show(report: &Report, mode: Mode) -> Result<()> {
         text => text.unwrap_or_default().into(),
     };
 
-    let span_row = |it: &Span| -> [Value; 6] {
+    let span_row = |it: &VersionSpan| -> [Value; 6] {
         let end = json!(it.end).as_str().unwrap_or_default().replace('_', " ");
         [
             number(it.first_version),
@@ -154,7 +154,7 @@ fn show(report: &Report, mode: Mode) -> Result<()> {
     // Versions begin again in each timeline, so a commit needs its timeline if there are several.
     let has_timelines = report.spans.windows(2).any(|two| two[0].timeline != two[1].timeline);
     let width = if has_timelines || !is_for_people { 7 } else { 6 };
-    let commit_row = |it: &Notable| {
+    let commit_row = |it: &NotableCommit| {
         let changes = if it.commit.changes_schema { "schema" } else { "rows" };
         let mut row = vec![
             time(it.commit.time_ms),

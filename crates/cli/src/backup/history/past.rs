@@ -15,25 +15,25 @@ use rusqlite::fallible_iterator::FallibleIterator as _;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
 
-use crate::api::answers::{Archives, ClusterState, Flushed, Identity};
+use crate::api::answers::{ArchiveList, ClusterState, FlushedArchives, ClusterIdentity};
 use crate::output::table::Output;
 use crate::scratch;
-use quire_backup::Place;
+use quire_backup::StoragePath;
 use quire_backup::destination::find_same;
 use quire_backup::encryption::Identities;
 use quire_backup::erasures::SavedState;
 use quire_backup::history::show_time;
-use quire_backup::history::{self, AsOf, Choice, Rebuilt, Survey, Timeline, Unclear, Wanted};
+use quire_backup::history::{self, AsOf, VersionChoice, RebuiltFile, ArchiveSurvey, Timeline, AmbiguityError, VersionQuery};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Value;
 
 use super::time::parse_as_of;
-use crate::api::{Api, Unanswered, unless_refused};
+use crate::api::{Api, UnansweredRequest, unless_refused};
 use crate::backup::keys::IdentityArgs;
 use crate::data::Functions;
 use crate::data::database::ClusterArgs;
-use crate::data::upload::{UNCHANGED, Unchanged};
-use crate::events::erasures::{Found, Sources};
+use crate::data::upload::{UNCHANGED, UnchangedError};
+use crate::events::erasures::{LocatedState, ErasureSources};
 use crate::process::{note, shell_word, unless_interrupted};
 
 /// A leader may merge files while they are read. This is the most listings of one restore.
@@ -59,18 +59,18 @@ pub struct PastArgs {
     pub identity: IdentityArgs,
 }
 
-async fn parse_all(texts: Vec<String>) -> Result<Vec<Place>> {
-    stream::iter(&texts).then(|text| Place::parse(text)).try_collect().await
+async fn parse_all(texts: Vec<String>) -> Result<Vec<StoragePath>> {
+    stream::iter(&texts).then(|text| StoragePath::parse(text)).try_collect().await
 }
 
 pub(super) async fn timelines_at(destination: &str, name: &DatabaseName) -> Result<Vec<Timeline>> {
-    let survey = Survey::read_one(&Place::parse(destination).await?, name.as_str(), &[]).await?;
-    Ok(survey.require_directories()?.lines)
+    let survey = ArchiveSurvey::read_one(&StoragePath::parse(destination).await?, name.as_str(), &[]).await?;
+    Ok(survey.require_directories()?.timelines)
 }
 
 /// The destinations of an archive.
-struct Source {
-    destinations: Vec<Place>,
+struct ArchiveSource {
+    destinations: Vec<StoragePath>,
     /// The databases that have the name in a running cluster. `None` if that cluster may have
     /// renamed one just now, and does not tell which.
     ids: Option<Vec<DatabaseId>>,
@@ -93,7 +93,7 @@ struct State {
 impl State {
     /// Returns `None` if the cluster has no such archive, or does not tell this caller.
     async fn get(api: &Api, database: &DatabaseName) -> Option<State> {
-        let mut own = Archives::get(api, Some(database.as_str())).await.ok()?.archives;
+        let mut own = ArchiveList::get(api, Some(database.as_str())).await.ok()?.archives;
         own.retain(|it| it.database == database.as_str());
 
         let mut destinations: Vec<String> = own.iter().map(|it| it.destination.clone()).collect();
@@ -117,25 +117,25 @@ impl State {
     }
 }
 
-impl Source {
+impl ArchiveSource {
     /// Has the cluster complete the archive. With `destination`, no cluster need answer.
-    async fn find(api: &Api, database: &DatabaseName, destination: Option<&str>) -> Result<Source> {
+    async fn find(api: &Api, database: &DatabaseName, destination: Option<&str>) -> Result<ArchiveSource> {
         let path = format!("/db/{database}/archive");
         let flushed = api.call_as(Method::POST, &path, serde_json::Value::Null).await;
         let mut ids = Vec::new();
         let (texts, cluster, is_complete) = match (destination, flushed) {
             (Some(destination), Err(_)) => (vec![destination.to_owned()], None, false),
-            (Some(destination), Ok(Flushed { destinations, cluster, databases })) => {
+            (Some(destination), Ok(FlushedArchives { destinations, cluster, databases })) => {
                 ids = databases;
                 let is_same = find_same(&super::absolute(destination), destinations).await.last()
                     == Some(&true);
                 (vec![destination.to_owned()], Some(cluster), is_same)
             }
-            (None, Ok(Flushed { destinations, cluster, databases })) => {
+            (None, Ok(FlushedArchives { destinations, cluster, databases })) => {
                 ids = databases;
                 (destinations, Some(cluster), true)
             }
-            (None, Err(error)) if error.is::<Unanswered>() => {
+            (None, Err(error)) if error.is::<UnansweredRequest>() => {
                 let advice = "`quire restore` needs no answer if you give the directory or bucket \
                     of the archive";
                 return Err(anyhow!("{error:#}. {advice}"));
@@ -143,19 +143,19 @@ impl Source {
             (None, Err(error)) => return Err(error),
         };
         let destinations = parse_all(texts).await?;
-        Ok(Source { destinations, ids: Some(ids), cluster, is_complete, is_behind: false })
+        Ok(ArchiveSource { destinations, ids: Some(ids), cluster, is_complete, is_behind: false })
     }
 
-    /// Like [`Source::find`], but does not wait for an archive that cannot be written. Then it also
+    /// Like [`ArchiveSource::find`], but does not wait for an archive that cannot be written. Then it also
     /// returns the state of that archive.
     async fn find_soon(
         api: &Api,
         database: &DatabaseName,
         destination: Option<&str>,
-    ) -> Result<(Source, Option<State>)> {
+    ) -> Result<(ArchiveSource, Option<State>)> {
         let state = tokio::select! {
             biased;
-            found = Source::find(api, database, destination) => match found {
+            found = ArchiveSource::find(api, database, destination) => match found {
                 Ok(source) => return Ok((source, None)),
                 Err(error) => State::get(api, database).await.ok_or(error)?,
             },
@@ -167,12 +167,12 @@ impl Source {
         let destinations = parse_all(texts).await?;
         let cluster = api.get_as::<ClusterState>("/cluster").await?.cluster;
         let is_behind = !state.is_current;
-        let source = Source { destinations, ids: None, cluster, is_complete: false, is_behind };
+        let source = ArchiveSource { destinations, ids: None, cluster, is_complete: false, is_behind };
         Ok((source, Some(state)))
     }
 
     fn show_destinations(&self) -> String {
-        let destinations: Vec<String> = self.destinations.iter().map(Place::to_string).collect();
+        let destinations: Vec<String> = self.destinations.iter().map(StoragePath::to_string).collect();
         destinations.join(" or ")
     }
 
@@ -180,13 +180,13 @@ impl Source {
         let mut timelines = Vec::new();
         for destination in &self.destinations {
             let survey = match &self.ids {
-                Some(ids) => Survey::read_one(destination, database.as_str(), ids).await?,
-                None => Survey::read(destination, Some(database.as_str())).await?,
+                Some(ids) => ArchiveSurvey::read_one(destination, database.as_str(), ids).await?,
+                None => ArchiveSurvey::read(destination, Some(database.as_str())).await?,
             };
             for error in survey.unread_manifests.values() {
                 note(format_args!("warning: a lost last file cannot be noticed: {error:#}"));
             }
-            timelines.extend(survey.require_directories()?.lines);
+            timelines.extend(survey.require_directories()?.timelines);
         }
         ensure!(!timelines.is_empty(), "{} has no archive of {database}", self.show_destinations());
         Ok(timelines)
@@ -200,7 +200,7 @@ impl Source {
     }
 
     /// Fails if `choice` is the end of an archive that the running cluster is ahead of.
-    fn check_end(&self, choice: &Choice<'_>) -> Result<()> {
+    fn check_end(&self, choice: &VersionChoice<'_>) -> Result<()> {
         let is_own = self.cluster.as_deref() == Some(choice.timeline.cluster());
         ensure!(
             !(self.is_behind && is_own && choice.is_open_end()),
@@ -214,17 +214,17 @@ impl Source {
 
 /// Has the cluster complete the archive of `database`. Returns false if that is stuck.
 pub(crate) async fn complete(api: &Api, database: &DatabaseName) -> bool {
-    Source::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
+    ArchiveSource::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
 }
 
 /// Has the cluster complete the archives of `database`, and returns their destinations. There are
 /// none if it has no such archive, or only those of the databases `except`.
-pub(crate) async fn completed_places(
+pub(crate) async fn completed_destinations(
     api: &Api,
     database: &DatabaseName,
     except: &[DatabaseId],
-) -> Result<Vec<Place>> {
-    let Some((source, _)) = unless_refused(Source::find_soon(api, database, None).await)? else {
+) -> Result<Vec<StoragePath>> {
+    let Some((source, _)) = unless_refused(ArchiveSource::find_soon(api, database, None).await)? else {
         return Ok(Vec::new());
     };
     if source.ids.is_some_and(|ids| ids.iter().all(|id| except.contains(id))) {
@@ -281,7 +281,7 @@ async fn timelines_if_readable(destination: &str, database: &DatabaseName) -> Ve
 /// For `quire history` without a destination, which shows only the timelines of the running
 /// cluster: names those of other clusters, such as the one that it was recovered from.
 pub(crate) async fn print_other_clusters(api: &Api, database: &DatabaseName) {
-    let Ok(own) = Identity::read(api).await else { return };
+    let Ok(own) = ClusterIdentity::read(api).await else { return };
     let Some(state) = State::get(api, database).await else { return };
     for destination in &state.destinations {
         let mut others = timelines_if_readable(destination, database).await;
@@ -303,11 +303,11 @@ pub(crate) async fn print_other_clusters(api: &Api, database: &DatabaseName) {
 
 /// Shows each reading of an unclear target on a line of its own. Returns the error without them.
 pub(crate) fn list_readings(error: anyhow::Error) -> anyhow::Error {
-    let Some(unclear) = error.downcast_ref::<Unclear>() else { return error };
+    let Some(unclear) = error.downcast_ref::<AmbiguityError>() else { return error };
     for option in &unclear.options {
         note(format_args!("{}: {}", option.flags, option.description));
     }
-    Unchanged(anyhow!(unclear.summary())).into()
+    UnchangedError(anyhow!(unclear.summary())).into()
 }
 
 /// Returns the flags for the end of the timeline before this one, if `all` has one of its database.
@@ -352,7 +352,7 @@ pub(crate) fn why_emptied(timeline: &Timeline) -> Option<String> {
     ))
 }
 
-pub(crate) fn faults(rebuilt: &Rebuilt) -> impl Iterator<Item = String> {
+pub(crate) fn faults(rebuilt: &RebuiltFile) -> impl Iterator<Item = String> {
     rebuilt.faults.iter().map(|fault| format!("{fault}; other files were used instead"))
 }
 
@@ -362,7 +362,7 @@ pub(crate) async fn rebuild(
     version: u64,
     keys: &Identities,
     directory: &Path,
-) -> Result<Rebuilt> {
+) -> Result<RebuiltFile> {
     let mut timeline = timeline.clone();
     for _ in 1..LISTINGS_MAX {
         match history::rebuild(&timeline, version, keys, directory).await {
@@ -391,8 +391,8 @@ fn is_named_apart(own: Option<&str>, timelines: &[Timeline]) -> bool {
     })
 }
 
-/// The version that a [`Request`] means.
-pub(crate) struct Chosen {
+/// The version that a [`VersionRequest`] means.
+pub(crate) struct ChosenVersion {
     pub timeline: Timeline,
     pub version: u64,
     /// The result of [`earlier_flags`].
@@ -402,7 +402,7 @@ pub(crate) struct Chosen {
 }
 
 /// A version of one database, as an operator has asked for it.
-pub(crate) struct Request<'a> {
+pub(crate) struct VersionRequest<'a> {
     pub database: &'a DatabaseName,
     pub destination: Option<&'a str>,
     pub as_of: AsOf,
@@ -415,8 +415,8 @@ pub(crate) struct Request<'a> {
     pub keys: &'a Identities,
 }
 
-impl Request<'_> {
-    async fn select<'a>(&self, source: &Source, timelines: &'a [Timeline]) -> Result<Choice<'a>> {
+impl VersionRequest<'_> {
+    async fn select<'a>(&self, source: &ArchiveSource, timelines: &'a [Timeline]) -> Result<VersionChoice<'a>> {
         // A cluster without timelines at a named destination is to get another cluster's data.
         let own = if self.destination.is_some() {
             source.own_in(timelines)
@@ -424,7 +424,7 @@ impl Request<'_> {
             source.cluster.as_deref()
         };
         let is_only_by_name = self.destination.is_none() && is_named_apart(own, timelines);
-        let wanted = Wanted {
+        let wanted = VersionQuery {
             database: self.database.as_str(),
             as_of: self.as_of,
             from_cluster: self.from_cluster,
@@ -437,8 +437,8 @@ impl Request<'_> {
     }
 
     /// Finds the archive. It waits for the cluster to complete it only if the target needs that.
-    async fn find_source(&self, api: &Api) -> Result<Source> {
-        let (source, stuck) = Source::find_soon(api, self.database, self.destination).await?;
+    async fn find_source(&self, api: &Api) -> Result<ArchiveSource> {
+        let (source, stuck) = ArchiveSource::find_soon(api, self.database, self.destination).await?;
         let Some(state) = stuck else { return Ok(source) };
 
         let lacks_target = if self.as_of == AsOf::Latest && !state.is_current {
@@ -448,7 +448,7 @@ impl Request<'_> {
                 let timelines = source.all_timelines(self.database).await?;
                 self.select(&source, &timelines).await.map(drop)
             };
-            chosen.await.err().filter(|error| !error.is::<Unclear>())
+            chosen.await.err().filter(|error| !error.is::<AmbiguityError>())
         };
         let Some(lack) = lacks_target else {
             let why = state.error.as_deref().unwrap_or("its destination is slow");
@@ -456,13 +456,13 @@ impl Request<'_> {
             return Ok(source);
         };
 
-        let completed = Source::find(api, self.database, self.destination).await;
+        let completed = ArchiveSource::find(api, self.database, self.destination).await;
         let completed = completed.map_err(|error| anyhow!("{lack:#}; {error:#}"))?;
         // With a named destination, that also succeeds if the archive is still stuck.
         Ok(if completed.cluster.is_some() { completed } else { source })
     }
 
-    pub(crate) async fn choose(&self, api: &Api) -> Result<Chosen> {
+    pub(crate) async fn choose(&self, api: &Api) -> Result<ChosenVersion> {
         let source = self.find_source(api).await?;
         let mut listings = 0;
         loop {
@@ -473,7 +473,7 @@ impl Request<'_> {
                 selected => selected.map_err(list_readings)?,
             };
             source.check_end(&choice)?;
-            return Ok(Chosen {
+            return Ok(ChosenVersion {
                 timeline: choice.timeline.clone(),
                 version: choice.version,
                 earlier: earlier_flags(choice.timeline, timelines.iter()),
@@ -484,8 +484,8 @@ impl Request<'_> {
 
     fn describe_choice(
         &self,
-        choice: &Choice<'_>,
-        source: &Source,
+        choice: &VersionChoice<'_>,
+        source: &ArchiveSource,
         timelines: &[Timeline],
     ) -> Vec<String> {
         let timeline = choice.timeline;
@@ -509,8 +509,8 @@ impl Request<'_> {
     }
 }
 
-pub(crate) fn describe(rebuilt: &Rebuilt) -> String {
-    let Rebuilt { version, digest, time_ms, .. } = rebuilt;
+pub(crate) fn describe(rebuilt: &RebuiltFile) -> String {
+    let RebuiltFile { version, digest, time_ms, .. } = rebuilt;
     format!("version {version} of {}, digest {digest:032x}", show_time(*time_ms))
 }
 
@@ -524,7 +524,7 @@ pub async fn query(
 ) -> Result<()> {
     let database = DatabaseName::new(database)?;
     let keys = past.identity.read()?;
-    let request = Request {
+    let request = VersionRequest {
         database: &database,
         destination: None,
         as_of: past.as_of.unwrap_or(AsOf::Latest),
@@ -534,7 +534,7 @@ pub async fn query(
         accepts_off: false,
         keys: &keys,
     };
-    let Chosen { timeline, version, earlier, notes } =
+    let ChosenVersion { timeline, version, earlier, notes } =
         unless_interrupted(request.choose(&cluster.api())).await?;
     let rebuilt =
         unless_interrupted(rebuild(&timeline, version, &keys, &scratch::directory())).await;
@@ -549,8 +549,8 @@ pub async fn query(
     note(format_args!("{database} at {}", describe(&rebuilt)));
 
     // A past version still has the keys that were erased since, and must not show their data.
-    let sources = Sources::new(cluster, &keys)?;
-    let found = Found { state: SavedState::of_timeline(&timeline, version), place: None };
+    let sources = ErasureSources::new(cluster, &keys)?;
+    let found = LocatedState { state: SavedState::of_timeline(&timeline, version), destination: None };
     let erased = unless_interrupted(sources.repeat_in(rebuilt.file.path(), &found)).await;
     erased.map_err(|error| {
         let advice = "`quire restore --file` with --no-erasures gives the version as it was";

@@ -19,31 +19,31 @@ use quire_backup::destination::find_same;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::Client;
 
-use crate::access::users::accounts::Accounts;
+use crate::access::users::accounts::AccountsBody;
 use crate::access::users::saved::{self, SavedSchedule};
 use crate::api::Api;
-use crate::api::answers::{Archives, Identity};
-use crate::backup::brief::Brief;
+use crate::api::answers::{ArchiveList, ClusterIdentity};
+use crate::backup::brief::TopicSummary;
 use crate::backup::statuses::{route_of, show_keep};
 use crate::data::database::explain;
 use crate::data::sets::some_of;
 use crate::process::{note, say, shell_word};
-pub(crate) use archived::Archived;
-use archived::{Archive, Rule};
+pub(crate) use archived::ArchivedSettings;
+use archived::{SavedArchive, SavedRule};
 
 /// The last public keys of the archived cluster.
-pub(crate) enum Keys {
+pub(crate) enum ArchivedKeys {
     Known(Vec<String>),
     /// With the reason.
     Unknown(String),
 }
 
-pub(crate) struct Request<'a> {
+pub(crate) struct SettingsRequest<'a> {
     /// The archived cluster.
     pub cluster: &'a str,
     /// Its name.
     pub name: Option<&'a str>,
-    pub keys: &'a Keys,
+    pub keys: &'a ArchivedKeys,
     /// The destination that is restored from.
     pub source: &'a str,
     /// Further destinations that archives and schedules may write to. `None` leaves them all off.
@@ -73,12 +73,12 @@ pub(crate) fn advise_name(name: &str) -> String {
 }
 
 /// The changes of the running cluster. Those of the keys precede the databases, and the rest follow.
-pub(crate) struct Changes<'a> {
+pub(crate) struct SettingsChanges<'a> {
     api: &'a Api,
     client: &'a Client,
-    archived: &'a Archived,
-    request: Request<'a>,
-    identity: Identity,
+    archived: &'a ArchivedSettings,
+    request: SettingsRequest<'a>,
+    identity: ClusterIdentity,
     /// True when it had other keys than the archived cluster.
     had_own_keys: bool,
     /// False if new files might be less protected than those of the archived cluster.
@@ -87,36 +87,36 @@ pub(crate) struct Changes<'a> {
     has_taken_over: bool,
     failures: Vec<(String, String)>,
     /// The changes that were made, and the notes, until they are printed.
-    made: Brief<&'static str>,
-    notes: Brief<&'static str>,
+    made: TopicSummary<&'static str>,
+    notes: TopicSummary<&'static str>,
 }
 
 /// The changes are named even after an error or a signal.
-impl Drop for Changes<'_> {
+impl Drop for SettingsChanges<'_> {
     fn drop(&mut self) {
         self.print();
     }
 }
 
-impl<'a> Changes<'a> {
+impl<'a> SettingsChanges<'a> {
     /// Restores the keys.
     pub(crate) async fn begin(
         api: &'a Api,
         client: &'a Client,
-        archived: &'a Archived,
-        request: Request<'a>,
-    ) -> Result<Changes<'a>> {
+        archived: &'a ArchivedSettings,
+        request: SettingsRequest<'a>,
+    ) -> Result<SettingsChanges<'a>> {
         let own_keys = api.recipients().await?;
         // An interrupted restore may have set the archived keys already.
-        let is_restored = matches!(request.keys, Keys::Known(keys) if *keys == own_keys);
-        let mut changes = Changes {
+        let is_restored = matches!(request.keys, ArchivedKeys::Known(keys) if *keys == own_keys);
+        let mut changes = SettingsChanges {
             api,
             client,
             archived,
-            made: Brief::new(request.is_verbose),
-            notes: Brief::new(request.is_verbose),
+            made: TopicSummary::new(request.is_verbose),
+            notes: TopicSummary::new(request.is_verbose),
             request,
-            identity: Identity::read(api).await?,
+            identity: ClusterIdentity::read(api).await?,
             had_own_keys: !own_keys.is_empty() && !is_restored,
             is_encryption_sound: false,
             has_taken_over: false,
@@ -138,7 +138,7 @@ impl<'a> Changes<'a> {
         restored: &[(DatabaseName, DatabaseId)],
         failed: &[(&str, DatabaseId)],
     ) -> Result<Vec<(String, String)>> {
-        let accounts: Accounts = serde_json::from_value(self.api.get("/accounts").await?)?;
+        let accounts: AccountsBody = serde_json::from_value(self.api.get("/accounts").await?)?;
         let is_same_cluster = self.is_same_cluster();
         let has_own_users =
             self.identity.has_revoked || accounts.has_own_users(&self.archived.accounts);
@@ -148,7 +148,7 @@ impl<'a> Changes<'a> {
             && let Some(write_to) = self.request.write_to
         {
             let with_source = [write_to, &[self.request.source.to_owned()]].concat();
-            let present = Archives::get(self.api, None).await?;
+            let present = ArchiveList::get(self.api, None).await?;
             let allowed = if is_same_cluster { write_to } else { &with_source };
             self.restore_archives(&present, allowed, restored, failed).await;
 
@@ -227,9 +227,9 @@ impl<'a> Changes<'a> {
         let request = &self.request;
         let keeps_own = (self.is_same_cluster() || !own.is_empty()) && !request.with_keys;
         let archived = match request.keys {
-            Keys::Known(keys) => keys,
-            Keys::Unknown(_) if keeps_own || request.write_to.is_none() => return keeps_own,
-            Keys::Unknown(why) => {
+            ArchivedKeys::Known(keys) => keys,
+            ArchivedKeys::Unknown(_) if keeps_own || request.write_to.is_none() => return keeps_own,
+            ArchivedKeys::Unknown(why) => {
                 let why = format!(
                     "they stay off, because the last keys of the archived cluster are unknown \
                      ({why}): run `quire backup encrypt` first, and then turn them on"
@@ -270,7 +270,7 @@ impl<'a> Changes<'a> {
     /// `answer` is the running cluster's list of its archives.
     async fn restore_archives(
         &mut self,
-        answer: &Archives,
+        answer: &ArchiveList,
         allowed: &[String],
         restored: &[(DatabaseName, DatabaseId)],
         failed: &[(&str, DatabaseId)],
@@ -285,8 +285,8 @@ impl<'a> Changes<'a> {
                 settled_sets.insert(&rule.set);
             }
         }
-        let is_by_rule = |name: &str, archive: &Archive| {
-            let is_like_it = |rule: &Rule| {
+        let is_by_rule = |name: &str, archive: &SavedArchive| {
+            let is_like_it = |rule: &SavedRule| {
                 settled_sets.contains(&rule.set)
                     && (&rule.destination, rule.keep_seconds)
                         == (&archive.destination, archive.keep_seconds)
@@ -299,7 +299,7 @@ impl<'a> Changes<'a> {
         // remove history.
         let present_names: BTreeSet<&str> = present.iter().map(|it| it.database.as_str()).collect();
         let needs_own =
-            |name: &str, it: &Archive| !present_names.contains(name) && !is_by_rule(name, it);
+            |name: &str, it: &SavedArchive| !present_names.contains(name) && !is_by_rule(name, it);
 
         for (name, id) in restored {
             let archive = archived.archive_of(name, *id).filter(|it| needs_own(name.as_str(), it));
@@ -319,8 +319,8 @@ impl<'a> Changes<'a> {
         }
     }
 
-    async fn restore_archive(&mut self, name: &str, archive: &Archive, allowed: &[String]) {
-        let Archive { destination, keep_seconds, .. } = archive;
+    async fn restore_archive(&mut self, name: &str, archive: &SavedArchive, allowed: &[String]) {
+        let SavedArchive { destination, keep_seconds, .. } = archive;
         let what = format!("the archive of {name} to {destination}");
         if is_among(destination, allowed).await {
             self.has_taken_over = true;
@@ -335,8 +335,8 @@ impl<'a> Changes<'a> {
 
     /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
     /// Returns true if the rule is set, or the operator is told the command that sets it.
-    async fn restore_rule(&mut self, rule: &Rule, allowed: &[String], has_archives: bool) -> bool {
-        let Rule { destination, keep_seconds, .. } = rule;
+    async fn restore_rule(&mut self, rule: &SavedRule, allowed: &[String], has_archives: bool) -> bool {
+        let SavedRule { destination, keep_seconds, .. } = rule;
         let Ok(Some(set)) = DatabaseSet::parse(&rule.set) else { return false };
         let of = if set.is_all() { "all databases" } else { &rule.set };
         let except = self.archived.exceptions_of(&set);
@@ -445,7 +445,7 @@ impl<'a> Changes<'a> {
     /// that the restore has left to a database of the running cluster.
     async fn ambiguous_names(
         &self,
-        present: &Accounts,
+        present: &AccountsBody,
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<BTreeSet<String>> {
         let Some(mut names) = self.request.ambiguous_names.cloned() else {
@@ -462,7 +462,7 @@ impl<'a> Changes<'a> {
 
     async fn restore_users(
         &mut self,
-        present: &Accounts,
+        present: &AccountsBody,
         is_wanted: bool,
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<()> {

@@ -14,34 +14,34 @@ use serde_json::{Value as Json, json};
 use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
-use crate::api::answers::{ArchiveChange, ArchiveStatus, Archives};
+use crate::api::answers::{ArchiveChange, ArchiveStatus, ArchiveList};
 use crate::backup::statuses::{SYSTEM, route_of, show_keep};
-use crate::data::sets::{Which, progress_bar, some_of};
+use crate::data::sets::{Selector, progress_bar, some_of};
 use crate::process::{note, say, unless_interrupted};
 
 /// Longest wait for the backup of `renew`.
 const RENEW_MAX: Duration = Duration::from_secs(6 * 3600);
 
-impl Which {
+impl Selector {
     fn name(&self) -> Option<&str> {
         match self {
-            Which::One(name) => Some(name.as_str()),
-            Which::Set(_) => None,
+            Selector::One(name) => Some(name.as_str()),
+            Selector::Set(_) => None,
         }
     }
 
     fn in_words(&self) -> String {
         match self {
-            Which::One(name) => name.to_string(),
-            Which::Set(set) if set.is_all() => "all databases".to_owned(),
-            Which::Set(set) => set.to_string(),
+            Selector::One(name) => name.to_string(),
+            Selector::Set(set) if set.is_all() => "all databases".to_owned(),
+            Selector::Set(set) => set.to_string(),
         }
     }
 
     fn route(&self) -> String {
         match self {
-            Which::One(name) => format!("/db/{name}/archive"),
-            Which::Set(set) => route_of(set),
+            Selector::One(name) => format!("/db/{name}/archive"),
+            Selector::Set(set) => route_of(set),
         }
     }
 }
@@ -72,7 +72,7 @@ fn confirm(loss: &str, is_confirmed: bool) -> Result<()> {
     Ok(())
 }
 
-pub(super) struct Wish<'a> {
+pub(super) struct ArchiveFlags<'a> {
     /// The names and the narrower sets that a set leaves out.
     pub except: &'a [String],
     pub destination: &'a str,
@@ -82,8 +82,8 @@ pub(super) struct Wish<'a> {
 
 pub(super) async fn turn_on(
     api: &Api,
-    which: &Which,
-    Wish { except, destination, keep, every }: Wish<'_>,
+    which: &Selector,
+    ArchiveFlags { except, destination, keep, every }: ArchiveFlags<'_>,
     is_confirmed: bool,
 ) -> Result<()> {
     let keep_seconds = keep.map(|it| it.as_secs());
@@ -92,13 +92,13 @@ pub(super) async fn turn_on(
         "destination": destination, "keep_seconds": keep_seconds, "every_seconds": every_seconds
     });
     match which {
-        Which::Set(set) => {
+        Selector::Set(set) => {
             for pattern in except {
                 set.check_part(pattern).map_err(|why| anyhow!("--except: {why}"))?;
             }
             body["except"] = except.into();
         }
-        Which::One(_) => ensure!(except.is_empty(), "--except needs --all, or a set"),
+        Selector::One(_) => ensure!(except.is_empty(), "--except needs --all, or a set"),
     }
     let route = which.route();
     let mut answer: ArchiveChange =
@@ -114,10 +114,10 @@ pub(super) async fn turn_on(
         );
         confirm(&loss, is_confirmed)?;
 
-        let before = Archives::get(api, which.name()).await?;
+        let before = ArchiveList::get(api, which.name()).await?;
         only_shortens = match which {
-            Which::One(_) => covered(&before, which).iter().any(|it| it.database != SYSTEM),
-            Which::Set(set) => before.rule_of(set).is_some(),
+            Selector::One(_) => covered(&before, which).iter().any(|it| it.database != SYSTEM),
+            Selector::Set(set) => before.rule_of(set).is_some(),
         };
         answer = api.call_as(Method::PUT, &route, body).await?;
     }
@@ -128,11 +128,11 @@ pub(super) async fn turn_on(
 }
 
 /// Says what is archived now.
-fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
+fn report(listed: &ArchiveList, which: &Selector, except: &[String]) -> Result<()> {
     let mut own = covered(listed, which);
     let failure = own.iter().find_map(|it| it.error.clone());
     if let Some(gap) =
-        own.iter().filter(|it| !it.gaps.is_empty()).find_map(|it| it.concern.as_ref())
+        own.iter().filter(|it| !it.gaps.is_empty()).find_map(|it| it.alarm.as_ref())
     {
         note(format_args!("warning: {gap}: see `quire archive status`"));
     }
@@ -147,8 +147,8 @@ fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
     }
 
     let times = match which {
-        Which::One(_) => own.first().map(|it| (it.keep_seconds, it.every_seconds)),
-        Which::Set(set) => {
+        Selector::One(_) => own.first().map(|it| (it.keep_seconds, it.every_seconds)),
+        Selector::Set(set) => {
             listed.rule_of(set).and_then(|it| Some((it.keep_seconds?, it.every_seconds)))
         }
     };
@@ -165,7 +165,7 @@ fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
         say(format_args!("{name}: archived up to version {version}, and from now on, {keep}"));
     } else {
         let of = match which {
-            Which::Set(set) if !set.is_all() => format!(" of {set}"),
+            Selector::Set(set) if !set.is_all() => format!(" of {set}"),
             _ => String::new(),
         };
         let count = own.len();
@@ -178,24 +178,24 @@ fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
 
 /// Returns the archive of one database, or those of a set at the destination of its rule. That of
 /// the users and settings at their destination is among them.
-fn covered<'a>(listed: &'a Archives, which: &Which) -> Vec<&'a ArchiveStatus> {
+fn covered<'a>(listed: &'a ArchiveList, which: &Selector) -> Vec<&'a ArchiveStatus> {
     let live = listed.archives.iter().filter(|it| !it.is_dropped);
     // A replaced database has the same name, and is listed first.
     let own = live.clone().rfind(|it| Some(it.database.as_str()) == which.name());
     let destination = match which {
-        Which::One(_) => own.map(|it| &it.destination),
-        Which::Set(set) => listed.rule_of(set).and_then(|it| it.destination.as_ref()),
+        Selector::One(_) => own.map(|it| &it.destination),
+        Selector::Set(set) => listed.rule_of(set).and_then(|it| it.destination.as_ref()),
     };
-    let is_in_set = |name: &str| matches!(which, Which::Set(set) if set.contains(name));
+    let is_in_set = |name: &str| matches!(which, Selector::Set(set) if set.contains(name));
     let there = live.filter(|it| Some(&it.destination) == destination);
     there.filter(|it| is_in_set(&it.database) || it.database == SYSTEM).chain(own).collect()
 }
 
 /// Waits until each archive has a backup, or fails. With `may_fail`, the latter is no error.
-async fn wait_for_backups(api: &Api, which: &Which, may_fail: bool) -> Result<Archives> {
+async fn wait_for_backups(api: &Api, which: &Selector, may_fail: bool) -> Result<ArchiveList> {
     let mut progress = None;
     loop {
-        let listed = Archives::get(api, which.name()).await?;
+        let listed = ArchiveList::get(api, which.name()).await?;
         let all = covered(&listed, which);
         let failed: Vec<(&String, &String)> =
             all.iter().filter_map(|it| Some((&it.database, it.error.as_ref()?))).collect();
@@ -232,7 +232,7 @@ async fn wait_for_backups(api: &Api, which: &Which, may_fail: bool) -> Result<Ar
 
 pub(super) async fn renew(api: &Api, name: &DatabaseName) -> Result<()> {
     // This fails in the usual time if there is no leader.
-    Archives::get(api, Some(name.as_str())).await?;
+    ArchiveList::get(api, Some(name.as_str())).await?;
     let api = Api { addresses: api.addresses.clone(), timeout: RENEW_MAX };
     let path = format!("/db/{name}/archive/renew");
     unless_interrupted(api.call(Method::POST, &path, Json::Null)).await?;
@@ -240,26 +240,26 @@ pub(super) async fn renew(api: &Api, name: &DatabaseName) -> Result<()> {
     Ok(())
 }
 
-pub(super) async fn turn_off(api: &Api, which: &Which) -> Result<()> {
+pub(super) async fn turn_off(api: &Api, which: &Selector) -> Result<()> {
     warn(&api.call_as(Method::DELETE, &which.route(), Json::Null).await?);
     let pattern = which.in_words();
     let later = match which {
-        Which::Set(set) if set.is_all() => {
+        Selector::Set(set) if set.is_all() => {
             say("all archives are off; their files stay");
             return Ok(());
         }
-        Which::Set(set) => {
+        Selector::Set(set) => {
             say(format_args!("{set}: the archives are off; their files stay"));
             format!("a later database of {set}")
         }
-        Which::One(name) => {
+        Selector::One(name) => {
             say(format_args!("{name}: the archive is off; its files stay"));
             format!("a later database with the name {name}")
         }
     };
 
     // The change is made, so a failure to say more is none of the command.
-    let listed = Archives::get(api, Some(SYSTEM)).await;
+    let listed = ArchiveList::get(api, Some(SYSTEM)).await;
     if listed.is_ok_and(|listed| listed.exceptions().any(|it| it == pattern)) {
         note(format_args!(
             "note: {later} gets no archive either, until you run `quire archive on` for it or for \

@@ -14,18 +14,18 @@ use serde_json::Value as Json;
 use quire_backup::destination::find_same;
 use quire_backup::encryption::{Identities, KeyError};
 use quire_backup::history::{
-    self, AsOf, Missing, Scope, Span, SpanEnd, Survey, Timeline, show_time,
+    self, AsOf, MissingDatabase, PlanScope, VersionSpan, SpanEnd, ArchiveSurvey, Timeline, show_time,
 };
-use quire_backup::{BackupReader, Place, listing};
+use quire_backup::{BackupReader, StoragePath, listing};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
 use super::absolute;
 use super::past;
-use super::settings::Archived;
+use super::settings::ArchivedSettings;
 use crate::api::Api;
-use crate::api::answers::{ArchiveStatus, Archives, Databases, Flushed};
-use crate::backup::brief::{Brief, lists_each};
-use crate::backup::room::{AT_ONCE, Room};
+use crate::api::answers::{ArchiveStatus, ArchiveList, DatabaseNames, FlushedArchives};
+use crate::backup::brief::{TopicSummary, lists_each};
+use crate::backup::room::{AT_ONCE, ReadBudget};
 use crate::backup::statuses::{SYSTEM, route_of};
 use crate::data::sets::{self, progress_bar};
 use crate::process::{note, say};
@@ -34,13 +34,13 @@ use crate::scratch;
 /// The leader merges and removes files while they are read. So a timeline gets several checks.
 const ATTEMPTS_MAX: usize = 3;
 
-async fn flush(api: &Api, path: &str) -> Result<Flushed> {
+async fn flush(api: &Api, path: &str) -> Result<FlushedArchives> {
     api.call_as(Method::POST, path, Json::Null).await
 }
 
 /// What the files of one timeline have shown.
 #[derive(Default)]
-struct Verdict {
+struct TimelineVerdict {
     /// What can be restored.
     spans: Vec<String>,
     gaps: Vec<String>,
@@ -50,7 +50,7 @@ struct Verdict {
 
 /// Checks a timeline, and removes its damaged files from `timeline`. An error of this machine's
 /// disk says nothing about the archive, so it is returned.
-async fn check_timeline(timeline: &mut Timeline, keys: &Identities) -> Result<Verdict> {
+async fn check_timeline(timeline: &mut Timeline, keys: &Identities) -> Result<TimelineVerdict> {
     let directory = scratch::directory();
     let mut checked = history::verify(timeline, keys, &directory).await;
     for _ in 1..ATTEMPTS_MAX {
@@ -67,15 +67,15 @@ async fn check_timeline(timeline: &mut Timeline, keys: &Identities) -> Result<Ve
         Err(error) if error.is::<KeyError>() => return check_end(timeline, keys, &error).await,
         Err(error) if error.is::<io::Error>() => return Err(error),
         Err(error) => {
-            return Ok(Verdict { faults: vec![format!("{error:#}")], ..Verdict::default() });
+            return Ok(TimelineVerdict { faults: vec![format!("{error:#}")], ..TimelineVerdict::default() });
         }
     };
-    let mut verdict = Verdict { faults, lacks_key: !is_read, ..Verdict::default() };
+    let mut verdict = TimelineVerdict { faults, lacks_key: !is_read, ..TimelineVerdict::default() };
     let how = if is_read { "can restore" } else { "has the files of" };
     for span in history::spans(timeline) {
         verdict.spans.push(format!("{how} {span}"));
         if span.end == SpanEnd::Gap {
-            let Span { database: name, last_version: version, .. } = &span;
+            let VersionSpan { database: name, last_version: version, .. } = &span;
             verdict.gaps.push(format!("the archive of {name} has a gap after version {version}"));
         }
     }
@@ -87,10 +87,10 @@ async fn check_end(
     timeline: &Timeline,
     keys: &Identities,
     error: &anyhow::Error,
-) -> Result<Verdict> {
+) -> Result<TimelineVerdict> {
     let name = timeline.database();
     let version = timeline.last_version();
-    let mut verdict = Verdict::default();
+    let mut verdict = TimelineVerdict::default();
     match history::rebuild(timeline, version, keys, &scratch::directory()).await {
         Ok(_) => {
             let timeline = &timeline.name;
@@ -105,7 +105,7 @@ async fn check_end(
     Ok(verdict)
 }
 
-struct Check<'a> {
+struct ArchiveCheck<'a> {
     keys: &'a Identities,
     /// The databases to check.
     set: &'a DatabaseSet,
@@ -113,13 +113,13 @@ struct Check<'a> {
     faults: usize,
     lacks_key: bool,
     /// Those that many databases may have, by topic.
-    warnings: Brief<&'static str>,
+    warnings: TopicSummary<&'static str>,
 }
 
-impl<'a> Check<'a> {
-    fn new(keys: &'a Identities, set: &'a DatabaseSet, is_verbose: bool) -> Check<'a> {
-        let warnings = Brief::new(is_verbose);
-        Check { keys, set, is_verbose, faults: 0, lacks_key: false, warnings }
+impl<'a> ArchiveCheck<'a> {
+    fn new(keys: &'a Identities, set: &'a DatabaseSet, is_verbose: bool) -> ArchiveCheck<'a> {
+        let warnings = TopicSummary::new(is_verbose);
+        ArchiveCheck { keys, set, is_verbose, faults: 0, lacks_key: false, warnings }
     }
 
     /// A set cannot be restored without the list of archives in the users and settings.
@@ -146,7 +146,7 @@ impl<'a> Check<'a> {
             self.currency(timeline);
         }
 
-        let room = Room::new();
+        let room = ReadBudget::new();
         let keys = self.keys;
         let check = async |timeline: &mut Timeline| {
             let _room = room.wait_for(timeline.bytes()).await?;
@@ -177,7 +177,7 @@ impl<'a> Check<'a> {
         Ok(())
     }
 
-    fn record(&mut self, verdict: Verdict, is_listed: bool) {
+    fn record(&mut self, verdict: TimelineVerdict, is_listed: bool) {
         for span in verdict.spans.iter().filter(|_| is_listed) {
             say(span);
         }
@@ -195,11 +195,11 @@ impl<'a> Check<'a> {
     /// Returns those settings.
     async fn cluster(
         &mut self,
-        survey: &Survey,
+        survey: &ArchiveSurvey,
         cluster: &str,
         timelines: &[&Timeline],
         given: &str,
-    ) -> Option<Archived> {
+    ) -> Option<ArchivedSettings> {
         let Some(system) = timelines.iter().rfind(|timeline| timeline.database() == SYSTEM) else {
             self.fault(format_args!("the users and settings of the cluster {cluster} are missing"));
             return None;
@@ -233,7 +233,7 @@ impl<'a> Check<'a> {
 
     /// Checks that a restore of all databases would not refuse the destination. `running` is the
     /// cluster that keeps it up to date, if that knows of no recent fork.
-    fn usability(&mut self, survey: &Survey, running: Option<&str>) {
+    fn usability(&mut self, survey: &ArchiveSurvey, running: Option<&str>) {
         let mut forked = BTreeSet::new();
         for (cluster, copies) in &survey.copies {
             for copy in copies {
@@ -242,7 +242,7 @@ impl<'a> Check<'a> {
             forked.insert(cluster.as_str());
         }
         // Under leaders of 0.15, only the timelines of a database show a fork.
-        for timeline in survey.lines.iter().filter(|it| it.is_fork()) {
+        for timeline in survey.timelines.iter().filter(|it| it.is_fork()) {
             if !survey.copies.contains_key(timeline.cluster()) {
                 note(format_args!("--line {}: {}", timeline.name, timeline.describe()));
                 forked.insert(timeline.cluster());
@@ -263,10 +263,10 @@ impl<'a> Check<'a> {
             let has_fork = survey.copies.contains_key(cluster);
             !has_fork && survey.manifests.get(cluster).is_some_and(|it| it.archived.is_empty())
         };
-        let mut of_databases = survey.lines.iter().filter(|it| it.database() != SYSTEM);
+        let mut of_databases = survey.timelines.iter().filter(|it| it.database() != SYSTEM);
         let has_only_settings = of_databases.clone().any(Timeline::is_off)
             && of_databases.all(|it| it.is_off() || it.is_dropped());
-        if has_only_settings || survey.lines.iter().all(|timeline| has_left(timeline.cluster())) {
+        if has_only_settings || survey.timelines.iter().all(|timeline| has_left(timeline.cluster())) {
             self.fault(
                 "all archives here were turned off, so this destination lacks what came later",
             );
@@ -275,8 +275,8 @@ impl<'a> Check<'a> {
 
     /// Checks that the destination does not end between the two halves of a replacement, as a copy
     /// of it can. Only the plan of a restore tells that from a drop.
-    async fn last_replacement(&mut self, survey: &Survey, cluster: &str) {
-        let scope = Scope {
+    async fn last_replacement(&mut self, survey: &ArchiveSurvey, cluster: &str) {
+        let scope = PlanScope {
             as_of: AsOf::Latest,
             from_cluster: Some(cluster),
             own: None,
@@ -286,11 +286,11 @@ impl<'a> Check<'a> {
         };
         // Without a plan, a restore asks the operator. That is no fault of the files.
         let Ok(plan) = history::plan(survey, &scope, self.keys, |_| true).await else { return };
-        for Missing { id, database, why, .. } in &plan.missing {
+        for MissingDatabase { id, database, why, .. } in &plan.missing {
             let is_own =
                 |timeline: &&Timeline| timeline.cluster() == cluster && timeline.id() == *id;
             if self.wants(database)
-                && survey.lines.iter().rfind(is_own).is_some_and(Timeline::is_dropped)
+                && survey.timelines.iter().rfind(is_own).is_some_and(Timeline::is_dropped)
             {
                 self.fault(format_args!("a restore would lack {database}: {why}"));
             }
@@ -313,7 +313,7 @@ impl<'a> Check<'a> {
 
     /// Checks that no running cluster fails to write the archive of `name` to `destination`.
     async fn writes(&mut self, api: &Api, name: &str, destination: &str) {
-        let Ok(listed) = Archives::get(api, Some(name)).await else { return };
+        let Ok(listed) = ArchiveList::get(api, Some(name)).await else { return };
         for status in listed.archives.iter().filter(|it| it.database == name) {
             if find_same(&absolute(destination), vec![status.destination.clone()]).await == [true] {
                 self.status(status);
@@ -334,8 +334,8 @@ impl<'a> Check<'a> {
 
     /// Checks the manifests of the clusters that have timelines in the `survey` of one database. If
     /// the `running` one is among them, the others do not matter.
-    fn manifest(&mut self, survey: &Survey, name: &str, running: Option<&str>) {
-        let mut clusters: BTreeSet<&str> = survey.lines.iter().map(Timeline::cluster).collect();
+    fn manifest(&mut self, survey: &ArchiveSurvey, name: &str, running: Option<&str>) {
+        let mut clusters: BTreeSet<&str> = survey.timelines.iter().map(Timeline::cluster).collect();
         if let Some(running) = running.filter(|it| clusters.contains(*it)) {
             clusters.retain(|it| *it == running);
         } else if !clusters.is_empty() {
@@ -354,9 +354,9 @@ impl<'a> Check<'a> {
 
     /// Checks the clusters of which `survey` has a manifest but no timeline. `only` is the name of
     /// the database, if the survey is of one.
-    fn clusters_without_timelines(&mut self, survey: &Survey, only: Option<&str>) {
+    fn clusters_without_timelines(&mut self, survey: &ArchiveSurvey, only: Option<&str>) {
         for (cluster, manifest) in &survey.manifests {
-            if survey.lines.iter().any(|timeline| timeline.cluster() == cluster) {
+            if survey.timelines.iter().any(|timeline| timeline.cluster() == cluster) {
                 continue;
             }
             let archived = manifest.archived.keys().filter_map(|id| manifest.database(*id));
@@ -394,10 +394,10 @@ impl<'a> Check<'a> {
     }
 
     /// Reads the plain backups that share the destination.
-    async fn backups(&mut self, destination: &Place) -> Result<()> {
+    async fn backups(&mut self, destination: &StoragePath) -> Result<()> {
         let mut databases = listing::databases(destination).await?;
         databases.retain(|it| self.wants(it.as_str()));
-        let room = Room::new();
+        let room = ReadBudget::new();
         let checks =
             databases.iter().map(|name| check_backups(destination, name, self.keys, &room));
         let checked: Vec<_> = stream::iter(checks).buffered(AT_ONCE).collect().await;
@@ -429,11 +429,11 @@ fn why_outdated(timeline: &Timeline) -> Option<String> {
 
 /// Returns the backups of one database that cannot be read, with the errors.
 async fn check_backups(
-    destination: &Place,
+    destination: &StoragePath,
     database: &DatabaseName,
     keys: &Identities,
-    room: &Room,
-) -> Result<Vec<(Place, anyhow::Error)>> {
+    room: &ReadBudget,
+) -> Result<Vec<(StoragePath, anyhow::Error)>> {
     let mut errors = Vec::new();
     for backup in listing::backups(destination, database).await? {
         let _room = room.wait_for(backup.bytes).await?;
@@ -449,10 +449,10 @@ async fn check_backups(
 }
 
 /// Reads the last version of `_quire`.
-async fn last_settings(system: &Timeline, keys: &Identities) -> Result<Archived> {
+async fn last_settings(system: &Timeline, keys: &Identities) -> Result<ArchivedSettings> {
     let directory = scratch::directory();
     let rebuilt = history::rebuild(system, system.last_version(), keys, &directory).await?;
-    Archived::read(rebuilt.file.path())
+    ArchivedSettings::read(rebuilt.file.path())
 }
 
 fn warn_of_missing_manifest(cluster: &str) {
@@ -471,20 +471,20 @@ pub(super) async fn one(
 ) -> Result<()> {
     let name = database.as_str();
     let all = DatabaseSet::all();
-    let mut check = Check::new(keys, &all, true);
+    let mut check = ArchiveCheck::new(keys, &all, true);
     let flushed = flush(api, &format!("/db/{database}/archive")).await;
     let ids = flushed.as_ref().map(|it| it.databases.clone()).unwrap_or_default();
     let (destinations, cluster, is_complete) = match (destination, flushed) {
         (Some(destination), Err(_)) => (vec![destination.to_owned()], None, false),
-        (Some(destination), Ok(Flushed { destinations, cluster, .. })) => {
+        (Some(destination), Ok(FlushedArchives { destinations, cluster, .. })) => {
             let is_same =
                 find_same(&absolute(destination), destinations).await.last() == Some(&true);
             (vec![destination.to_owned()], Some(cluster), is_same)
         }
-        (None, Ok(Flushed { destinations, cluster, .. })) => (destinations, Some(cluster), true),
+        (None, Ok(FlushedArchives { destinations, cluster, .. })) => (destinations, Some(cluster), true),
         (None, Err(error)) => {
             // A destination that takes no writes can still be read.
-            let Ok(listed) = Archives::get(api, Some(name)).await else { return Err(error) };
+            let Ok(listed) = ArchiveList::get(api, Some(name)).await else { return Err(error) };
             let destinations: Vec<String> =
                 listed.destinations_of(name).map(str::to_owned).collect();
             if destinations.is_empty() {
@@ -498,11 +498,11 @@ pub(super) async fn one(
     let mut found = Vec::new();
     for text in &destinations {
         check.writes(api, name, text).await;
-        let destination = Place::parse(text).await?;
-        let survey = Survey::read_one(&destination, name, &ids).await?;
+        let destination = StoragePath::parse(text).await?;
+        let survey = ArchiveSurvey::read_one(&destination, name, &ids).await?;
         let survey = survey.require_directories()?;
         check.manifest(&survey, name, cluster.as_deref());
-        found.extend(survey.lines);
+        found.extend(survey.timelines);
     }
     let is_own = |timeline: &Timeline| Some(timeline.cluster()) == cluster.as_deref();
     if found.iter().any(is_own) {
@@ -530,7 +530,7 @@ pub(super) async fn set(
     keys: &Identities,
     is_verbose: bool,
 ) -> Result<()> {
-    let running = match Archives::get(api, None).await {
+    let running = match ArchiveList::get(api, None).await {
         Ok(listed) => Some(listed),
         Err(_) if destination.is_some() => None,
         Err(error) => {
@@ -552,7 +552,7 @@ pub(super) async fn set(
         "the cluster has no archive{of}: give the directory or bucket to check"
     );
 
-    let mut check = Check::new(keys, set, is_verbose);
+    let mut check = ArchiveCheck::new(keys, set, is_verbose);
     for destination in &destinations {
         check_destination(api, running.as_ref(), destination, &mut check).await?;
     }
@@ -561,9 +561,9 @@ pub(super) async fn set(
 
 async fn check_destination(
     api: &Api,
-    running: Option<&Archives>,
+    running: Option<&ArchiveList>,
     text: &str,
-    check: &mut Check<'_>,
+    check: &mut ArchiveCheck<'_>,
 ) -> Result<()> {
     // The archives that the running cluster writes to this destination.
     let mut live: Vec<&ArchiveStatus> = Vec::new();
@@ -580,21 +580,21 @@ async fn check_destination(
         }
     }
 
-    let destination = Place::parse(text).await?;
-    let mut survey = history::Survey::read(&destination, None).await?;
+    let destination = StoragePath::parse(text).await?;
+    let mut survey = history::ArchiveSurvey::read(&destination, None).await?;
     for error in survey.unread_manifests.values().chain(survey.unread_directories.values()) {
         check.fault(format_args!("{error:#}"));
     }
-    ensure!(!survey.lines.is_empty(), "{text} has no archive");
+    ensure!(!survey.timelines.is_empty(), "{text} has no archive");
     let set = check.set;
     let is_in_set = |timeline: &Timeline| timeline.names().any(|name| set.contains(name));
-    ensure!(set.is_all() || survey.lines.iter().any(is_in_set), "{text} has no archive of {set}");
+    ensure!(set.is_all() || survey.timelines.iter().any(is_in_set), "{text} has no archive of {set}");
 
     // First check the destination as a whole, and then the files of each timeline.
     let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
     let system = live.iter().find(|it| it.database == SYSTEM);
     let has_alarm =
-        system.is_some_and(|it| it.concern.is_some() || has_recent_fork(&survey, confirmed, it));
+        system.is_some_and(|it| it.alarm.is_some() || has_recent_fork(&survey, confirmed, it));
     check.usability(&survey, confirmed.filter(|_| !has_alarm));
     check.clusters_without_timelines(&survey, None);
     check.backups(&destination).await?;
@@ -604,12 +604,12 @@ async fn check_destination(
 
     let is_wanted =
         |timeline: &&mut Timeline| check.wants(timeline.database()) || is_in_set(timeline);
-    let timelines = survey.lines.iter_mut().filter(is_wanted).collect();
+    let timelines = survey.timelines.iter_mut().filter(is_wanted).collect();
     check.timelines(timelines).await?;
 
     // Last, check that each cluster could be restored with all its databases.
     let mut clusters = BTreeMap::<&str, Vec<&Timeline>>::new();
-    for timeline in &survey.lines {
+    for timeline in &survey.timelines {
         clusters.entry(timeline.cluster()).or_default().push(timeline);
     }
     for (cluster, timelines) in clusters {
@@ -647,8 +647,8 @@ async fn check_destination(
 
 /// True when two copies of the `running` cluster have archived their settings within the retention
 /// period. An idle leader does not know that yet.
-fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &ArchiveStatus) -> bool {
-    let own = survey.lines.iter().filter(|it| Some(it.cluster()) == running);
+fn has_recent_fork(survey: &ArchiveSurvey, running: Option<&str>, system: &ArchiveStatus) -> bool {
+    let own = survey.timelines.iter().filter(|it| Some(it.cluster()) == running);
     let sides = own.filter(|it| it.database() == SYSTEM && it.is_fork());
     let mut ends: Vec<u64> = sides.map(Timeline::latest_ms).collect();
     ends.sort_unstable();
@@ -656,10 +656,10 @@ fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &ArchiveStatu
 }
 
 /// Has the cluster check and complete its archives. Returns false if one of `live` may be behind.
-async fn complete(api: &Api, live: &[&ArchiveStatus], check: &mut Check<'_>) -> bool {
+async fn complete(api: &Api, live: &[&ArchiveStatus], check: &mut ArchiveCheck<'_>) -> bool {
     let flushed = flush(api, &route_of(check.set)).await;
     // The cluster may have found a loss just now. An archive elsewhere is no fault here.
-    let Ok(listed) = Archives::get(api, None).await else { return false };
+    let Ok(listed) = ArchiveList::get(api, None).await else { return false };
     let destination = live.first().map(|it| &it.destination);
     for status in listed.archives.iter().filter(|it| Some(&it.destination) == destination) {
         check.status(status);
@@ -672,11 +672,11 @@ async fn complete(api: &Api, live: &[&ArchiveStatus], check: &mut Check<'_>) -> 
 async fn warn_of_others(
     api: &Api,
     set: &DatabaseSet,
-    archives: &Archives,
+    archives: &ArchiveList,
     live: &[&ArchiveStatus],
     destination: &str,
 ) {
-    let Ok(Databases { databases }) = api.get_as("/db").await else { return };
+    let Ok(DatabaseNames { databases }) = api.get_as("/db").await else { return };
     let archived: BTreeSet<&str> = live.iter().map(|it| it.database.as_str()).collect();
     let names = databases.iter().map(String::as_str);
     let others: Vec<&str> = names

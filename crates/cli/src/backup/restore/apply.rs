@@ -19,33 +19,33 @@ use quire_backup::history::Predecessor;
 use quire_base::{DatabaseSet, limits};
 use quire_client::Client;
 
-use super::Request;
-use super::diagnostics::{Diagnostic, Kind};
-use super::plan::Plan;
-use super::report::Report;
-use super::running::Running;
-use super::source::{SETTINGS, Saved, Settings, Source};
-use crate::api::{Api, Unanswered};
+use super::RestoreRequest;
+use super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::plan::RestorePlan;
+use super::report::RestoreReport;
+use super::running::TargetCluster;
+use super::source::{SETTINGS, SavedVersion, SavedSettings, RestoreSource};
+use crate::api::{Api, UnansweredRequest};
 use crate::backup::brief::lists_each;
-use crate::backup::history::settings::{self, Changes};
-use crate::backup::room::{AT_ONCE, Room};
+use crate::backup::history::settings::{self, SettingsChanges};
+use crate::backup::room::{AT_ONCE, ReadBudget};
 use crate::data::sets::{progress_bar, some_of};
-use crate::data::upload::{Unchanged, UnknownOutcome, is_interruption};
-use crate::events::erasures::{Sources, Unrepeated};
+use crate::data::upload::{UnchangedError, UnknownOutcome, is_interruption};
+use crate::events::erasures::{ErasureSources, UnrepeatedErasures};
 use crate::process::{note, say, unless_interrupted};
 
 /// Imports that run at the same time. Other clients may need the rest.
 const UPLOADS_MAX: usize = limits::IMPORTS_MAX / 2;
 
-struct Applier<'a> {
-    request: &'a Request<'a>,
-    source: &'a Source,
-    running: &'a Running,
+struct RestoreApplier<'a> {
+    request: &'a RestoreRequest<'a>,
+    source: &'a RestoreSource,
+    running: &'a TargetCluster,
     keys: &'a Identities,
     api: Api,
     client: Client,
-    erasures: Sources<'a>,
-    room: Room,
+    erasures: ErasureSources<'a>,
+    room: ReadBudget,
     uploads: Semaphore,
     /// Set after a signal, or when the cluster is gone. No further database begins then.
     is_over: Cell<bool>,
@@ -53,24 +53,24 @@ struct Applier<'a> {
 
 /// `running` is `None` for a restore into a file.
 pub(super) async fn apply(
-    request: &Request<'_>,
-    plan: Plan<'_>,
-    source: &Source,
-    running: Option<&Running>,
+    request: &RestoreRequest<'_>,
+    plan: RestorePlan<'_>,
+    source: &RestoreSource,
+    running: Option<&TargetCluster>,
     keys: &Identities,
 ) -> Result<()> {
-    let Plan { steps, done, settings, keys: recipients, without_keys, diagnostics } = plan;
-    let mut report = Report::begin(request, diagnostics, done.len())?;
-    let nothing = Running::default();
-    let applier = Applier {
+    let RestorePlan { steps, done, settings, keys: recipients, without_keys, diagnostics } = plan;
+    let mut report = RestoreReport::begin(request, diagnostics, done.len())?;
+    let nothing = TargetCluster::default();
+    let applier = RestoreApplier {
         request,
         source,
         running: running.unwrap_or(&nothing),
         keys,
         api: request.args.cluster.api(),
         client: request.args.cluster.client()?,
-        erasures: Sources::new(&request.args.cluster, keys)?,
-        room: Room::new(),
+        erasures: ErasureSources::new(&request.args.cluster, keys)?,
+        room: ReadBudget::new(),
         uploads: Semaphore::new(UPLOADS_MAX),
         is_over: Cell::new(false),
     };
@@ -81,18 +81,18 @@ pub(super) async fn apply(
         None => None,
     };
     if !recipients.is_empty() {
-        unless_interrupted(applier.set_keys(recipients)).await.map_err(Unchanged)?;
+        unless_interrupted(applier.set_keys(recipients)).await.map_err(UnchangedError)?;
     }
     let has_keys = matches!(&changes, Some(Ok(changes)) if changes.is_encryption_sound());
     if let Some(diagnostic) = without_keys.filter(|_| !has_keys) {
-        return Err(Unchanged(anyhow!("{diagnostic}")).into());
+        return Err(UnchangedError(anyhow!("{diagnostic}")).into());
     }
 
     let restored = applier.restore_databases(&steps, &mut report).await;
     report.print_exceptions();
     let back = [done, restored?].concat();
     if request.is_all() && !back.is_empty() {
-        unless_interrupted(applier.note_predecessors(&mut report)).await?;
+        unless_interrupted(applier.record_predecessors(&mut report)).await?;
     }
     if let Some(changes) = changes {
         applier.restore_settings(changes, &back, &mut report).await?;
@@ -101,10 +101,10 @@ pub(super) async fn apply(
     report.finish()
 }
 
-impl<'a> Applier<'a> {
-    async fn restore_keys(&'a self, settings: &'a Settings) -> Result<Changes<'a>> {
+impl<'a> RestoreApplier<'a> {
+    async fn restore_keys(&'a self, settings: &'a SavedSettings) -> Result<SettingsChanges<'a>> {
         let args = self.request.args;
-        let request = settings::Request {
+        let request = settings::SettingsRequest {
             cluster: &self.source.cluster,
             name: self.source.cluster_name.as_deref(),
             keys: &settings.keys,
@@ -117,7 +117,7 @@ impl<'a> Applier<'a> {
             is_dry_run: args.dry_run,
             is_verbose: args.verbose,
         };
-        Changes::begin(&self.api, &self.client, &settings.archived, request).await
+        SettingsChanges::begin(&self.api, &self.client, &settings.archived, request).await
     }
 
     async fn set_keys(&self, recipients: &[String]) -> Result<()> {
@@ -133,18 +133,18 @@ impl<'a> Applier<'a> {
     /// Returns the databases that are back. Fails if the restore cannot go on.
     async fn restore_databases<'s>(
         &self,
-        steps: &[&'s Saved],
-        report: &mut Report<'_>,
-    ) -> Result<Vec<&'s Saved>> {
+        steps: &[&'s SavedVersion],
+        report: &mut RestoreReport<'_>,
+    ) -> Result<Vec<&'s SavedVersion>> {
         let is_listed = lists_each(steps.len(), self.request.args.verbose);
         let progress = progress_bar(steps.len());
         let mut restored = Vec::new();
         let mut end = None;
 
         // The gated database waits for all others.
-        let is_gated = |it: &&Saved| self.running.gated.as_deref() == Some(it.name.as_str());
+        let is_gated = |it: &&SavedVersion| self.running.gated.as_deref() == Some(it.name.as_str());
         for group in steps.chunk_by(|a, b| is_gated(a) == is_gated(b)) {
-            let restore = async |saved: &'s Saved| (saved, self.restore_database(saved).await);
+            let restore = async |saved: &'s SavedVersion| (saved, self.restore_database(saved).await);
             let mut results = stream::iter(group.iter().copied()).map(restore).buffered(AT_ONCE);
             while let Some((saved, result)) = results.next().await {
                 progress.inc(1);
@@ -168,7 +168,7 @@ impl<'a> Applier<'a> {
                             end = Some(failure);
                         } else if end.is_some() {
                             // Such an error may name a file with erasures that are still due.
-                            if error.is::<UnknownOutcome>() || error.is::<Unrepeated>() {
+                            if error.is::<UnknownOutcome>() || error.is::<UnrepeatedErasures>() {
                                 note(format_args!("error: {failure}"));
                             }
                         } else {
@@ -191,11 +191,11 @@ impl<'a> Applier<'a> {
             return true;
         }
         let answer = unless_interrupted(self.api.get("/db?limit=1")).await;
-        answer.is_err_and(|error| error.is::<Unanswered>() || is_interruption(&error))
+        answer.is_err_and(|error| error.is::<UnansweredRequest>() || is_interruption(&error))
     }
 
     /// Lets a later restore know that this cluster has replaced the saved one.
-    async fn note_predecessors(&self, report: &mut Report<'_>) -> Result<()> {
+    async fn record_predecessors(&self, report: &mut RestoreReport<'_>) -> Result<()> {
         let args = self.request.args;
         let identity = &self.running.identity;
         let is_trial = args.dry_run || args.no_archives;
@@ -211,7 +211,7 @@ impl<'a> Applier<'a> {
         // Backups have no settings, so nothing shows that this cluster goes on where that one did.
         let lacks_name = identity.name.is_none() && self.source.settings.is_none();
         if let Some(name) = self.source.cluster_name.as_deref().filter(|_| lacks_name) {
-            report.add(Diagnostic::new(Kind::Remark, settings::advise_name(name)));
+            report.add(Diagnostic::new(DiagnosticKind::Remark, settings::advise_name(name)));
         }
 
         let body = json!({ "predecessors": all });
@@ -220,18 +220,18 @@ impl<'a> Applier<'a> {
                 "this cluster cannot note what it was restored from, so a later restore will ask \
                  which cluster is meant: {error:#}"
             );
-            report.add(Diagnostic::new(Kind::Surprise, text));
+            report.add(Diagnostic::new(DiagnosticKind::Surprise, text));
         }
         Ok(())
     }
 
     async fn restore_settings(
         &self,
-        changes: Result<Changes<'_>>,
-        back: &[&Saved],
-        report: &mut Report<'_>,
+        changes: Result<SettingsChanges<'_>>,
+        back: &[&SavedVersion],
+        report: &mut RestoreReport<'_>,
     ) -> Result<()> {
-        let with_id = |saved: &&Saved| Some((saved.name.clone(), saved.id?));
+        let with_id = |saved: &&SavedVersion| Some((saved.name.clone(), saved.id?));
         let restored: Vec<_> = back.iter().filter_map(with_id).collect();
         let ids: BTreeSet<_> = restored.iter().map(|(_, id)| *id).collect();
 
@@ -244,7 +244,7 @@ impl<'a> Applier<'a> {
         match unless_interrupted(async { changes?.finish(&restored, &failed).await }).await {
             Ok(failures) => {
                 for (what, why) in failures {
-                    report.add(Diagnostic::about(what, Kind::Lacking, why));
+                    report.add(Diagnostic::about(what, DiagnosticKind::Lacking, why));
                 }
             }
             Err(error) if is_interruption(&error) => return Err(error.context(SETTINGS)),
@@ -254,7 +254,7 @@ impl<'a> Applier<'a> {
     }
 
     /// Names the databases that stay as they are.
-    fn report_unrestored(&self, back: &[&Saved], report: &mut Report<'_>) {
+    fn report_unrestored(&self, back: &[&SavedVersion], report: &mut RestoreReport<'_>) {
         let all = DatabaseSet::all();
         let is_partial = self.request.args.only_missing;
         let Some(set) = self.request.set().or(is_partial.then_some(&all)) else { return };
@@ -267,6 +267,6 @@ impl<'a> Applier<'a> {
 
         let verb = if self.request.args.dry_run { "would be restored" } else { "restored" };
         let left = format!("{} left as they are: {}", names.len(), some_of(&names));
-        report.add(Diagnostic::new(Kind::Remark, format!("{set}: {} {verb}, {left}", back.len())));
+        report.add(Diagnostic::new(DiagnosticKind::Remark, format!("{set}: {} {verb}, {left}", back.len())));
     }
 }

@@ -1,5 +1,5 @@
 //! The survey of continuous archives. `quire_backup::history` finds the versions that `--as-of`
-//! means, and this turns its findings into a [`Source`].
+//! means, and this turns its findings into a [`RestoreSource`].
 //!
 //! *Invariant*: it fails while the cluster or a fork is unclear. A problem with one of several
 //! databases only becomes a diagnostic.
@@ -18,20 +18,20 @@ use serde_json::Value as Json;
 
 use quire_backup::encryption::Identities;
 use quire_backup::history::{
-    self, AsOf, Choice, Plan, Scope, Survey, Timeline, Unclear, show_time,
+    self, AsOf, VersionChoice, ClusterPlan, PlanScope, ArchiveSurvey, Timeline, AmbiguityError, show_time,
 };
-use quire_backup::{Place, listing};
+use quire_backup::{StoragePath, listing};
 use quire_base::{DatabaseName, DatabaseSet};
 
-use super::Request;
-use super::backups::Lists;
-use super::diagnostics::{Diagnostic, Kind};
+use super::RestoreRequest;
+use super::backups::Inventories;
+use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::running::{read_identity, written_names};
-use super::source::{End, Files, Saved, Source};
-use crate::api::answers::Archives;
+use super::source::{TimelineEnd, SavedFiles, SavedVersion, RestoreSource};
+use crate::api::answers::ArchiveList;
 use crate::api::{Api, unless_refused};
 use crate::backup::history::past::{self, list_readings};
-use crate::backup::history::settings::{Archived, is_among};
+use crate::backup::history::settings::{ArchivedSettings, is_among};
 use crate::backup::statuses::{SYSTEM, show_keep};
 
 /// Archives that are completed one by one.
@@ -42,20 +42,20 @@ const UNSEPARATED: &str = "this destination fits several histories, and does not
 
 /// What the backups have settled already. It stands for `--from-cluster` and `--line`.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Settled<'a> {
+pub(super) struct PriorChoice<'a> {
     pub cluster: Option<&'a str>,
     pub timeline: Option<&'a String>,
 }
 
 pub(super) async fn one(
-    request: &Request<'_>,
+    request: &RestoreRequest<'_>,
     name: &DatabaseName,
     as_of: AsOf,
-    Settled { cluster, timeline }: Settled<'_>,
+    PriorChoice { cluster, timeline }: PriorChoice<'_>,
     keys: &Identities,
-) -> Result<Source> {
+) -> Result<RestoreSource> {
     let args = request.args;
-    let wanted = past::Request {
+    let wanted = past::VersionRequest {
         database: name,
         destination: request.destination,
         as_of,
@@ -66,17 +66,17 @@ pub(super) async fn one(
         accepts_off: true,
         keys,
     };
-    let past::Chosen { timeline, version, earlier, notes } =
+    let past::ChosenVersion { timeline, version, earlier, notes } =
         wanted.choose(&args.cluster.api()).await?;
 
     let mut diagnostics: Vec<_> =
-        notes.into_iter().map(|it| Diagnostic::new(Kind::Remark, it)).collect();
+        notes.into_iter().map(|it| Diagnostic::new(DiagnosticKind::Remark, it)).collect();
     if request.destination.is_some() && as_of == AsOf::Latest && !timeline.has_manifest() {
         let text = format!(
             "this destination has no list of that cluster's databases, so nothing shows whether it \
              has lost later files of {name}"
         );
-        diagnostics.push(Diagnostic::new(Kind::NoList, text));
+        diagnostics.push(Diagnostic::new(DiagnosticKind::NoList, text));
     }
 
     let mut saved = saved_of(name, &timeline, version, as_of == AsOf::Latest, earlier);
@@ -84,13 +84,13 @@ pub(super) async fn one(
         saved.name = request.target_of(name);
         saved.lineage = None;
     }
-    Ok(Source {
+    Ok(RestoreSource {
         cluster: timeline.cluster().to_owned(),
         cluster_name: timeline.cluster_name().map(str::to_owned),
         saved: vec![saved],
         diagnostics,
         is_chosen: !args.past.line.is_empty(),
-        ..Source::default()
+        ..RestoreSource::default()
     })
 }
 
@@ -101,25 +101,25 @@ pub(super) fn saved_of(
     version: u64,
     is_end: bool,
     earlier: Option<String>,
-) -> Saved {
+) -> SavedVersion {
     let renamed =
-        past::why_renamed(name.as_str(), timeline).map(|it| Diagnostic::new(Kind::Renamed, it));
-    let emptied = past::why_emptied(timeline).map(|it| Diagnostic::new(Kind::BeganEmpty, it));
+        past::why_renamed(name.as_str(), timeline).map(|it| Diagnostic::new(DiagnosticKind::Renamed, it));
+    let emptied = past::why_emptied(timeline).map(|it| Diagnostic::new(DiagnosticKind::BeganEmpty, it));
     let stale = timeline.why_stale().filter(|_| is_end).map(|why| {
         Diagnostic::new(
-            Kind::Ended,
+            DiagnosticKind::Ended,
             format!("{} may be outdated, because {why}", timeline.database()),
         )
     });
     let end = if timeline.is_dropped() {
-        End::Dropped
+        TimelineEnd::Dropped
     } else if timeline.is_off() {
-        End::Off
+        TimelineEnd::Off
     } else {
-        End::Open
+        TimelineEnd::Open
     };
 
-    Saved {
+    SavedVersion {
         name: name.clone(),
         cluster: Some(timeline.cluster().to_owned()),
         id: Some(timeline.id()),
@@ -130,53 +130,53 @@ pub(super) fn saved_of(
         is_encrypted: timeline.is_encrypted(),
         end: is_end.then_some(end),
         diagnostics: [renamed, emptied, stale].into_iter().flatten().collect(),
-        files: Files::Timeline { timeline: Box::new(timeline.clone()), earlier },
+        files: SavedFiles::Timeline { timeline: Box::new(timeline.clone()), earlier },
     }
 }
 
 /// The survey of a set or of a whole cluster.
-struct Several<'a> {
-    request: &'a Request<'a>,
+struct ClusterSurvey<'a> {
+    request: &'a RestoreRequest<'a>,
     keys: &'a Identities,
     as_of: AsOf,
     /// With `--only-missing`: the databases that exist.
     existing: BTreeSet<String>,
-    destination: Place,
+    destination: StoragePath,
     /// After a fork, only the files of the chosen copy.
-    survey: &'a Survey,
-    plan: &'a Plan<'a>,
+    survey: &'a ArchiveSurvey,
+    plan: &'a ClusterPlan<'a>,
     /// False if the last leader has kept no list of the databases.
     has_current_manifest: bool,
     /// The timelines of the chosen cluster, by their databases.
     timelines: BTreeMap<u64, Vec<&'a Timeline>>,
 }
 
-/// `cluster` is that of [`Settled`].
+/// `cluster` is that of [`PriorChoice`].
 pub(super) async fn several(
-    request: &Request<'_>,
+    request: &RestoreRequest<'_>,
     as_of: AsOf,
     cluster: Option<&str>,
     keys: &Identities,
-) -> Result<Source> {
+) -> Result<RestoreSource> {
     fresh::await_files(async || survey_several(request, as_of, cluster, keys).await).await
 }
 
 async fn survey_several(
-    request: &Request<'_>,
+    request: &RestoreRequest<'_>,
     as_of: AsOf,
     cluster: Option<&str>,
     keys: &Identities,
-) -> Result<Source> {
+) -> Result<RestoreSource> {
     ensure!(
         !matches!(as_of, AsOf::Version(_)),
         "each database has its own versions: name a time, or latest"
     );
     let args = request.args;
     let api = args.cluster.api();
-    let destination = Place::parse(request.destination.unwrap_or_default()).await?;
+    let destination = StoragePath::parse(request.destination.unwrap_or_default()).await?;
     let own = read_identity(&api).await?;
     let existing = if args.only_missing { written_names(request).await? } else { BTreeSet::new() };
-    let scope = Scope {
+    let scope = PlanScope {
         as_of,
         from_cluster: cluster.or(args.from_cluster.as_deref()),
         own: Some(&own.cluster),
@@ -185,12 +185,12 @@ async fn survey_several(
         may_continue: request.is_all() && !args.replace,
     };
     let explain = |error: anyhow::Error| {
-        let error = if error.is::<Unclear>() { list_readings(error) } else { error };
+        let error = if error.is::<AmbiguityError>() { list_readings(error) } else { error };
         anyhow!("{destination}: {error:#}")
     };
 
     let is_completed = complete_archives(&api, request).await?;
-    let whole = Survey::read(&destination, None).await?;
+    let whole = ArchiveSurvey::read(&destination, None).await?;
     // No live database is set back to a backup that the operator has not asked for.
     let takes_backups =
         |cluster: &str| as_of == AsOf::Latest && !(args.replace && own.continues(cluster));
@@ -199,7 +199,7 @@ async fn survey_several(
         if takes_backups(&source.cluster) {
             let text =
                 format!("{destination} has no current archive, so no users or settings come back");
-            source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
             return Ok(source);
         }
     }
@@ -215,31 +215,31 @@ async fn survey_several(
         |name: &str| name == SYSTEM || (request.covers(name) && !existing.contains(name));
     let plan = history::plan(survey, &scope, keys, is_needed).await.map_err(explain)?;
 
-    let mut source = Source {
+    let mut source = RestoreSource {
         cluster: plan.cluster.clone(),
         cluster_name: survey.manifests.get(&plan.cluster).and_then(|it| it.name.clone()),
         predecessors: whole.predecessors(&plan.cluster),
         // After a fork, the running cluster may be the other copy.
         is_completed: is_completed && own.cluster == plan.cluster && copy.is_none(),
         is_chosen: copy.is_some(),
-        ..Source::default()
+        ..RestoreSource::default()
     };
     if let Some(copy) = &copy {
         for other in whole.copies.get(&copy.cluster).into_iter().flatten() {
             let verb = if Arc::ptr_eq(other, copy) { "took" } else { "passed over" };
             let text =
                 format!("{verb} --line {}: {}", other.copy_name(), whole.describe_copy(other));
-            source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
         }
     }
 
     let mut timelines: BTreeMap<u64, Vec<&Timeline>> = BTreeMap::new();
-    for timeline in survey.lines.iter().filter(|it| it.cluster() == plan.cluster) {
+    for timeline in survey.timelines.iter().filter(|it| it.cluster() == plan.cluster) {
         timelines.entry(timeline.id()).or_default().push(timeline);
     }
     let has_current_manifest = survey.has_current_manifest(&plan.cluster);
     let plan = &plan;
-    let several = Several {
+    let several = ClusterSurvey {
         request,
         keys,
         as_of,
@@ -259,19 +259,19 @@ async fn survey_several(
 /// True if the destination has no archive, or if all were turned off before a run of backups that
 /// covers the request.
 async fn has_only_backups(
-    request: &Request<'_>,
-    destination: &Place,
-    survey: &Survey,
+    request: &RestoreRequest<'_>,
+    destination: &StoragePath,
+    survey: &ArchiveSurvey,
 ) -> Result<bool> {
     if survey.is_empty() {
         return Ok(!listing::databases(destination).await?.is_empty());
     }
-    let mut heirs = survey.lines.iter().map(|it| survey.last_heir(it.cluster()));
+    let mut heirs = survey.timelines.iter().map(|it| survey.last_heir(it.cluster()));
     let last = heirs.next().filter(|first| heirs.all(|it| it == *first));
     let manifest = last.and_then(|it| survey.manifests.get(it)).filter(|it| it.archived.is_empty());
     let Some(manifest) = manifest.filter(|_| !request.accepts_stale()) else { return Ok(false) };
 
-    let lists = Lists::read(destination).await.unwrap_or_default();
+    let lists = Inventories::read(destination).await.unwrap_or_default();
     let list = lists.covering(&manifest.cluster, request.set().map_or("", DatabaseSet::prefix));
     Ok(list.is_some_and(|it| it.inventory.log_index + 1 >= manifest.next_index))
 }
@@ -279,8 +279,8 @@ async fn has_only_backups(
 /// If the running cluster archives here, it first completes its archives. They may lack the last
 /// second, and an idle one does not show that a copy of the cluster has forked it. Returns true if
 /// it has done that.
-async fn complete_archives(api: &Api, request: &Request<'_>) -> Result<bool> {
-    let Some(listed) = unless_refused(Archives::get(api, None).await)? else { return Ok(false) };
+async fn complete_archives(api: &Api, request: &RestoreRequest<'_>) -> Result<bool> {
+    let Some(listed) = unless_refused(ArchiveList::get(api, None).await)? else { return Ok(false) };
     let given = [request.destination.unwrap_or_default().to_owned()];
     let mut here = BTreeSet::new();
     let destinations = BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination));
@@ -312,12 +312,12 @@ async fn complete_archives(api: &Api, request: &Request<'_>) -> Result<bool> {
     Ok(is_sound)
 }
 
-impl Several<'_> {
+impl ClusterSurvey<'_> {
     fn wants(&self, name: &str) -> bool {
         self.request.covers(name) && !self.existing.contains(name)
     }
 
-    fn targets(&self) -> impl Iterator<Item = (&str, &Choice<'_>)> {
+    fn targets(&self) -> impl Iterator<Item = (&str, &VersionChoice<'_>)> {
         self.plan.targets.iter().filter(|(name, _)| self.wants(name)).map(|(name, it)| (*name, it))
     }
 
@@ -325,11 +325,11 @@ impl Several<'_> {
         self.timelines.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    async fn fill(&self, source: &mut Source, takes_backups: bool) -> Result<()> {
+    async fn fill(&self, source: &mut RestoreSource, takes_backups: bool) -> Result<()> {
         self.report_unused(&mut source.diagnostics);
         let archived = self.read_settings(source).await;
         for (name, choice) in self.targets() {
-            let Choice { timeline, version, .. } = *choice;
+            let VersionChoice { timeline, version, .. } = *choice;
             let earlier =
                 past::earlier_flags(timeline, self.timelines_of(timeline.id()).iter().copied());
             let name = DatabaseName::new(name)?;
@@ -347,7 +347,7 @@ impl Several<'_> {
         let system = self.plan.targets.get(SYSTEM);
         if !source.is_chosen && system.is_some_and(|it| it.timeline.is_fork()) {
             let about = "the chosen side of the fork";
-            source.diagnostics.push(Diagnostic::about(about, Kind::Lacking, UNSEPARATED));
+            source.diagnostics.push(Diagnostic::about(about, DiagnosticKind::Lacking, UNSEPARATED));
         }
         if let Some(archived) = archived.filter(|_| self.request.is_all()) {
             self.add_settings(source, archived, passed_on).await;
@@ -357,17 +357,17 @@ impl Several<'_> {
 
     /// Names the clusters and the timelines that the restore does not use.
     fn report_unused(&self, diagnostics: &mut Vec<Diagnostic>) {
-        let Several { survey, plan, .. } = self;
+        let ClusterSurvey { survey, plan, .. } = self;
         diagnostics
-            .push(Diagnostic::new(Kind::Remark, format!("taking the archives of {}", plan.title)));
-        let mut clusters: Vec<&str> = survey.lines.iter().map(Timeline::cluster).collect();
+            .push(Diagnostic::new(DiagnosticKind::Remark, format!("taking the archives of {}", plan.title)));
+        let mut clusters: Vec<&str> = survey.timelines.iter().map(Timeline::cluster).collect();
         clusters.dedup();
         for cluster in clusters.into_iter().filter(|it| *it != plan.cluster) {
             let text = format!(
                 "passed over --from-cluster {cluster}: {}",
                 survey.describe_cluster(cluster)
             );
-            diagnostics.push(Diagnostic::new(Kind::PassedCluster, text));
+            diagnostics.push(Diagnostic::new(DiagnosticKind::PassedCluster, text));
         }
 
         // The newest is most likely the one that an operator misses.
@@ -377,19 +377,19 @@ impl Several<'_> {
                 "--line {} is left out, because that database {why}: {what}",
                 timeline.name
             );
-            diagnostics.push(Diagnostic::new(Kind::LeftOut, text));
+            diagnostics.push(Diagnostic::new(DiagnosticKind::LeftOut, text));
         }
         for (_, choice) in self.targets() {
             let others = self.timelines_of(choice.timeline.id()).iter();
             for timeline in others.filter(|it| it.name != choice.timeline.name) {
                 diagnostics
-                    .push(Diagnostic::new(Kind::PassedTimeline, past::passed_over(timeline)));
+                    .push(Diagnostic::new(DiagnosticKind::PassedTimeline, past::passed_over(timeline)));
             }
         }
     }
 
     /// Says where the archives end, if later commits may be missing.
-    fn report_ends(&self, source: &mut Source, archived: Option<&Archived>) {
+    fn report_ends(&self, source: &mut RestoreSource, archived: Option<&ArchivedSettings>) {
         let is_open =
             |timeline: &&Timeline| !timeline.is_dropped() && timeline.why_stale().is_none();
         let ends = self.targets().filter(|(_, it)| it.is_open_end()).map(|(_, it)| it.timeline);
@@ -408,7 +408,7 @@ impl Several<'_> {
         } else if let Some(seconds) = interval.filter(|seconds| *seconds > 1) {
             text += &format!(", and those of the {} before", show_keep(seconds));
         }
-        source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
+        source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
     }
 
     /// Returns the saved databases that `--only-missing` has kept out of the plan.

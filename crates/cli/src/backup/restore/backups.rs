@@ -11,37 +11,37 @@ use anyhow::{Result, anyhow, bail, ensure};
 use futures::{StreamExt as _, stream};
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{Survey, Timeline};
+use quire_backup::history::{ArchiveSurvey, Timeline};
 use quire_backup::listing::Backup;
-use quire_backup::{BackupReader, Header, Place, listing};
+use quire_backup::{BackupReader, Header, StoragePath, listing};
 use quire_base::{DatabaseId, DatabaseName};
 
-use super::Request;
-use super::diagnostics::{Diagnostic, Kind};
-use super::source::{Files, Saved, Source, Unsaved};
-use crate::api::answers::Identity;
+use super::RestoreRequest;
+use super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::source::{SavedFiles, SavedVersion, RestoreSource, UnsavedDatabase};
+use crate::api::answers::ClusterIdentity;
 use crate::backup::backups::{LAYOUT, names_file};
 use crate::backup::history::settings::is_among;
 use crate::backup::room::AT_ONCE;
-use choice::Asked;
-pub(super) use choice::{Candidate, Candidates};
-pub(super) use lists::Lists;
+use choice::ClusterQuery;
+pub(super) use choice::{BackupCandidate, BackupCandidates};
+pub(super) use lists::Inventories;
 
 /// Finds the file that the command names, or the database's newest backup in that directory.
 pub(super) async fn one(
-    request: &Request<'_>,
+    request: &RestoreRequest<'_>,
     name: &DatabaseName,
     keys: &Identities,
-) -> Result<Source> {
+) -> Result<RestoreSource> {
     let text = request.destination.unwrap_or_default();
-    let destination = Place::parse(text).await?;
+    let destination = StoragePath::parse(text).await?;
     // The key of a bucket may be valid only below the prefix. So the listing comes first there.
-    let is_local = matches!(destination, Place::Local { .. });
+    let is_local = matches!(destination, StoragePath::Local { .. });
     if names_file(text) || is_local && destination.size().await?.is_some() {
         return read_file(request, name, destination, keys).await;
     }
 
-    let found = match Candidates::find(&destination, name.clone()).await {
+    let found = match BackupCandidates::find(&destination, name.clone()).await {
         Ok(Some(found)) => found,
         _ if destination.size().await.is_ok_and(|size| size.is_some()) => {
             return read_file(request, name, destination, keys).await;
@@ -52,15 +52,15 @@ pub(super) async fn one(
         ),
         Err(error) => return Err(error),
     };
-    choose(request, &destination, vec![found], &Lists::default()).await
+    choose(request, &destination, vec![found], &Inventories::default()).await
 }
 
 async fn read_file(
-    request: &Request<'_>,
+    request: &RestoreRequest<'_>,
     name: &DatabaseName,
-    file: Place,
+    file: StoragePath,
     keys: &Identities,
-) -> Result<Source> {
+) -> Result<RestoreSource> {
     let reader = BackupReader::open(&file, keys).await?;
     let header @ Header { cluster, cluster_name, database, .. } = reader.header();
     if let Some((asked, of)) = request.args.from_cluster.as_ref().zip(cluster.as_ref()) {
@@ -71,26 +71,26 @@ async fn read_file(
     let mut diagnostics = Vec::new();
     if request.args.into.is_none() && database != name.as_str() {
         let text = format!("{file} is a backup of the database {database:?}");
-        diagnostics.push(Diagnostic::new(Kind::Remark, text));
+        diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
     }
-    Ok(Source {
+    Ok(RestoreSource {
         cluster: cluster.clone().unwrap_or_default(),
         cluster_name: cluster_name.clone(),
-        saved: vec![Saved::of_backup(request.target_of(name), file, header, reader.is_encrypted())],
+        saved: vec![SavedVersion::of_backup(request.target_of(name), file, header, reader.is_encrypted())],
         diagnostics,
         is_chosen: true,
-        ..Source::default()
+        ..RestoreSource::default()
     })
 }
 
 /// Reads the headers under each name that the command covers. Also returns why some cannot be listed.
 pub(super) async fn find_all(
-    request: &Request<'_>,
-    destination: &Place,
-) -> Result<(Vec<Candidates>, Vec<Diagnostic>)> {
+    request: &RestoreRequest<'_>,
+    destination: &StoragePath,
+) -> Result<(Vec<BackupCandidates>, Vec<Diagnostic>)> {
     let mut names = listing::databases(destination).await?;
     names.retain(|name| request.covers(name.as_str()));
-    let searches = stream::iter(names.clone()).map(|name| Candidates::find(destination, name));
+    let searches = stream::iter(names.clone()).map(|name| BackupCandidates::find(destination, name));
     let results: Vec<_> = searches.buffered(AT_ONCE).collect().await;
 
     let mut found = Vec::new();
@@ -99,7 +99,7 @@ pub(super) async fn find_all(
         match result {
             Ok(candidates) => found.extend(candidates),
             Err(error) => {
-                unlisted.push(Diagnostic::about(name, Kind::Lacking, format!("{error:#}")))
+                unlisted.push(Diagnostic::about(name, DiagnosticKind::Lacking, format!("{error:#}")))
             }
         }
     }
@@ -108,12 +108,12 @@ pub(super) async fn find_all(
 
 /// Returns the last backup of each database of `cluster`, under whichever name.
 pub(super) fn newest_by_id<'a>(
-    found: &'a [Candidates],
+    found: &'a [BackupCandidates],
     cluster: &str,
-) -> BTreeMap<DatabaseId, (&'a Candidates, &'a Candidate)> {
+) -> BTreeMap<DatabaseId, (&'a BackupCandidates, &'a BackupCandidate)> {
     let mut all = Vec::new();
     for candidates in found {
-        let is_own = |it: &&Candidate| {
+        let is_own = |it: &&BackupCandidate| {
             it.header.cluster.as_deref() == Some(cluster)
                 && it.header.database == candidates.name.as_str()
         };
@@ -137,8 +137,8 @@ pub(super) fn may_succeed(backup: &Backup, header: &Header, timeline: &Timeline)
 }
 
 /// Finds the newest backup of each database. Fails if the operator must choose a cluster first.
-pub(super) async fn several(request: &Request<'_>, destination: &Place) -> Result<Source> {
-    let lists = Lists::read(destination).await?;
+pub(super) async fn several(request: &RestoreRequest<'_>, destination: &StoragePath) -> Result<RestoreSource> {
+    let lists = Inventories::read(destination).await?;
     let (found, mut unlisted) = find_all(request, destination).await?;
     if found.is_empty() {
         let of = request.set().filter(|it| !it.is_all()).map(|it| format!(" of {it}"));
@@ -153,15 +153,15 @@ pub(super) async fn several(request: &Request<'_>, destination: &Place) -> Resul
     }
 
     let mut source = choose(request, destination, found, &lists).await?;
-    if let Place::Local { path, .. } = destination {
+    if let StoragePath::Local { path, .. } = destination {
         unlisted.extend(find_emptied(request, path)?);
     }
-    source.unsaved.extend(unlisted.into_iter().map(Unsaved::of));
+    source.unsaved.extend(unlisted.into_iter().map(UnsavedDatabase::of));
 
     // The lists show which databases, or which later versions, have lost their backups.
     let headers = source.saved.iter().filter_map(|it| match &it.files {
-        Files::Backup { header, .. } => Some((it.name.to_string(), header.clone())),
-        Files::Timeline { .. } => None,
+        SavedFiles::Backup { header, .. } => Some((it.name.to_string(), header.clone())),
+        SavedFiles::Timeline { .. } => None,
     });
     let holders = BTreeMap::from_iter(headers);
     lists.add_lacking(request, &mut source, |list, listed| {
@@ -178,7 +178,7 @@ pub(super) async fn several(request: &Request<'_>, destination: &Place) -> Resul
                 "that cluster also archived to {elsewhere}, which may have later commits: \
                  restore from there with --as-of latest"
             );
-            source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
         }
     }
     // A predecessor's backup must not stand for a database whose own backups are lost.
@@ -186,29 +186,29 @@ pub(super) async fn several(request: &Request<'_>, destination: &Place) -> Resul
     source.saved.retain(|it| !failed.contains(it.name.as_str()));
 
     let is_all_gone = source.saved.is_empty() && source.unsaved.is_empty();
-    if is_all_gone && source.diagnostics.iter().any(|it| it.kind == Kind::LeftOut) {
+    if is_all_gone && source.diagnostics.iter().any(|it| it.kind == DiagnosticKind::LeftOut) {
         let text = "all were dropped before the last run of backups: restore each by its name";
-        source.diagnostics.push(Diagnostic::about("the databases", Kind::Lacking, text));
+        source.diagnostics.push(Diagnostic::about("the databases", DiagnosticKind::Lacking, text));
     }
     Ok(source)
 }
 
 async fn choose(
-    request: &Request<'_>,
-    destination: &Place,
-    found: Vec<Candidates>,
-    lists: &Lists,
-) -> Result<Source> {
+    request: &RestoreRequest<'_>,
+    destination: &StoragePath,
+    found: Vec<BackupCandidates>,
+    lists: &Inventories,
+) -> Result<RestoreSource> {
     let cluster = request.args.from_cluster.as_deref();
     let own = match cluster {
-        Some(_) => Identity::read(&request.args.cluster.api()).await.ok(),
+        Some(_) => ClusterIdentity::read(&request.args.cluster.api()).await.ok(),
         None => None,
     };
-    choice::choose(request, destination, found, lists, Asked { cluster, own: own.as_ref() })
+    choice::choose(request, destination, found, lists, ClusterQuery { cluster, own: own.as_ref() })
 }
 
 /// Finds the databases of which only an empty directory is left, or a link to a missing one.
-fn find_emptied(request: &Request<'_>, backups: &Path) -> Result<Vec<Diagnostic>> {
+fn find_emptied(request: &RestoreRequest<'_>, backups: &Path) -> Result<Vec<Diagnostic>> {
     let mut diagnostics = Vec::new();
     for entry in backups.read_dir()? {
         let entry = entry?;
@@ -217,14 +217,14 @@ fn find_emptied(request: &Request<'_>, backups: &Path) -> Result<Vec<Diagnostic>
         let is_empty = path.read_dir().is_ok_and(|mut files| files.next().is_none());
         if request.covers(&name) && (is_empty || path.is_symlink() && !path.exists()) {
             let text = format!("{} has no backup: remove it if you expect none", path.display());
-            diagnostics.push(Diagnostic::about(name, Kind::Lacking, text));
+            diagnostics.push(Diagnostic::about(name, DiagnosticKind::Lacking, text));
         }
     }
     Ok(diagnostics)
 }
 
 /// The manifest lists all databases of its cluster. Adds each one without a backup.
-pub(super) fn add_without_backup(request: &Request<'_>, source: &mut Source, survey: &Survey) {
+pub(super) fn add_without_backup(request: &RestoreRequest<'_>, source: &mut RestoreSource, survey: &ArchiveSurvey) {
     let Some(manifest) = survey.manifests.get(&source.cluster) else { return };
     let saved = source.saved.iter().map(|it| it.name.to_string());
     let settled: BTreeSet<String> =
@@ -236,20 +236,20 @@ pub(super) fn add_without_backup(request: &Request<'_>, source: &mut Source, sur
             continue;
         }
         let (kind, text) = if manifest.archived.contains_key(&known.id) {
-            (Kind::Lacking, "it has no backup, but an archive: use `--as-of latest`")
+            (DiagnosticKind::Lacking, "it has no backup, but an archive: use `--as-of latest`")
         } else if known.is_empty {
-            (Kind::NotKept, "it is not restored, because it was never written")
+            (DiagnosticKind::NotKept, "it is not restored, because it was never written")
         } else {
             (
-                Kind::Unarchived,
+                DiagnosticKind::Unarchived,
                 "this destination has no file of it (--allow-unarchived accepts that)",
             )
         };
         let diagnostic = Diagnostic::about(name, kind, text);
-        source.unsaved.push(Unsaved {
+        source.unsaved.push(UnsavedDatabase {
             id: Some(known.id),
             may_stay: !known.is_empty,
-            ..Unsaved::of(diagnostic)
+            ..UnsavedDatabase::of(diagnostic)
         });
     }
 }

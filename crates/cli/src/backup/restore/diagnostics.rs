@@ -3,12 +3,12 @@
 use quire_backup::encryption::KeyError;
 use quire_backup::history::Alternative;
 
-use super::Request;
+use super::RestoreRequest;
 use crate::data::upload::cause_of;
 
 /// Of several diagnostics that stop a restore, the first in this order is named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(super) enum DiagnosticKind {
     /// A database has the name, and may not be replaced.
     Exists,
     /// `limits.databases` would stop the restore half way.
@@ -78,10 +78,10 @@ pub(super) enum Consequence {
     Stop,
 }
 
-impl Kind {
-    pub(super) fn consequence(self, request: &Request<'_>) -> Consequence {
+impl DiagnosticKind {
+    pub(super) fn consequence(self, request: &RestoreRequest<'_>) -> Consequence {
         use Consequence::{Fail, None, Note, Stop, Warn};
-        use Kind::*;
+        use DiagnosticKind::*;
 
         let args = request.args;
         match self {
@@ -108,7 +108,7 @@ impl Kind {
 
 #[derive(Clone, Debug)]
 pub(super) struct Diagnostic {
-    pub kind: Kind,
+    pub kind: DiagnosticKind,
     /// What is not back if the diagnostic is a failure. Empty if `text` is a whole sentence.
     pub about: String,
     pub text: String,
@@ -117,18 +117,18 @@ pub(super) struct Diagnostic {
 }
 
 impl Diagnostic {
-    pub(super) fn new(kind: Kind, text: impl ToString) -> Diagnostic {
+    pub(super) fn new(kind: DiagnosticKind, text: impl ToString) -> Diagnostic {
         Diagnostic::about("", kind, text)
     }
 
-    pub(super) fn about(about: impl ToString, kind: Kind, text: impl ToString) -> Diagnostic {
+    pub(super) fn about(about: impl ToString, kind: DiagnosticKind, text: impl ToString) -> Diagnostic {
         Diagnostic { kind, about: about.to_string(), text: text.to_string(), options: Vec::new() }
     }
 
     pub(super) fn of_error(about: impl ToString, error: &anyhow::Error) -> Diagnostic {
         // Of several databases, others may have been changed.
         let cause = cause_of(error);
-        let kind = if cause.is::<KeyError>() { Kind::NoKey } else { Kind::Lacking };
+        let kind = if cause.is::<KeyError>() { DiagnosticKind::NoKey } else { DiagnosticKind::Lacking };
         Diagnostic::about(about, kind, format!("{cause:#}"))
     }
 }

@@ -9,31 +9,31 @@
 use anyhow::{Context as _, Result};
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{AsOf, Origin, Survey, Timeline};
-use quire_backup::listing::{self, Found};
-use quire_backup::{Header, Place};
+use quire_backup::history::{AsOf, DatabaseOrigin, ArchiveSurvey, Timeline};
+use quire_backup::listing::{self, ListedBackup};
+use quire_backup::{Header, StoragePath};
 use quire_base::DatabaseName;
 
-use super::archives::Settled;
-use super::diagnostics::{Diagnostic, Kind};
+use super::archives::PriorChoice;
+use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::running::{read_identity, written_names};
-use super::source::{Files, Saved, Source};
-use super::{Extent, Request, archives, backups};
+use super::source::{SavedFiles, SavedVersion, RestoreSource};
+use super::{RestoreExtent, RestoreRequest, archives, backups};
 
-pub(super) async fn survey(request: &Request<'_>, keys: &Identities) -> Result<Source> {
+pub(super) async fn survey(request: &RestoreRequest<'_>, keys: &Identities) -> Result<RestoreSource> {
     match (request.args.past.as_of, &request.extent) {
-        (Some(AsOf::Latest), Extent::One(name)) => one_from_archive(request, name, keys).await,
-        (Some(as_of), Extent::One(name)) => {
-            archives::one(request, name, as_of, Settled::default(), keys).await
+        (Some(AsOf::Latest), RestoreExtent::One(name)) => one_from_archive(request, name, keys).await,
+        (Some(as_of), RestoreExtent::One(name)) => {
+            archives::one(request, name, as_of, PriorChoice::default(), keys).await
         }
         (Some(as_of), _) => archives::several(request, as_of, None, keys).await,
-        (None, Extent::One(name)) => one_from_backups(request, name, keys).await,
+        (None, RestoreExtent::One(name)) => one_from_backups(request, name, keys).await,
         (None, _) => several_from_backups(request, keys).await,
     }
 }
 
 /// False if the operator may want an earlier state of the database `name` of `cluster`.
-async fn wants_latest(request: &Request<'_>, cluster: &str, name: &DatabaseName) -> Result<bool> {
+async fn wants_latest(request: &RestoreRequest<'_>, cluster: &str, name: &DatabaseName) -> Result<bool> {
     let args = request.args;
     if args.into.is_some() || !args.replace {
         return Ok(args.into.is_none());
@@ -61,7 +61,7 @@ fn outruns(timeline: &Timeline, backup: &Header) -> bool {
 }
 
 /// True when `backup` has all that the archives know of its name, and no archive goes on with it.
-fn stands_alone(backup: &Header, survey: &Survey) -> bool {
+fn stands_alone(backup: &Header, survey: &ArchiveSurvey) -> bool {
     let is_passed = |timeline: &Timeline| {
         let goes_on = Some(timeline.id()) == backup.database_id && timeline.why_stale().is_none();
         Some(timeline.cluster()) == backup.cluster.as_deref()
@@ -73,70 +73,70 @@ fn stands_alone(backup: &Header, survey: &Survey) -> bool {
         manifest.archived.get(&id).is_some_and(|version| *version > backup.version)
             || holders.any(|it| it.id > id && it.until_ms.is_none() && !it.is_empty)
     });
-    survey.lines.iter().all(is_passed) && survey.unread_directories.is_empty() && !is_outdated
+    survey.timelines.iter().all(is_passed) && survey.unread_directories.is_empty() && !is_outdated
 }
 
 async fn one_from_archive(
-    request: &Request<'_>,
+    request: &RestoreRequest<'_>,
     name: &DatabaseName,
     keys: &Identities,
-) -> Result<Source> {
-    let from_archive = || archives::one(request, name, AsOf::Latest, Settled::default(), keys);
+) -> Result<RestoreSource> {
+    let from_archive = || archives::one(request, name, AsOf::Latest, PriorChoice::default(), keys);
     let Some(destination) = request.destination.filter(|_| request.args.past.line.is_empty())
     else {
         return from_archive().await;
     };
-    let destination = Place::parse(destination).await?;
+    let destination = StoragePath::parse(destination).await?;
     // A backup that cannot be read never stops the restore of an archive.
     let found = listing::survey(&destination, name).await.unwrap_or_default();
-    if let Some(Found { header: Ok(newest), .. }) = found.last()
-        && stands_alone(newest, &Survey::read_one(&destination, name.as_str(), &[]).await?)
+    if let Some(ListedBackup { header: Ok(newest), .. }) = found.last()
+        && stands_alone(newest, &ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await?)
         && wants_latest(request, newest.cluster_or_unnamed(), name).await?
     {
         return backups::one(request, name, keys).await;
     }
 
     let mut source = from_archive().await?;
-    let Some(timeline) = source.saved.first().and_then(Saved::timeline).cloned() else {
+    let Some(timeline) = source.saved.first().and_then(SavedVersion::timeline).cloned() else {
         return Ok(source);
     };
     let readable = || found.iter().filter_map(|it| Some((&it.backup, it.header.as_ref().ok()?)));
     if let Some((backup, _)) = readable().rfind(|it| backups::may_succeed(it.0, it.1, &timeline)) {
         let text = format!("another cluster has made the later backup {}", backup.file);
-        source.diagnostics.push(Diagnostic::new(Kind::LaterBackup, text));
+        source.diagnostics.push(Diagnostic::new(DiagnosticKind::LaterBackup, text));
     }
 
     let later = readable().filter(|(_, header)| timeline.is_continued_by(header));
     if let Some((backup, header)) = later.max_by_key(|(_, header)| header.version) {
         if wants_latest(request, timeline.cluster(), name).await? {
-            source.saved = vec![Saved::of_listed(name.clone(), backup, header)];
+            source.saved = vec![SavedVersion::of_listed(name.clone(), backup, header)];
         } else {
             let text = format!("the backup {} is later than the archive", backup.file);
-            source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
         }
     }
     Ok(source)
 }
 
 async fn one_from_backups(
-    request: &Request<'_>,
+    request: &RestoreRequest<'_>,
     name: &DatabaseName,
     keys: &Identities,
-) -> Result<Source> {
+) -> Result<RestoreSource> {
     let source = backups::one(request, name, keys).await?;
-    let Some(Files::Backup { header, .. }) = source.saved.first().map(|it| &it.files) else {
+    let Some(SavedFiles::Backup { header, .. }) = source.saved.first().map(|it| &it.files) else {
         return Ok(source);
     };
     if source.is_chosen {
         return Ok(source);
     }
 
-    let destination = Place::parse(request.destination.unwrap_or_default()).await?;
+    let destination = StoragePath::parse(request.destination.unwrap_or_default()).await?;
     // The key of a bucket may not reach the archives.
-    let survey = Survey::read_one(&destination, name.as_str(), &[]).await.unwrap_or_default();
+    let survey = ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await.unwrap_or_default();
     let cluster = heir_of(request, &survey, header.cluster_or_unnamed());
     if !survey
-        .lines
+        .timelines
         .iter()
         .any(|timeline| timeline.cluster() == cluster && outruns(timeline, header))
         || !wants_latest(request, cluster, name).await?
@@ -144,7 +144,7 @@ async fn one_from_backups(
         return Ok(source);
     }
     let timeline = continuation(&survey, cluster, header).map(|it| &it.name);
-    let settled = Settled { cluster: Some(cluster), timeline };
+    let settled = PriorChoice { cluster: Some(cluster), timeline };
     archives::one(request, name, AsOf::Latest, settled, keys).await.context(
         "the archive has later commits than the backups: choose with --as-of, or name the file of \
          a backup",
@@ -153,19 +153,19 @@ async fn one_from_backups(
 
 /// Returns the timeline that goes on from `backup`, unless a client has written another database of
 /// its name since. An empty one is no rival, because any client creates it after a drop.
-fn continuation<'a>(survey: &'a Survey, cluster: &str, backup: &Header) -> Option<&'a Timeline> {
-    let written = survey.lines.iter().filter(|it| it.cluster() == cluster && it.last_version() > 0);
+fn continuation<'a>(survey: &'a ArchiveSurvey, cluster: &str, backup: &Header) -> Option<&'a Timeline> {
+    let written = survey.timelines.iter().filter(|it| it.cluster() == cluster && it.last_version() > 0);
     let last = written.max_by_key(|it| (it.id(), it.last_version()))?;
     let is_same =
         backup.cluster.as_deref() == Some(cluster) && backup.database_id == Some(last.id());
-    let goes_on = is_same || last.origin().is_some_and(Origin::is_deliberate);
+    let goes_on = is_same || last.origin().is_some_and(DatabaseOrigin::is_deliberate);
     (goes_on && outruns(last, backup) && last.is_unforked()).then_some(last)
 }
 
-async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Result<Source> {
-    let destination = Place::parse(request.destination.unwrap_or_default()).await?;
+async fn several_from_backups(request: &RestoreRequest<'_>, keys: &Identities) -> Result<RestoreSource> {
+    let destination = StoragePath::parse(request.destination.unwrap_or_default()).await?;
     let mut source = backups::several(request, &destination).await?;
-    let survey = Survey::read(&destination, None).await.unwrap_or_default();
+    let survey = ArchiveSurvey::read(&destination, None).await.unwrap_or_default();
     if request.args.allow_stale || survey.is_empty() {
         backups::add_without_backup(request, &mut source, &survey);
         return Ok(source);
@@ -173,7 +173,7 @@ async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Resul
 
     let cluster = heir_of(request, &survey, &source.cluster);
     let is_own = read_identity(&request.args.cluster.api()).await?.continues(cluster);
-    if !is_own && survey.lines.iter().any(|timeline| timeline.cluster() == cluster) {
+    if !is_own && survey.timelines.iter().any(|timeline| timeline.cluster() == cluster) {
         return archives::several(request, AsOf::Latest, Some(cluster), keys).await.context(
             "the archives may have later commits than the backups: choose with --as-of, or give \
              --allow-stale to take only the backups",
@@ -188,7 +188,7 @@ async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Resul
             (Some(timeline.cluster()), Some(timeline.id())) == (saved.cluster.as_deref(), saved.id)
                 && timeline.last_version() > saved.version
         };
-        if let Some(timeline) = survey.lines.iter().rfind(is_later).filter(|it| it.is_unforked()) {
+        if let Some(timeline) = survey.timelines.iter().rfind(is_later).filter(|it| it.is_unforked()) {
             *saved = archives::saved_of(&saved.name, timeline, timeline.last_version(), true, None);
         }
     }
@@ -197,7 +197,7 @@ async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Resul
 }
 
 /// Returns the cluster whose archives go on from the backups of `cluster`.
-fn heir_of<'a>(request: &Request<'_>, survey: &'a Survey, cluster: &'a str) -> &'a str {
+fn heir_of<'a>(request: &RestoreRequest<'_>, survey: &'a ArchiveSurvey, cluster: &'a str) -> &'a str {
     let is_meant = request.args.from_cluster.as_deref() == Some(cluster);
     if is_meant { cluster } else { survey.last_heir(cluster) }
 }

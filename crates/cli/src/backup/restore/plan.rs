@@ -11,19 +11,19 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use super::Request;
-use super::diagnostics::{Consequence, Diagnostic, Kind};
-use super::running::{Present, Relation, Running};
-use super::source::{SETTINGS, Saved, Settings, Source, Unsaved};
-use crate::backup::history::settings::Keys;
+use super::RestoreRequest;
+use super::diagnostics::{Consequence, Diagnostic, DiagnosticKind};
+use super::running::{TargetDatabase, Relation, TargetCluster};
+use super::source::{SETTINGS, SavedVersion, SavedSettings, RestoreSource, UnsavedDatabase};
+use crate::backup::history::settings::ArchivedKeys;
 
 #[derive(Default)]
-pub(super) struct Plan<'a> {
+pub(super) struct RestorePlan<'a> {
     /// The databases to import. The one with the schema gate is the last.
-    pub steps: Vec<&'a Saved>,
+    pub steps: Vec<&'a SavedVersion>,
     /// Those that an earlier run of this restore has imported.
-    pub done: Vec<&'a Saved>,
-    pub settings: Option<&'a Settings>,
+    pub done: Vec<&'a SavedVersion>,
+    pub settings: Option<&'a SavedSettings>,
     /// The public keys that a new cluster gets, if no settings bring them.
     pub keys: &'a [String],
     /// Set if only the archived keys keep the cluster from writing plain copies.
@@ -33,13 +33,13 @@ pub(super) struct Plan<'a> {
 
 /// `running` is `None` for a restore into a file.
 pub(super) fn make<'a>(
-    request: &Request<'_>,
-    source: &'a Source,
-    running: Option<&Running>,
-) -> Plan<'a> {
-    let nothing = Running::default();
-    let planner = Planner { request, source, running: running.unwrap_or(&nothing) };
-    let mut plan = Plan { diagnostics: source.diagnostics.clone(), ..Plan::default() };
+    request: &RestoreRequest<'_>,
+    source: &'a RestoreSource,
+    running: Option<&TargetCluster>,
+) -> RestorePlan<'a> {
+    let nothing = TargetCluster::default();
+    let planner = RestorePlanner { request, source, running: running.unwrap_or(&nothing) };
+    let mut plan = RestorePlan { diagnostics: source.diagnostics.clone(), ..RestorePlan::default() };
 
     for saved in &source.saved {
         planner.add_saved(&mut plan, saved);
@@ -64,23 +64,23 @@ pub(super) fn make<'a>(
     plan
 }
 
-struct Planner<'a, 'b> {
-    request: &'b Request<'b>,
-    source: &'a Source,
-    running: &'b Running,
+struct RestorePlanner<'a, 'b> {
+    request: &'b RestoreRequest<'b>,
+    source: &'a RestoreSource,
+    running: &'b TargetCluster,
 }
 
-impl<'a> Planner<'a, '_> {
-    fn present(&self, name: &str) -> Option<&Present> {
+impl<'a> RestorePlanner<'a, '_> {
+    fn present(&self, name: &str) -> Option<&TargetDatabase> {
         self.running.databases.get(name)
     }
 
     fn is_missing(&self, name: &str) -> bool {
-        self.present(name).is_none_or(Present::awaits_data)
+        self.present(name).is_none_or(TargetDatabase::awaits_data)
     }
 
-    fn add_saved(&self, plan: &mut Plan<'a>, saved: &'a Saved) {
-        let stays = |it: &&Present| !it.awaits_data() || self.is_back(saved, it);
+    fn add_saved(&self, plan: &mut RestorePlan<'a>, saved: &'a SavedVersion) {
+        let stays = |it: &&TargetDatabase| !it.awaits_data() || self.is_back(saved, it);
         let present = self.present(saved.name.as_str()).filter(stays);
         if let Some(present) = present.filter(|_| !self.request.args.replace) {
             return self.add_existing(plan, saved, present);
@@ -101,12 +101,12 @@ impl<'a> Planner<'a, '_> {
 
     fn judge_unsaved(
         &self,
-        Unsaved { id, diagnostic, may_stay, .. }: &Unsaved,
+        UnsavedDatabase { id, diagnostic, may_stay, .. }: &UnsavedDatabase,
     ) -> Option<Diagnostic> {
         let name = &diagnostic.about;
         let Some(present) = self.present(name) else { return Some(diagnostic.clone()) };
         if self.request.args.only_missing && !present.awaits_data() {
-            return self.judge_kept(name, *id).filter(|_| diagnostic.kind != Kind::NotKept);
+            return self.judge_kept(name, *id).filter(|_| diagnostic.kind != DiagnosticKind::NotKept);
         }
 
         // Any other database of that name may be empty, even one that an import has made.
@@ -114,7 +114,7 @@ impl<'a> Planner<'a, '_> {
             *id == Some(present.id) && self.running.identity.continues(&self.source.cluster);
         if *may_stay && is_original {
             return Some(Diagnostic::new(
-                Kind::Stays,
+                DiagnosticKind::Stays,
                 format!("{name} stays as it is: {}", diagnostic.text),
             ));
         }
@@ -124,7 +124,7 @@ impl<'a> Planner<'a, '_> {
     /// Finds the running cluster's databases that the destination does not know. They would else
     /// pass for restored.
     fn find_unlisted(&self) -> Vec<Diagnostic> {
-        let Planner { request, source, running } = *self;
+        let RestorePlanner { request, source, running } = *self;
         let saved = source.saved.iter().map(|it| it.name.as_str());
         let unsaved = source.unsaved.iter().map(|it| it.diagnostic.about.as_str());
         let listed: BTreeSet<&str> = saved.chain(unsaved).collect();
@@ -138,10 +138,10 @@ impl<'a> Planner<'a, '_> {
                 continue;
             }
             if self.is_newer_than_destination(present) {
-                diagnostics.push(Diagnostic::about(name, Kind::Lacking, ends::NEWER));
+                diagnostics.push(Diagnostic::about(name, DiagnosticKind::Lacking, ends::NEWER));
             } else if replaces_set && present.version > 0 {
                 let text = "it has no backup there, and stays as it is";
-                diagnostics.push(Diagnostic::about(name, Kind::Unarchived, text));
+                diagnostics.push(Diagnostic::about(name, DiagnosticKind::Unarchived, text));
             }
         }
         diagnostics
@@ -150,7 +150,7 @@ impl<'a> Planner<'a, '_> {
     /// The only backups or archives at a destination may be those of staging. So another cluster's
     /// data replaces no database of a named cluster, unless the operator says so.
     fn check_cluster(&self) -> Option<Diagnostic> {
-        let Planner { request, source, running } = *self;
+        let RestorePlanner { request, source, running } = *self;
         let args = request.args;
         let is_chosen = args.from_cluster.is_some() || !args.past.line.is_empty();
         if is_chosen || source.cluster.is_empty() || running.relation == Relation::Same {
@@ -165,7 +165,7 @@ impl<'a> Planner<'a, '_> {
                 let text = format!(
                     "{what}, and this one is {own}: to use it, give --from-cluster {shown}"
                 );
-                Some(Diagnostic::new(Kind::OtherCluster, text))
+                Some(Diagnostic::new(DiagnosticKind::OtherCluster, text))
             }
             // The survey of an archive has named its cluster.
             _ if args.past.as_of.is_some()
@@ -173,21 +173,21 @@ impl<'a> Planner<'a, '_> {
             {
                 None
             }
-            _ => Some(Diagnostic::new(Kind::Remark, what)),
+            _ => Some(Diagnostic::new(DiagnosticKind::Remark, what)),
         }
     }
 
-    fn check_room(&self, steps: &[&Saved]) -> Option<Diagnostic> {
+    fn check_room(&self, steps: &[&SavedVersion]) -> Option<Diagnostic> {
         let new = steps.iter().filter(|it| self.present(it.name.as_str()).is_none()).count();
         let room = self.running.room.filter(|room| *room < new)?;
         let text = format!(
             "that makes {new} more databases, but limits.databases allows only {room} more: raise \
              it on every node"
         );
-        Some(Diagnostic::new(Kind::NoRoom, text))
+        Some(Diagnostic::new(DiagnosticKind::NoRoom, text))
     }
 
-    fn add_settings(&self, plan: &mut Plan<'a>) {
+    fn add_settings(&self, plan: &mut RestorePlan<'a>) {
         let args = self.request.args;
         plan.settings = self.source.settings.as_ref();
 
@@ -197,7 +197,7 @@ impl<'a> Planner<'a, '_> {
         if plan.settings.take_if(|it| is_wanted && may_be_outdated && it.is_open_end).is_some() {
             let text = "the running cluster may have changed them since the end of this archive \
                         (--allow-stale restores their last version)";
-            plan.diagnostics.push(Diagnostic::about(SETTINGS, Kind::Outdated, text));
+            plan.diagnostics.push(Diagnostic::about(SETTINGS, DiagnosticKind::Outdated, text));
         }
 
         let is_own = self.running.identity.continues(&self.source.cluster);
@@ -208,15 +208,15 @@ impl<'a> Planner<'a, '_> {
             plan.keys = &self.source.keys;
         }
 
-        let is_exposed = |it: &&&Saved| self.running.copied_in_plain.contains(it.name.as_str());
+        let is_exposed = |it: &&&SavedVersion| self.running.copied_in_plain.contains(it.name.as_str());
         let exposed = plan.steps.iter().filter(|it| it.is_encrypted).find(is_exposed);
-        let Some(Saved { name, .. }) = exposed.filter(|_| plan.keys.is_empty()) else { return };
+        let Some(SavedVersion { name, .. }) = exposed.filter(|_| plan.keys.is_empty()) else { return };
         let text = format!(
             "{name} comes from encrypted files, but this cluster would archive it or back it up \
              without encryption: run `quire backup encrypt` first, or give --allow-plain"
         );
-        let diagnostic = Diagnostic::new(Kind::PlainCopies, text);
-        let gets_keys = |it: &Settings| matches!(&it.keys, Keys::Known(keys) if !keys.is_empty());
+        let diagnostic = Diagnostic::new(DiagnosticKind::PlainCopies, text);
+        let gets_keys = |it: &SavedSettings| matches!(&it.keys, ArchivedKeys::Known(keys) if !keys.is_empty());
         if plan.settings.is_some_and(gets_keys) && (!is_own || args.with_keys) && !args.allow_plain
         {
             plan.without_keys = Some(diagnostic);

@@ -4,23 +4,23 @@
 
 use anyhow::{Result, anyhow, bail};
 
-use quire_backup::history::{Unclear, show_time};
+use quire_backup::history::{AmbiguityError, show_time};
 
-use super::Request;
-use super::diagnostics::{Consequence, Diagnostic, Kind};
-use crate::backup::brief::Brief;
+use super::RestoreRequest;
+use super::diagnostics::{Consequence, Diagnostic, DiagnosticKind};
+use crate::backup::brief::TopicSummary;
 use crate::data::sets::{self, some_of};
-use crate::data::upload::Unchanged;
+use crate::data::upload::UnchangedError;
 use crate::process::{note, say};
 
 /// Failures that get a line each.
 const FAILURES_MAX: usize = 8;
 
-pub(super) struct Report<'a> {
-    request: &'a Request<'a>,
+pub(super) struct RestoreReport<'a> {
+    request: &'a RestoreRequest<'a>,
     /// Single facts have no topic, and are never left out.
     remarks: Vec<String>,
-    exceptions: Brief<Kind>,
+    exceptions: TopicSummary<DiagnosticKind>,
     failures: Vec<Diagnostic>,
     /// The time of each restored version.
     times_ms: Vec<u64>,
@@ -28,23 +28,23 @@ pub(super) struct Report<'a> {
     earlier: usize,
 }
 
-impl<'a> Report<'a> {
+impl<'a> RestoreReport<'a> {
     /// Prints the notes and warnings of a plan. Fails if one of its diagnostics stops the restore.
     pub(super) fn begin(
-        request: &'a Request<'a>,
+        request: &'a RestoreRequest<'a>,
         diagnostics: Vec<Diagnostic>,
         earlier: usize,
-    ) -> Result<Report<'a>> {
+    ) -> Result<RestoreReport<'a>> {
         let stops =
             diagnostics.iter().filter(|it| it.kind.consequence(request) == Consequence::Stop);
         if let Some(stop) = stops.min_by_key(|it| it.kind) {
-            return Err(Unchanged(anyhow!("{}", stop.text)).into());
+            return Err(UnchangedError(anyhow!("{}", stop.text)).into());
         }
 
-        let mut report = Report {
+        let mut report = RestoreReport {
             request,
             remarks: Vec::new(),
-            exceptions: Brief::new(request.args.verbose),
+            exceptions: TopicSummary::new(request.args.verbose),
             failures: Vec::new(),
             times_ms: Vec::new(),
             earlier,
@@ -65,7 +65,7 @@ impl<'a> Report<'a> {
         };
         let line = format!("{level}: {diagnostic}");
         match diagnostic.kind {
-            Kind::Remark | Kind::Surprise => self.remarks.push(line),
+            DiagnosticKind::Remark | DiagnosticKind::Surprise => self.remarks.push(line),
             kind => self.exceptions.add(kind, line),
         }
     }
@@ -105,7 +105,7 @@ impl<'a> Report<'a> {
 
     pub(super) fn finish(mut self) -> Result<()> {
         self.print_exceptions();
-        let Request { args, .. } = self.request;
+        let RestoreRequest { args, .. } = self.request;
         if !self.request.is_one() {
             say(self.summary());
         }
@@ -117,7 +117,7 @@ impl<'a> Report<'a> {
         let has_several = self.failures.len() > 1;
         let shown_max = if args.verbose { usize::MAX } else { FAILURES_MAX };
         // A forgotten key is one cause, however many databases it keeps away.
-        let is_one_cause = !args.verbose && self.failures.iter().all(|it| it.kind == Kind::NoKey);
+        let is_one_cause = !args.verbose && self.failures.iter().all(|it| it.kind == DiagnosticKind::NoKey);
         for failure in self.failures.iter().take(shown_max) {
             if has_several && !is_one_cause {
                 note(format_args!("error: {}", with_options(failure)));
@@ -147,5 +147,5 @@ fn with_options(failure: &Diagnostic) -> String {
     if failure.options.is_empty() {
         return failure.to_string();
     }
-    Unclear { why: failure.to_string(), options: failure.options.clone() }.summary()
+    AmbiguityError { why: failure.to_string(), options: failure.options.clone() }.summary()
 }

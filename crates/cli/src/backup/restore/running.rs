@@ -11,14 +11,14 @@ use futures::{StreamExt as _, stream};
 use quire_base::{DatabaseId, DatabaseSet};
 use quire_client::{Client, Database, DriverError};
 
-use super::Request;
-use super::source::Source;
-use crate::api::answers::{Access, Archives, DatabasePage, Identity, Listed, Users};
+use super::RestoreRequest;
+use super::source::RestoreSource;
+use crate::api::answers::{AccessMode, ArchiveList, DatabasePage, ClusterIdentity, ListedDatabase, Users};
 use crate::api::{Api, unless_refused};
 use crate::backup::history::settings::is_among;
 use crate::data::database::list_one_by_one;
 use crate::data::sets::{self, SetRoles};
-use crate::data::upload::Unchanged;
+use crate::data::upload::UnchangedError;
 
 /// Questions about single databases that are asked at the same time.
 const QUESTIONS_MAX: usize = 8;
@@ -35,10 +35,10 @@ pub(super) enum Relation {
 }
 
 #[derive(Default)]
-pub(super) struct Running {
-    pub identity: Identity,
+pub(super) struct TargetCluster {
+    pub identity: ClusterIdentity,
     pub relation: Relation,
-    pub databases: BTreeMap<String, Present>,
+    pub databases: BTreeMap<String, TargetDatabase>,
     /// Number of further databases that it allows.
     pub room: Option<usize>,
     /// The database with the schema gate.
@@ -62,7 +62,7 @@ pub(super) struct Running {
 
 /// A database of the running cluster.
 #[derive(Default)]
-pub(super) struct Present {
+pub(super) struct TargetDatabase {
     pub id: DatabaseId,
     pub version: u64,
     pub pages: u64,
@@ -78,12 +78,12 @@ pub(super) struct Present {
     pub lineage: Option<String>,
 }
 
-impl Present {
-    fn of(listed: Listed) -> (String, Present) {
-        let Listed { name, id, version, pages, import, is_unwritten, .. } = listed;
+impl TargetDatabase {
+    fn of(listed: ListedDatabase) -> (String, TargetDatabase) {
+        let ListedDatabase { name, id, version, pages, import, is_unwritten, .. } = listed;
         let is_imported = import.is_some();
         let import = import.unwrap_or_default();
-        let present = Present {
+        let present = TargetDatabase {
             id,
             version,
             pages,
@@ -108,29 +108,29 @@ impl Present {
     }
 }
 
-async fn list(api: &Api, client: &Client) -> Result<impl Iterator<Item = (String, Present)>> {
+async fn list(api: &Api, client: &Client) -> Result<impl Iterator<Item = (String, TargetDatabase)>> {
     let all = DatabaseSet::all();
     let listed = match unless_refused(sets::list(api, &all).await)? {
         Some(listed) => listed,
         None => list_one_by_one(client, &all).await?,
     };
-    Ok(listed.into_iter().map(Present::of))
+    Ok(listed.into_iter().map(TargetDatabase::of))
 }
 
 /// Returns the names of the databases that do not count as missing.
-pub(super) async fn written_names(request: &Request<'_>) -> Result<BTreeSet<String>> {
+pub(super) async fn written_names(request: &RestoreRequest<'_>) -> Result<BTreeSet<String>> {
     let (api, client) = (request.args.cluster.api(), request.args.cluster.client()?);
     let listed = list(&api, &client).await?;
     Ok(listed.filter(|(_, it)| !it.awaits_data()).map(|(name, _)| name).collect())
 }
 
-pub(super) async fn read_identity(api: &Api) -> Result<Identity> {
-    let identity = unless_refused(Identity::read(api).await)
-        .map_err(|error| Unchanged(anyhow!("cannot tell which cluster this is: {error:#}")))?;
+pub(super) async fn read_identity(api: &Api) -> Result<ClusterIdentity> {
+    let identity = unless_refused(ClusterIdentity::read(api).await)
+        .map_err(|error| UnchangedError(anyhow!("cannot tell which cluster this is: {error:#}")))?;
     Ok(identity.unwrap_or_default())
 }
 
-fn relation_of(own: &Identity, source: &Source) -> Relation {
+fn relation_of(own: &ClusterIdentity, source: &RestoreSource) -> Relation {
     if source.cluster.is_empty() {
         Relation::Unrelated
     } else if own.cluster == source.cluster {
@@ -144,13 +144,13 @@ fn relation_of(own: &Identity, source: &Source) -> Relation {
     }
 }
 
-impl Running {
-    pub(super) async fn read(request: &Request<'_>, source: &Source) -> Result<Running> {
+impl TargetCluster {
+    pub(super) async fn read(request: &RestoreRequest<'_>, source: &RestoreSource) -> Result<TargetCluster> {
         let api = request.args.cluster.api();
         let client = request.args.cluster.client()?;
         let identity = read_identity(&api).await?;
         let relation = relation_of(&identity, source);
-        let mut running = Running { identity, relation, ..Running::default() };
+        let mut running = TargetCluster { identity, relation, ..TargetCluster::default() };
 
         running.read_databases(&api, &client).await?;
         running.read_targets(&api, &client, source).await?;
@@ -169,7 +169,7 @@ impl Running {
         Ok(running)
     }
 
-    pub(super) fn by_id(&self, id: DatabaseId) -> Option<(&str, &Present)> {
+    pub(super) fn by_id(&self, id: DatabaseId) -> Option<(&str, &TargetDatabase)> {
         let (name, present) = self.databases.iter().find(|(_, it)| it.id == id)?;
         Some((name, present))
     }
@@ -190,10 +190,10 @@ impl Running {
     }
 
     /// Asks more about the databases whose names the restore wants.
-    async fn read_targets(&mut self, api: &Api, client: &Client, source: &Source) -> Result<()> {
+    async fn read_targets(&mut self, api: &Api, client: &Client, source: &RestoreSource) -> Result<()> {
         let wanted: BTreeSet<&str> = source.saved.iter().map(|it| it.name.as_str()).collect();
         let is_namesake = self.relation == Relation::Namesake;
-        let ask = async |name: &str, present: &mut Present| {
+        let ask = async |name: &str, present: &mut TargetDatabase| {
             present.digest = match client.digest(name, false).await {
                 Ok(digest) => Some(digest.value()),
                 Err(DriverError::Sqlite { .. }) => None,
@@ -202,7 +202,7 @@ impl Running {
             // Only the log tells of an import that a leader of 0.16 has made.
             if is_namesake && present.version == 1 && !present.is_imported {
                 let path = format!("/cluster/name?database_id={}", present.id);
-                let answer: Option<Identity> = unless_refused(api.get_as(&path).await)?;
+                let answer: Option<ClusterIdentity> = unless_refused(api.get_as(&path).await)?;
                 present.is_imported = answer.is_some_and(|it| it.is_imported == Some(true));
             }
             anyhow::Ok(())
@@ -223,7 +223,7 @@ impl Running {
         };
         self.set_roles = SetRoles::of(&listed);
         let Users { access, users } = listed;
-        self.has_access_control = access == Access::Users;
+        self.has_access_control = access == AccessMode::Users;
         for user in users {
             self.granted.extend(user.roles.into_keys());
             self.granted.extend(user.tokens.into_iter().filter_map(|token| token.database));
@@ -231,8 +231,8 @@ impl Running {
         Ok(())
     }
 
-    async fn read_archives(&mut self, api: &Api, request: &Request<'_>) -> Result<()> {
-        let Some(listed) = unless_refused(Archives::get(api, None).await)? else { return Ok(()) };
+    async fn read_archives(&mut self, api: &Api, request: &RestoreRequest<'_>) -> Result<()> {
+        let Some(listed) = unless_refused(ArchiveList::get(api, None).await)? else { return Ok(()) };
         let mut here = BTreeSet::new();
         for destination in BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination)) {
             let is_here = match request.destination {
@@ -255,12 +255,12 @@ impl Running {
         Ok(())
     }
 
-    async fn read_encryption(&mut self, api: &Api, client: &Client, source: &Source) -> Result<()> {
+    async fn read_encryption(&mut self, api: &Api, client: &Client, source: &RestoreSource) -> Result<()> {
         self.has_keys = !api.recipients().await?.is_empty();
         if self.has_keys {
             return Ok(());
         }
-        let archives = Archives::get(api, None).await?;
+        let archives = ArchiveList::get(api, None).await?;
         let schedules = client.schedules().await?;
         let scheduled = schedules.iter().filter_map(|it| it.schedule.database.as_str());
         let archived = archives.archives.iter().map(|it| it.database.as_str());
@@ -277,7 +277,7 @@ impl Running {
     }
 
     /// Asks the databases that began empty, and have the name of another saved one.
-    async fn look_for_rows(&mut self, client: &Client, source: &Source) {
+    async fn look_for_rows(&mut self, client: &Client, source: &RestoreSource) {
         let is_own = self.identity.continues(&source.cluster);
         let saved = source.saved.iter().map(|it| (it.name.as_str(), it.id));
         let unsaved = source.unsaved.iter().map(|it| (it.diagnostic.about.as_str(), it.id));

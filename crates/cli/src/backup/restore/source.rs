@@ -6,28 +6,28 @@ use std::time::UNIX_EPOCH;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{Predecessor, Timeline};
 use quire_backup::listing::Backup;
-use quire_backup::{BackupReader, Header, Place, encryption};
+use quire_backup::{BackupReader, Header, StoragePath, encryption};
 use quire_base::{DatabaseId, DatabaseName, millis};
 
 use super::diagnostics::Diagnostic;
-use crate::backup::history::settings::{Archived, Keys};
+use crate::backup::history::settings::{ArchivedSettings, ArchivedKeys};
 
 /// What the command calls the users and settings, when they are not back.
 pub(super) const SETTINGS: &str = "the users and settings";
 
 #[derive(Default)]
-pub(super) struct Source {
+pub(super) struct RestoreSource {
     /// The id of the chosen cluster, and its name. The id is empty if a backup does not tell it.
     pub cluster: String,
     pub cluster_name: Option<String>,
-    pub saved: Vec<Saved>,
-    pub unsaved: Vec<Unsaved>,
+    pub saved: Vec<SavedVersion>,
+    pub unsaved: Vec<UnsavedDatabase>,
     /// With `--only-missing`: the databases that the survey has skipped, because their names exist.
     pub kept: Vec<(String, DatabaseId)>,
     /// Those that are of no single database.
     pub diagnostics: Vec<Diagnostic>,
     /// Only for a whole cluster.
-    pub settings: Option<Settings>,
+    pub settings: Option<SavedSettings>,
     /// What the lists of backups have of other clusters: the cluster, and the database's name.
     pub listed_by_others: BTreeSet<(String, String)>,
     /// Without settings: the public keys that the saved cluster is known to have used last.
@@ -44,7 +44,7 @@ pub(super) struct Source {
 }
 
 /// The version of a database that is to come back.
-pub(super) struct Saved {
+pub(super) struct SavedVersion {
     /// The name that it gets.
     pub name: DatabaseName,
     /// An old backup has none of these.
@@ -59,22 +59,22 @@ pub(super) struct Saved {
     pub mark: String,
     pub is_encrypted: bool,
     /// Set if it is the last version of an archive, and the wanted one only if nothing followed.
-    pub end: Option<End>,
+    pub end: Option<TimelineEnd>,
     pub diagnostics: Vec<Diagnostic>,
-    pub files: Files,
+    pub files: SavedFiles,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum TimelineEnd {
     Open,
     /// The archive was turned off.
     Off,
     Dropped,
 }
 
-pub(super) enum Files {
+pub(super) enum SavedFiles {
     Backup {
-        file: Place,
+        file: StoragePath,
         header: Box<Header>,
         taken_ms: u64,
     },
@@ -86,7 +86,7 @@ pub(super) enum Files {
 }
 
 /// A database that existed, and has no version to restore.
-pub(super) struct Unsaved {
+pub(super) struct UnsavedDatabase {
     pub id: Option<DatabaseId>,
     /// It is about the database's name.
     pub diagnostic: Diagnostic,
@@ -98,26 +98,26 @@ pub(super) struct Unsaved {
     pub is_awaited: bool,
 }
 
-pub(super) struct Settings {
-    pub archived: Archived,
-    pub keys: Keys,
+pub(super) struct SavedSettings {
+    pub archived: ArchivedSettings,
+    pub keys: ArchivedKeys,
     /// True if they are the end of their archive.
     pub is_open_end: bool,
     /// The names whose archived tokens and roles may be those of another database.
     pub ambiguous_names: BTreeSet<String>,
 }
 
-impl Saved {
+impl SavedVersion {
     /// `name` is the name that it gets.
     pub(super) fn of_backup(
         name: DatabaseName,
-        file: Place,
+        file: StoragePath,
         header: &Header,
         is_encrypted: bool,
-    ) -> Saved {
+    ) -> SavedVersion {
         let taken = humantime::parse_rfc3339(&header.taken).unwrap_or(UNIX_EPOCH);
         let taken_ms = millis(taken.duration_since(UNIX_EPOCH).unwrap_or_default());
-        Saved {
+        SavedVersion {
             cluster: header.cluster.clone(),
             id: header.database_id,
             lineage: lineage_of(header).filter(|_| header.database == name.as_str()),
@@ -128,18 +128,18 @@ impl Saved {
             is_encrypted,
             end: None,
             diagnostics: Vec::new(),
-            files: Files::Backup { file, header: Box::new(header.clone()), taken_ms },
+            files: SavedFiles::Backup { file, header: Box::new(header.clone()), taken_ms },
         }
     }
 
-    pub(super) fn of_listed(name: DatabaseName, backup: &Backup, header: &Header) -> Saved {
+    pub(super) fn of_listed(name: DatabaseName, backup: &Backup, header: &Header) -> SavedVersion {
         let is_encrypted = backup.file.to_string().ends_with(encryption::SUFFIX);
-        Saved::of_backup(name, backup.file.clone(), header, is_encrypted)
+        SavedVersion::of_backup(name, backup.file.clone(), header, is_encrypted)
     }
 
     /// For a database that had this name at last, so it keeps its lineage.
     pub(super) fn rename(&mut self, name: DatabaseName) {
-        if let Files::Backup { header, .. } = &self.files {
+        if let SavedFiles::Backup { header, .. } = &self.files {
             self.lineage = lineage_of(header);
         }
         self.name = name;
@@ -148,24 +148,24 @@ impl Saved {
     /// Returns roughly how much work and room its files need.
     pub(super) fn bytes(&self) -> u64 {
         match &self.files {
-            Files::Backup { header, .. } => header.bytes(),
-            Files::Timeline { timeline, .. } => timeline.bytes(),
+            SavedFiles::Backup { header, .. } => header.bytes(),
+            SavedFiles::Timeline { timeline, .. } => timeline.bytes(),
         }
     }
 
     pub(super) fn timeline(&self) -> Option<&Timeline> {
         match &self.files {
-            Files::Backup { .. } => None,
-            Files::Timeline { timeline, .. } => Some(timeline),
+            SavedFiles::Backup { .. } => None,
+            SavedFiles::Timeline { timeline, .. } => Some(timeline),
         }
     }
 }
 
 /// Returns the public keys of those of `keys` that open the last of the saved backups.
-pub(super) async fn last_keys(saved: &[Saved], keys: &Identities) -> Vec<String> {
+pub(super) async fn last_keys(saved: &[SavedVersion], keys: &Identities) -> Vec<String> {
     let files = saved.iter().filter_map(|it| match &it.files {
-        Files::Backup { file, taken_ms, .. } => Some((*taken_ms, it.is_encrypted, file)),
-        Files::Timeline { timeline, .. } => {
+        SavedFiles::Backup { file, taken_ms, .. } => Some((*taken_ms, it.is_encrypted, file)),
+        SavedFiles::Timeline { timeline, .. } => {
             Some((timeline.latest_ms(), it.is_encrypted, timeline.last_backup()?))
         }
     });
@@ -184,9 +184,9 @@ fn lineage_of(header: &Header) -> Option<String> {
     header.lineage.clone().or(own.map(|(cluster, id)| format!("{cluster}-{id}")))
 }
 
-impl Unsaved {
+impl UnsavedDatabase {
     /// For a database of which only the name is known.
-    pub(super) fn of(diagnostic: Diagnostic) -> Unsaved {
-        Unsaved { id: None, diagnostic, may_stay: false, version_min: None, is_awaited: false }
+    pub(super) fn of(diagnostic: Diagnostic) -> UnsavedDatabase {
+        UnsavedDatabase { id: None, diagnostic, may_stay: false, version_min: None, is_awaited: false }
     }
 }

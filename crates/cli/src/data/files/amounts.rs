@@ -1,7 +1,7 @@
 //! What the numbers of a column show together: whether they are amounts or codes, and their type.
 
 use super::remarks::Example;
-use super::values::numbers::{self, Amount, Look, Number};
+use super::values::numbers::{self, Amount, NumberStyle, ParsedNumber};
 
 /// A number with a plus or with blanks, and with this many digits, may be a telephone number.
 const PHONE_DIGITS_MIN: usize = 7;
@@ -39,13 +39,13 @@ pub(super) struct Amounts {
 impl Amounts {
     /// Returns false if the number has another unit than those before it.
     #[inline]
-    pub(super) fn add(&mut self, number: Number<'_>, word: &str, line: u64) -> bool {
+    pub(super) fn add(&mut self, number: ParsedNumber<'_>, word: &str, line: u64) -> bool {
         let example = || Example::new(line, word);
         let value = number.amount.to_float();
         self.count += 1;
-        self.has_minus |= value < 0.0 && number.look != Look::Either;
-        if number.look != Look::Plain {
-            self.add_look(number.look, word, line);
+        self.has_minus |= value < 0.0 && number.style != NumberStyle::Ambiguous;
+        if number.style != NumberStyle::Plain {
+            self.add_style(number.style, word, line);
         }
         if self.with_comma.is_none() && word.contains(',') {
             self.with_comma = Some(example());
@@ -79,14 +79,14 @@ impl Amounts {
         })
     }
 
-    fn add_look(&mut self, look: Look, word: &str, line: u64) {
+    fn add_style(&mut self, style: NumberStyle, word: &str, line: u64) {
         self.is_formatted = true;
         let is_long = word.len() > PHONE_DIGITS_MIN;
-        if look == Look::Code || look == Look::Either && word.starts_with('+') && is_long {
+        if style == NumberStyle::Code || style == NumberStyle::Ambiguous && word.starts_with('+') && is_long {
             self.code.get_or_insert_with(|| Example::new(line, word));
-        } else if look == Look::Either && !word.starts_with('(') {
+        } else if style == NumberStyle::Ambiguous && !word.starts_with('(') {
             self.has_plus_or_exponent = true;
-        } else if look == Look::Either || look == Look::Spaced && is_long {
+        } else if style == NumberStyle::Ambiguous || style == NumberStyle::Spaced && is_long {
             self.phone_length = if self.like_phones == 0 { word.len() } else { self.phone_length };
             self.like_phones += u64::from(word.len() == self.phone_length);
         }

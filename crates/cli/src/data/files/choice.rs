@@ -8,36 +8,36 @@
 
 use crate::process::shell_word;
 
-use super::column::{Column, Kind, Sample};
+use super::column::{Column, ColumnKind, FirstValue};
 use super::field::Notation;
 use super::plan::Options;
-use super::reading::{Allowed, Reader, Reading};
-use super::remarks::{Example, Finding, excerpt};
-use super::survey::{Candidate, Survey};
+use super::reading::{ReadingRule, ColumnReader, FieldReading};
+use super::remarks::{Example, FileFinding, excerpt};
+use super::survey::{Candidate, ColumnSurvey};
 use super::values::dates::{self, SPREADSHEET, TIME};
 use super::values::numbers::Decimal;
 
 const NA: &str = "NA";
 
 /// The choice for one column.
-struct Choice<'a> {
-    survey: &'a Survey,
+struct ColumnChoice<'a> {
+    survey: &'a ColumnSurvey,
     /// The separator of the fields. JSON counts as a file with commas.
     separator: u8,
     options: &'a Options,
-    reader: Reader,
+    reader: ColumnReader,
     /// What the reading does to the values, for the summary.
     changes: Vec<String>,
-    findings: &'a mut Vec<Finding>,
+    findings: &'a mut Vec<FileFinding>,
 }
 
 /// Chooses the reading and the type of each column. Adds the notes and the refusals to `findings`.
 pub(super) fn choose(
-    surveys: &[Survey],
+    surveys: &[ColumnSurvey],
     separator: u8,
     options: &Options,
-    findings: &mut Vec<Finding>,
-) -> Vec<Reader> {
+    findings: &mut Vec<FileFinding>,
+) -> Vec<ColumnReader> {
     let mut proven = Vec::new();
     let mut is_from_r = false;
     for survey in surveys {
@@ -51,7 +51,7 @@ pub(super) fn choose(
         {
             proven.push(only.name());
         }
-        let has_na = survey.gap == Some((NA.to_owned(), Notation::Bare));
+        let has_na = survey.placeholder == Some((NA.to_owned(), Notation::Bare));
         is_from_r |= has_na && (!fitting.is_empty() || options.quotes_all);
     }
 
@@ -63,7 +63,7 @@ pub(super) fn choose(
             reader.column.spelling.null = Some(NA.to_owned());
         }
         let mut choice =
-            Choice { survey, separator, options, reader, changes: Vec::new(), findings };
+            ColumnChoice { survey, separator, options, reader, changes: Vec::new(), findings };
         choice.make(&proven);
         readers.push(choice.finish());
     }
@@ -71,25 +71,25 @@ pub(super) fn choose(
 }
 
 /// Returns the candidates that fit all values of a column.
-fn fitting(survey: &Survey) -> Vec<&Candidate> {
-    let is_inferred = matches!(survey.reader.allowed, Allowed::NewType | Allowed::Any);
+fn fitting(survey: &ColumnSurvey) -> Vec<&Candidate> {
+    let is_inferred = matches!(survey.reader.allowed, ReadingRule::NewType | ReadingRule::Any);
     // The strings of JSON are not read as numbers, unless the column also has JSON numbers.
     let are_texts = is_inferred && survey.has_only_strings == Some(true);
     let is_possible = |candidate: &&Candidate| match candidate.reading {
-        Reading::Numbers(_) if is_inferred && survey.words > 0 => {
+        FieldReading::Numbers(_) if is_inferred && survey.words > 0 => {
             !are_texts && !candidate.amounts.are_codes()
         }
-        Reading::Dates(_) if survey.words == 0 => {
+        FieldReading::Dates(_) if survey.words == 0 => {
             let Column { is_date, sample, .. } = survey.reader.column;
-            is_date || sample == Sample::Date
+            is_date || sample == FirstValue::Date
         }
-        Reading::Dates(_) => true,
+        FieldReading::Dates(_) => true,
         _ => !are_texts,
     };
     survey.candidates.iter().filter(|it| it.misfit.is_none()).filter(is_possible).collect()
 }
 
-impl<'a> Choice<'a> {
+impl<'a> ColumnChoice<'a> {
     /// `proven` has the names of the readings that other columns are sure to have.
     fn make(&mut self, proven: &[&str]) {
         self.check_day_counts();
@@ -109,8 +109,8 @@ impl<'a> Choice<'a> {
         }
 
         let Some(first) = fitting.first() else {
-            let is_untyped = self.reader.allowed == Allowed::Any;
-            self.reader.reading = if is_untyped { Reading::Mixed } else { Reading::Text };
+            let is_untyped = self.reader.allowed == ReadingRule::Any;
+            self.reader.reading = if is_untyped { FieldReading::Mixed } else { FieldReading::Text };
             return self.set_type("TEXT");
         };
         self.reader.reading = first.reading.clone();
@@ -120,30 +120,30 @@ impl<'a> Choice<'a> {
         match first.reading {
             _ if self.survey.words == 0 && self.survey.has_blob => self.set_type("BLOB"),
             _ if self.survey.words == 0 => {}
-            Reading::Numbers(decimal) => self.take_numbers(first, decimal, fitting.len() == 1),
-            Reading::Dates(_) => self.take_dates(first, fitting.len() == 1),
-            Reading::Booleans => {
+            FieldReading::Numbers(decimal) => self.take_numbers(first, decimal, fitting.len() == 1),
+            FieldReading::Dates(_) => self.take_dates(first, fitting.len() == 1),
+            FieldReading::Booleans => {
                 self.changes.push("true and false as 1 and 0".into());
                 self.set_type("BOOLEAN");
             }
-            Reading::Mixed => self.check_digits(first),
-            Reading::Bytes | Reading::Text => {}
+            FieldReading::Mixed => self.check_digits(first),
+            FieldReading::Bytes | FieldReading::Text => {}
         }
     }
 
-    fn finish(mut self) -> Reader {
-        let Survey { gap, has_marked_text, .. } = self.survey;
+    fn finish(mut self) -> ColumnReader {
+        let ColumnSurvey { placeholder: gap, has_marked_text, .. } = self.survey;
         if let Some((gap, _)) =
             gap.as_ref().filter(|it| self.reader.is_null(&it.0, it.1, self.options))
         {
             self.changes.push(format!("{} as NULL", excerpt(gap)));
         }
-        if *has_marked_text && matches!(self.reader.allowed, Allowed::Numbers | Allowed::Dates) {
+        if *has_marked_text && matches!(self.reader.allowed, ReadingRule::Numbers | ReadingRule::Dates) {
             self.changes.push("values in quotes as text".into());
         }
         if !self.changes.is_empty() {
             self.findings
-                .push(Finding::note(self.changes.join(", ")).in_column(&self.reader.column.name));
+                .push(FileFinding::note(self.changes.join(", ")).in_column(&self.reader.column.name));
         }
         self.reader
     }
@@ -255,13 +255,13 @@ impl<'a> Choice<'a> {
 
         let declared = if column.is_integer {
             "INTEGER"
-        } else if column.kind == Kind::Any {
+        } else if column.kind == ColumnKind::Any {
             "REAL"
         } else {
             column.affinity()
         };
         let mut advice = format!("{} to store numbers", self.option("--type", declared));
-        if column.is_bare || column.kind == Kind::Any {
+        if column.is_bare || column.kind == ColumnKind::Any {
             advice = format!("{} to keep the spelling, or {advice}", self.option("--type", "TEXT"));
         }
         for (kind, cause, example) in [
@@ -288,12 +288,12 @@ impl<'a> Choice<'a> {
     }
 
     fn check_day_counts(&mut self) {
-        let Reader { column, allowed, is_given, .. } = &self.survey.reader;
-        let may_be_new = matches!(allowed, Allowed::NewType | Allowed::DatesOrText);
+        let ColumnReader { column, allowed, is_given, .. } = &self.survey.reader;
+        let may_be_new = matches!(allowed, ReadingRule::NewType | ReadingRule::DatesOrText);
         let is_for_dates =
-            *allowed == Allowed::Dates || may_be_new && column.is_named_date() && !is_given;
+            *allowed == ReadingRule::Dates || may_be_new && column.is_named_date() && !is_given;
         if let Some(example) =
-            self.survey.day_count.as_ref().filter(|_| is_for_dates && !self.survey.is_demanded)
+            self.survey.day_count.as_ref().filter(|_| is_for_dates && !self.survey.requires_form)
         {
             let dates = self.option("--date-format", SPREADSHEET);
             let advice = format!("use {dates} for dates, or --accept day-count to keep them");
@@ -307,7 +307,7 @@ impl<'a> Choice<'a> {
     }
 
     fn refuse_unclear(&mut self, fitting: &[&Candidate], example: &Example) {
-        if matches!(self.reader.reading, Reading::Numbers(_)) {
+        if matches!(self.reader.reading, FieldReading::Numbers(_)) {
             let advice = "use --decimal point for 1,234.5, or --decimal comma for 1.234,5";
             return self.refuse("thousands", "the decimal mark is unclear", example, advice);
         }
@@ -319,10 +319,10 @@ impl<'a> Choice<'a> {
 
     /// Refuses the file if the column cannot be text. Returns the candidate that got furthest.
     fn refuse_misfit(&mut self) -> Option<&'a Candidate> {
-        let Survey { reader, candidates, is_demanded, .. } = self.survey;
+        let ColumnSurvey { reader, candidates, requires_form: is_demanded, .. } = self.survey;
         let column = &reader.column;
         let is_declared =
-            matches!(reader.allowed, Allowed::Numbers | Allowed::Dates | Allowed::Bytes);
+            matches!(reader.allowed, ReadingRule::Numbers | ReadingRule::Dates | ReadingRule::Bytes);
         if !is_declared && !is_demanded && column.spelling.date_format.is_none() {
             return None;
         }
@@ -334,11 +334,11 @@ impl<'a> Choice<'a> {
             self.option("--null-in", &shell_word(&example.text))
         );
         let (kind, cause) = match best.reading {
-            Reading::Dates(_) if *is_demanded => {
+            FieldReading::Dates(_) if *is_demanded => {
                 ("other-date", format!("a value is no date of the form {}", best.name()))
             }
-            Reading::Dates(_) => ("other-date", "a value is no date of a known form".into()),
-            Reading::Bytes => ("not-blob", "a value is not hexadecimal bytes".into()),
+            FieldReading::Dates(_) => ("other-date", "a value is no date of a known form".into()),
+            FieldReading::Bytes => ("not-blob", "a value is not hexadecimal bytes".into()),
             _ if column.is_boolean => ("not-boolean", "a value is neither true nor false".into()),
             _ => {
                 ("not-number", "a value is no number, or has another unit than those above".into())
@@ -352,7 +352,7 @@ impl<'a> Choice<'a> {
         }
 
         // The advice begins with the option that loses no data.
-        let may_be_text = column.is_bare || matches!(column.kind, Kind::Any | Kind::Blob);
+        let may_be_text = column.is_bare || matches!(column.kind, ColumnKind::Any | ColumnKind::Blob);
         let keep = if may_be_text && !is_demanded && !reader.is_given {
             format!("{} to store the column as text", self.option("--type", "TEXT"))
         } else {
@@ -363,7 +363,7 @@ impl<'a> Choice<'a> {
     }
 
     fn refuse(&mut self, kind: &'static str, cause: &str, example: &Example, advice: &str) {
-        let finding = Finding::refusal(kind, cause, example, advice);
+        let finding = FileFinding::refusal(kind, cause, example, advice);
         self.findings.push(finding.in_column(&self.reader.column.name));
     }
 

@@ -11,7 +11,7 @@ pub(super) const COLUMNS_MAX: usize = 2000;
 
 /// What a column holds, by its declared type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Kind {
+pub enum ColumnKind {
     Number,
     /// A type such as DATE or UUID. Text is usual here, but SQLite converts what reads as a number.
     Loose,
@@ -23,7 +23,7 @@ pub enum Kind {
 
 /// The first value of a column in the table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Sample {
+pub enum FirstValue {
     #[default]
     Missing,
     Number,
@@ -53,7 +53,7 @@ pub struct Spelling {
 pub struct Column {
     pub name: String,
     pub declared: String,
-    pub kind: Kind,
+    pub kind: ColumnKind,
     /// True for a type such as DATE or TIMESTAMP.
     pub is_date: bool,
     /// True for a type such as REAL or DOUBLE.
@@ -71,7 +71,7 @@ pub struct Column {
     pub awaits_type: bool,
     /// True when the definition has only a name and a type, so that an import may change the type.
     pub is_bare: bool,
-    pub sample: Sample,
+    pub sample: FirstValue,
     pub spelling: Spelling,
 }
 
@@ -82,18 +82,18 @@ impl Column {
         let is_real = has(&["REAL", "FLOA", "DOUB"]);
         // The order is that of SQLite's rules of affinity.
         let kind = match &*upper {
-            "" | "ANY" => Kind::Any,
-            _ if has(&["INT"]) => Kind::Number,
-            _ if has(&["CHAR", "CLOB", "TEXT"]) => Kind::Text,
-            _ if has(&["BLOB"]) => Kind::Blob,
-            _ if is_real || has(&["NUM", "DEC", "BOOL", "MONEY"]) => Kind::Number,
-            _ => Kind::Loose,
+            "" | "ANY" => ColumnKind::Any,
+            _ if has(&["INT"]) => ColumnKind::Number,
+            _ if has(&["CHAR", "CLOB", "TEXT"]) => ColumnKind::Text,
+            _ if has(&["BLOB"]) => ColumnKind::Blob,
+            _ if is_real || has(&["NUM", "DEC", "BOOL", "MONEY"]) => ColumnKind::Number,
+            _ => ColumnKind::Loose,
         };
         Column {
             name: name.to_owned(),
             declared: declared.to_owned(),
             kind,
-            is_date: kind == Kind::Loose && has(&["DATE", "TIME"]),
+            is_date: kind == ColumnKind::Loose && has(&["DATE", "TIME"]),
             is_real,
             is_integer: has(&["INT"]),
             is_boolean: has(&["BOOL"]),
@@ -113,7 +113,7 @@ impl Column {
 
     /// True when SQLite itself would make a number of this text, in a type such as UUID or DATE.
     pub(super) fn converts(&self, text: &str) -> bool {
-        self.kind == Kind::Loose && text.parse::<f64>().is_ok() && text.contains(char::is_numeric)
+        self.kind == ColumnKind::Loose && text.parse::<f64>().is_ok() && text.contains(char::is_numeric)
     }
 
     pub(super) fn is_named_date(&self) -> bool {
@@ -135,25 +135,25 @@ impl Column {
     /// Returns a type with the affinity of this column.
     pub fn affinity(&self) -> &'static str {
         match self.kind {
-            Kind::Number if self.is_real && !self.is_integer => "REAL",
-            Kind::Number | Kind::Loose => "NUMERIC",
-            Kind::Text => "TEXT",
-            Kind::Blob | Kind::Any => "BLOB",
+            ColumnKind::Number if self.is_real && !self.is_integer => "REAL",
+            ColumnKind::Number | ColumnKind::Loose => "NUMERIC",
+            ColumnKind::Text => "TEXT",
+            ColumnKind::Blob | ColumnKind::Any => "BLOB",
         }
     }
 }
 
 /// Finds the column that a name of the file means. Blanks, letter case and punctuation count only
 /// where they tell two columns apart.
-pub(super) struct Finder {
+pub(super) struct ColumnFinder {
     by_name: HashMap<String, usize>,
     /// `None` if several columns have these letters.
     by_letters: HashMap<String, Option<usize>>,
     names: Vec<String>,
 }
 
-impl Finder {
-    pub(super) fn new(columns: &[Column]) -> Finder {
+impl ColumnFinder {
+    pub(super) fn new(columns: &[Column]) -> ColumnFinder {
         let mut by_name = HashMap::new();
         let mut by_letters = HashMap::new();
         for (at, Column { name, .. }) in columns.iter().enumerate() {
@@ -161,7 +161,7 @@ impl Finder {
             by_letters.entry(letters(name)).and_modify(|found| *found = None).or_insert(Some(at));
         }
         by_letters.remove("");
-        Finder { by_name, by_letters, names: columns.iter().map(|it| it.name.clone()).collect() }
+        ColumnFinder { by_name, by_letters, names: columns.iter().map(|it| it.name.clone()).collect() }
     }
 
     pub(super) fn find(&self, name: &str) -> Option<usize> {
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_name_with_another_sign_is_another_column() {
         let columns = [">5", "A+", "first_name", "date"].map(|name| Column::new(name, "TEXT"));
-        let finder = Finder::new(&columns);
+        let finder = ColumnFinder::new(&columns);
         let found = ["<5", "> 5", "A-", "First-Name", "<DATE>"].map(|name| finder.find(name));
         assert_eq!(found, [None, Some(0), None, Some(2), Some(3)]);
     }

@@ -26,37 +26,37 @@ use quire_client::Value;
 
 use super::choice;
 use super::column::Column;
-use super::field::{Field, Notation};
-use super::plan::{Emit, Open, Options, Plan};
-use super::reading::Allowed;
-use super::remarks::{self, Example, Finding};
-use super::survey::Survey;
+use super::field::{RawField, Notation};
+use super::plan::{RowEmitter, TextOpener, Options, FilePlan};
+use super::reading::ReadingRule;
+use super::remarks::{self, Example, FileFinding};
+use super::survey::ColumnSurvey;
 use super::values::numbers;
-use header::Header;
-use style::Style;
+use header::CsvHeader;
+use style::CsvStyle;
 use table::CsvFile;
 pub use writer::Writer;
 
 /// Makes the first pass. `table` is empty for a new table.
-pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Plan> {
+pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Result<FilePlan> {
     let mut file = CsvFile::new(open, table, options)?;
-    let header = Header::new(&file, table)?;
+    let header = CsvHeader::new(&file, table)?;
     let left_out = file.empty_fields(open, header.spare_fields())?;
     let (fields, columns) = header.columns(&left_out)?;
-    let mut surveys: Vec<Survey> =
-        columns.into_iter().map(|it| Survey::new(it, &file.options)).collect();
+    let mut surveys: Vec<ColumnSurvey> =
+        columns.into_iter().map(|it| ColumnSurvey::new(it, &file.options)).collect();
     file.quotes_by_habit =
         fields.iter().zip(&surveys).any(|(at, it)| is_quoted_by_habit(&file, *at, it));
 
     let options = &file.options;
-    let mut style = Style::new(&file);
+    let mut style = CsvStyle::new(&file);
     let remarks = file.scan(&mut *open()?, &mut |record| {
         style.add(record);
         for (at, survey) in fields.iter().zip(&mut surveys) {
             let (text, is_quoted) = record.field(*at);
             let notation = file.notation((text, is_quoted));
             let text = if is_quoted { text } else { text.trim_start() };
-            survey.add(Field { text, notation }, record.line, options);
+            survey.add(RawField { text, notation }, record.line, options);
         }
         Ok(())
     })?;
@@ -69,14 +69,14 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     let has_misfit = findings.iter().any(|it| it.kind == "not-number");
     let may_have_units = table.is_empty() && !options.as_sqlite3 || has_misfit;
     if let Some(units) = file.layout.units.as_ref().filter(|_| may_have_units) {
-        findings.push(Finding::at(remarks::UNITS, &Example::new(units.line, &units.shown())));
+        findings.push(FileFinding::at(remarks::UNITS, &Example::new(units.line, &units.shown())));
     }
 
     let blanks = style.blanks();
     let mut detected = file.detected();
     detected.extend(blanks.description());
     let columns = readers.iter().map(|reader| reader.column.clone()).collect();
-    let rows = move |input: &mut dyn BufRead, emit: Emit<'_>| {
+    let rows = move |input: &mut dyn BufRead, emit: RowEmitter<'_>| {
         let mut row = Vec::new();
         file.scan(input, &mut |record| {
             row.clear();
@@ -88,24 +88,24 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
                 let (text, is_quoted) = record.field(at);
                 let notation = file.notation((text, is_quoted));
                 let text = if is_quoted { text } else { blanks.trim(text, at) };
-                row.push(reader.read(Field { text, notation }, &file.options));
+                row.push(reader.read(RawField { text, notation }, &file.options));
             }
             emit(record.line, &mut row)
         })?;
         Ok(())
     };
-    Ok(Plan { columns, detected, findings, rows: Box::new(rows) })
+    Ok(FilePlan { columns, detected, findings, rows: Box::new(rows) })
 }
 
 /// True when a field of the first row has quotes that `quire export` would not have written. The
 /// file's quotes then do not mark a value as text.
-fn is_quoted_by_habit(file: &CsvFile, at: usize, survey: &Survey) -> bool {
+fn is_quoted_by_habit(file: &CsvFile, at: usize, survey: &ColumnSurvey) -> bool {
     let (text, is_quoted) = file.first_data.field(at);
     if file.notation((text, is_quoted)) != Notation::MarkedText {
         return false;
     }
     let reader = &survey.reader;
-    if reader.allowed == Allowed::Numbers {
+    if reader.allowed == ReadingRule::Numbers {
         return numbers::by_any_mark(text).is_some() && text.contains(char::is_numeric);
     }
     let row = &file.first_data;

@@ -87,7 +87,7 @@ fn decode_string(token: &str) -> Result<String> {
 /// Doubles the quotes that MySQL escapes, so that the dump splits into the right statements.
 pub fn mysql_quotes(input: &mut dyn BufRead) -> impl BufRead {
     #[derive(Clone, Copy)]
-    enum Within {
+    enum LexerState {
         Code,
         Quotes(u8),
         Escape(u8),
@@ -95,28 +95,28 @@ pub fn mysql_quotes(input: &mut dyn BufRead) -> impl BufRead {
         BlockComment,
     }
 
-    let mut within = Within::Code;
+    let mut within = LexerState::Code;
     let mut previous = b' ';
-    Rewritten::new(input, move |byte, out| {
+    RewritingReader::new(input, move |byte, out| {
         let before = std::mem::replace(&mut previous, byte);
         within = match (within, before, byte) {
-            (Within::Quotes(quote @ (b'\'' | b'"')), _, b'\\') => {
+            (LexerState::Quotes(quote @ (b'\'' | b'"')), _, b'\\') => {
                 // The next byte decides what this backslash becomes.
-                within = Within::Escape(quote);
+                within = LexerState::Escape(quote);
                 return;
             }
-            (Within::Escape(quote), ..) => {
+            (LexerState::Escape(quote), ..) => {
                 out.push(if byte == quote { quote } else { b'\\' });
-                Within::Quotes(quote)
+                LexerState::Quotes(quote)
             }
-            (Within::Code, _, b'\'' | b'"' | b'`') => Within::Quotes(byte),
-            (Within::Code, b'-', b'-') => Within::LineComment,
-            (Within::Code, b'/', b'*') => {
+            (LexerState::Code, _, b'\'' | b'"' | b'`') => LexerState::Quotes(byte),
+            (LexerState::Code, b'-', b'-') => LexerState::LineComment,
+            (LexerState::Code, b'/', b'*') => {
                 previous = b' ';
-                Within::BlockComment
+                LexerState::BlockComment
             }
-            (Within::Quotes(quote), ..) if byte == quote => Within::Code,
-            (Within::LineComment, _, b'\n') | (Within::BlockComment, b'*', b'/') => Within::Code,
+            (LexerState::Quotes(quote), ..) if byte == quote => LexerState::Code,
+            (LexerState::LineComment, _, b'\n') | (LexerState::BlockComment, b'*', b'/') => LexerState::Code,
             _ => within,
         };
         out.push(byte);
@@ -128,7 +128,7 @@ pub(super) fn json_without_nan(input: &mut dyn BufRead) -> impl BufRead {
     let mut in_string = false;
     let mut is_escaped = false;
     let mut word = Vec::new();
-    Rewritten::new(input, move |byte, out| {
+    RewritingReader::new(input, move |byte, out| {
         if !in_string && (matches!(byte, b'N' | b'I') || !word.is_empty()) {
             word.push(byte);
             match word.as_slice() {
@@ -147,20 +147,20 @@ pub(super) fn json_without_nan(input: &mut dyn BufRead) -> impl BufRead {
 }
 
 /// A text in which `rewrite` has replaced each byte.
-struct Rewritten<'a, F> {
+struct RewritingReader<'a, F> {
     input: &'a mut dyn BufRead,
     rewrite: F,
     text: Vec<u8>,
     consumed: usize,
 }
 
-impl<'a, F: FnMut(u8, &mut Vec<u8>)> Rewritten<'a, F> {
+impl<'a, F: FnMut(u8, &mut Vec<u8>)> RewritingReader<'a, F> {
     fn new(input: &'a mut dyn BufRead, rewrite: F) -> Self {
-        Rewritten { input, rewrite, text: Vec::new(), consumed: 0 }
+        RewritingReader { input, rewrite, text: Vec::new(), consumed: 0 }
     }
 }
 
-impl<F: FnMut(u8, &mut Vec<u8>)> BufRead for Rewritten<'_, F> {
+impl<F: FnMut(u8, &mut Vec<u8>)> BufRead for RewritingReader<'_, F> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.consumed == self.text.len() {
             let chunk = self.input.fill_buf()?;
@@ -183,7 +183,7 @@ impl<F: FnMut(u8, &mut Vec<u8>)> BufRead for Rewritten<'_, F> {
     }
 }
 
-impl<F: FnMut(u8, &mut Vec<u8>)> Read for Rewritten<'_, F> {
+impl<F: FnMut(u8, &mut Vec<u8>)> Read for RewritingReader<'_, F> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let read = self.fill_buf()?.read(out)?;
         self.consume(read);

@@ -12,7 +12,7 @@ use quire_client::Value;
 use crate::output::table::needs_guard;
 
 use super::plan::Options;
-use super::values::numbers::{self, Decimal, Number};
+use super::values::numbers::{self, Decimal, ParsedNumber};
 
 pub(super) const NULL: &str = "\\N";
 
@@ -32,12 +32,12 @@ pub(super) enum Notation {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Field<'a> {
+pub(super) struct RawField<'a> {
     pub text: &'a str,
     pub notation: Notation,
 }
 
-impl<'a> Field<'a> {
+impl<'a> RawField<'a> {
     /// Returns the text without the `'` that an export puts before a formula in CSV.
     #[inline]
     pub(super) fn unguarded(self, options: &Options) -> &'a str {
@@ -50,7 +50,7 @@ impl<'a> Field<'a> {
 
     /// A number of JSON has a point, whatever mark the strings beside it have.
     #[inline]
-    pub(super) fn number(self, decimal: Decimal) -> Option<Number<'a>> {
+    pub(super) fn number(self, decimal: Decimal) -> Option<ParsedNumber<'a>> {
         let is_json = self.notation == Notation::JsonValue;
         numbers::parse(self.text, if is_json { Decimal::Point } else { decimal })
     }

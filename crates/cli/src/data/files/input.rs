@@ -13,8 +13,8 @@ use quire_base::sql::{Verb, lexer};
 use quire_base::sqlite_file::{BACKUP_MAGIC, SQLITE_MAGIC};
 use quire_base::text::{Encoding, Reader};
 
-use super::remarks::{self, Finding};
-use super::stamp::Stamp;
+use super::remarks::{self, FileFinding};
+use super::stamp::FileStamp;
 
 const HEAD_BYTES: u64 = 64 << 10;
 
@@ -33,7 +33,7 @@ const FOREIGN: [(&[u8], &str, &str); 8] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Format {
+pub enum FileFormat {
     /// SQL statements
     #[value(alias = "dump")]
     Sql,
@@ -49,27 +49,27 @@ pub enum Format {
     Json,
 }
 
-impl Format {
+impl FileFormat {
     pub fn is_json(self) -> bool {
-        matches!(self, Format::Jsonl | Format::Json)
+        matches!(self, FileFormat::Jsonl | FileFormat::Json)
     }
 
     /// Returns the format that the name of a file shows, as in `items.CSV.gz`.
-    pub fn of_name(path: &Path) -> Option<Format> {
+    pub fn of_name(path: &Path) -> Option<FileFormat> {
         let name = path.to_string_lossy().to_ascii_lowercase();
         let (_, end) = name.trim_end_matches(".gz").trim_end_matches(".zst").rsplit_once('.')?;
         clap::ValueEnum::from_str(end, false).ok()
     }
 }
 
-pub struct Input {
+pub struct InputFile {
     path: PathBuf,
     head: Vec<u8>,
     rest: Box<dyn Read + Send>,
     /// True when the bytes can be read again at `path`.
     is_plain: bool,
     is_compressed: bool,
-    stamp: Option<Stamp>,
+    stamp: Option<FileStamp>,
 }
 
 /// Returns the path of a database's `-wal` or `-journal`.
@@ -84,11 +84,11 @@ pub fn name_of(path: &Path) -> String {
     if path == "-" { "standard input".to_owned() } else { path.display().to_string() }
 }
 
-impl Input {
+impl InputFile {
     /// Opens a file, or standard input for `-`.
-    pub fn open(path: &Path) -> Result<Input> {
+    pub fn open(path: &Path) -> Result<InputFile> {
         let name = name_of(path);
-        let input = match Input::decompressed(path) {
+        let input = match InputFile::decompressed(path) {
             Ok(input) => input,
             Err(error) => bail!("cannot read {name}: {error}"),
         };
@@ -100,11 +100,11 @@ impl Input {
         Ok(input)
     }
 
-    fn decompressed(path: &Path) -> io::Result<Input> {
-        let begin = |mut rest: Box<dyn Read + Send>, is_plain: bool, stamp: Option<Stamp>| {
+    fn decompressed(path: &Path) -> io::Result<InputFile> {
+        let begin = |mut rest: Box<dyn Read + Send>, is_plain: bool, stamp: Option<FileStamp>| {
             let mut head = Vec::new();
             rest.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
-            io::Result::Ok(Input {
+            io::Result::Ok(InputFile {
                 path: path.to_owned(),
                 head,
                 rest,
@@ -116,25 +116,25 @@ impl Input {
         let input = if path == "-" {
             let style = indicatif::ProgressStyle::with_template("{bytes} read");
             let progress = ProgressBar::no_length().with_style(style.map_err(io::Error::other)?);
-            let stamp = Stamp::of(&io::stdin().as_fd().try_clone_to_owned()?.into())?;
+            let stamp = FileStamp::of(&io::stdin().as_fd().try_clone_to_owned()?.into())?;
             begin(Box::new(progress.wrap_read(io::stdin())), false, stamp)?
         } else {
             let file = File::open(path).map_err(quire_base::owners::explain(path))?;
             let metadata = file.metadata()?;
-            let stamp = Stamp::of(&file)?;
+            let stamp = FileStamp::of(&file)?;
             let rest = progress_bar(metadata.len()).wrap_read(file);
             begin(Box::new(rest), metadata.is_file(), stamp)?
         };
         let decoder = match input.head[..] {
             [0x1F, 0x8B, ..] => {
-                Compressed("gzip", Box::new(flate2::read::MultiGzDecoder::new(input.into_stream())))
+                Decompressor("gzip", Box::new(flate2::read::MultiGzDecoder::new(input.into_stream())))
             }
             [0x28, 0xB5, 0x2F, 0xFD, ..] | [0x50, 0x2A, 0x4D, 0x18, ..] => {
-                Compressed("zstd", Box::new(zstd::Decoder::new(input.into_stream())?))
+                Decompressor("zstd", Box::new(zstd::Decoder::new(input.into_stream())?))
             }
             _ => return Ok(input),
         };
-        Ok(Input { is_compressed: true, ..begin(Box::new(decoder), false, None)? })
+        Ok(InputFile { is_compressed: true, ..begin(Box::new(decoder), false, None)? })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -165,8 +165,8 @@ impl Input {
     }
 
     /// Returns the format that the name shows, or else the one that the first words show.
-    pub fn format(&self) -> Format {
-        Format::of_name(&self.path).unwrap_or_else(|| self.format_of_words())
+    pub fn format(&self) -> FileFormat {
+        FileFormat::of_name(&self.path).unwrap_or_else(|| self.format_of_words())
     }
 
     /// True for an SQLite file that may have commits in a `-wal` file.
@@ -176,7 +176,7 @@ impl Input {
     }
 
     /// Returns a refusal if the user's encoding would garble characters that are UTF-8.
-    pub(crate) fn doubt_about(&self, encoding: Option<&'static Encoding>) -> Option<Finding> {
+    pub(crate) fn encoding_conflict(&self, encoding: Option<&'static Encoding>) -> Option<FileFinding> {
         // A byte order mark wins over the user's encoding.
         if !encoding?.is_single_byte() || Encoding::for_bom(&self.head).is_some() {
             return None;
@@ -188,7 +188,7 @@ impl Input {
         // In other encodings, a few pairs of bytes are valid UTF-8 by chance.
         let invalid = self.head.utf8_chunks().filter(|chunk| !chunk.invalid().is_empty()).count();
         let is_likely = 1 + wide.count() > invalid;
-        is_likely.then(|| Finding::new(remarks::ENCODING, &format!("such as {example:?}")))
+        is_likely.then(|| FileFinding::new(remarks::ENCODING, &format!("such as {example:?}")))
     }
 
     /// Fails if a file that is taken for CSV is something else, such as a server's error page.
@@ -218,7 +218,7 @@ impl Input {
         text.trim_start_matches('\u{feff}').trim_start().to_owned()
     }
 
-    pub(crate) fn format_of_words(&self) -> Format {
+    pub(crate) fn format_of_words(&self) -> FileFormat {
         let text = &self.start();
         let mut tokens = lexer::tokens(text);
         let [first, second] = [(); 2].map(|()| tokens.next().unwrap_or_default());
@@ -228,13 +228,13 @@ impl Input {
             || lexer::is_any(second, &["TABLE"]);
         let inner = text.strip_prefix('[').map(str::trim_start);
         if text.starts_with('{') || inner.is_some_and(|it| it.starts_with(['{', '[', ']'])) {
-            Format::Jsonl
+            FileFormat::Jsonl
         } else if is_verb && is_statement
             || ["--", "/*", ".dbconfig"].iter().any(|start| text.starts_with(start))
         {
-            Format::Sql
+            FileFormat::Sql
         } else {
-            Format::Csv
+            FileFormat::Csv
         }
     }
 
@@ -258,9 +258,9 @@ impl Input {
 }
 
 /// Adds the name of the compression to the errors of its decoder.
-struct Compressed(&'static str, Box<dyn Read + Send>);
+struct Decompressor(&'static str, Box<dyn Read + Send>);
 
-impl Read for Compressed {
+impl Read for Decompressor {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let damaged = |error| format!("the {} data is damaged or cut short ({error})", self.0);
         self.1.read(out).map_err(|error| io::Error::new(error.kind(), damaged(error)))

@@ -16,28 +16,28 @@ use base64::prelude::*;
 use quire_client::Value;
 use quire_client::wire::ValueRef;
 
-use super::column::{self, COLUMNS_MAX, Column, Finder, Kind};
-use super::field::{Field, Notation};
-use super::objects::{LABELS, Surroundings, scan};
-use super::plan::{Emit, Open, Options, Plan};
-use super::reading::Reader;
-use super::remarks::{self, Finding, excerpt};
-use super::survey::Survey;
+use super::column::{self, COLUMNS_MAX, Column, ColumnFinder, ColumnKind};
+use super::field::{RawField, Notation};
+use super::objects::{LABELS, ScanExtras, scan};
+use super::plan::{RowEmitter, TextOpener, Options, FilePlan};
+use super::reading::ColumnReader;
+use super::remarks::{self, FileFinding, excerpt};
+use super::survey::ColumnSurvey;
 use super::values::numbers::float_text;
 use super::{choice, wrapper};
 
 /// What the first pass has seen of one column.
-struct Seen {
-    survey: Survey,
+struct ColumnTally {
+    survey: ColumnSurvey,
     rows: u64,
     last_row: u64,
 }
 
 /// Makes the first pass. `table` is empty for a new table.
-pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Plan> {
-    let finder = Finder::new(table);
+pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Result<FilePlan> {
+    let finder = ColumnFinder::new(table);
     let (options, mut findings) = wrapper::look_inside(&mut *open()?, &finder, options);
-    let mut seen = Vec::<Seen>::new();
+    let mut seen = Vec::<ColumnTally>::new();
     let mut keys = HashMap::<String, usize>::new();
     let mut names = Vec::<String>::new();
     let mut rows = 0;
@@ -56,7 +56,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
                     "the file has too many keys for a table: leave some out with --ignore"
                 );
                 let column = column_of(key, table, &finder, &options)?;
-                keys.insert(key.clone(), place(column, &mut seen, &options));
+                keys.insert(key.clone(), position_of(column, &mut seen, &options));
                 names.push(key.clone());
             }
 
@@ -66,10 +66,10 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
             seen.rows += 1;
             seen.last_row = rows;
             match parse(raw.get(), column)? {
-                Parsed::Value(Value::Blob(_)) => seen.survey.has_blob = true,
-                Parsed::Value(_) => {}
-                Parsed::Field(text, notation) => {
-                    seen.survey.add(Field { text: &text, notation }, line, &options)
+                JsonField::Value(Value::Blob(_)) => seen.survey.has_blob = true,
+                JsonField::Value(_) => {}
+                JsonField::Field(text, notation) => {
+                    seen.survey.add(RawField { text: &text, notation }, line, &options)
                 }
             }
         }
@@ -80,18 +80,18 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         "the file is empty: it has no keys"
     );
 
-    let Surroundings { other_keys, moved_name } = surroundings;
+    let ScanExtras { other_keys, moved_name } = surroundings;
     names.extend(other_keys.iter().cloned());
     options.check_ignored(&names)?;
     let lost_keys: Vec<String> =
         other_keys.into_iter().filter(|key| !options.ignores(key)).collect();
     if !lost_keys.is_empty() {
-        findings.push(Finding::new(remarks::OTHER_KEYS, &excerpt(&lost_keys.join(", "))));
+        findings.push(FileFinding::new(remarks::OTHER_KEYS, &excerpt(&lost_keys.join(", "))));
     }
-    findings.extend(moved_name.map(|name| Finding::at(remarks::MOVED_NAME, &name)));
+    findings.extend(moved_name.map(|name| FileFinding::at(remarks::MOVED_NAME, &name)));
 
     let is_always_there: Vec<bool> = seen.iter().map(|seen| seen.rows == rows).collect();
-    let surveys: Vec<Survey> = seen.into_iter().map(|seen| seen.survey).collect();
+    let surveys: Vec<ColumnSurvey> = seen.into_iter().map(|seen| seen.survey).collect();
     let mut readers = choice::choose(&surveys, b',', &options, &mut findings);
     for (reader, is_always_there) in readers.iter_mut().zip(is_always_there) {
         reader.column.default.take_if(|_| is_always_there);
@@ -100,19 +100,19 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     let mut detected = vec!["JSON".to_owned()];
     detected.extend(options.rows_in.as_ref().map(|key| format!("rows in {}", excerpt(key))));
     let columns = readers.iter().map(|reader| reader.column.clone()).collect();
-    let rows = move |input: &mut dyn BufRead, emit: Emit<'_>| {
+    let rows = move |input: &mut dyn BufRead, emit: RowEmitter<'_>| {
         read_rows(input, &keys, &readers, &options, emit)
     };
-    Ok(Plan { columns, detected, findings, rows: Box::new(rows) })
+    Ok(FilePlan { columns, detected, findings, rows: Box::new(rows) })
 }
 
 /// Makes the second pass. `keys` has the position of each key's reader.
 fn read_rows(
     input: &mut dyn BufRead,
     keys: &HashMap<String, usize>,
-    readers: &[Reader],
+    readers: &[ColumnReader],
     options: &Options,
-    emit: Emit<'_>,
+    emit: RowEmitter<'_>,
 ) -> Result<()> {
     let mut values = vec![None; readers.len()];
     let mut row = Vec::new();
@@ -121,15 +121,15 @@ fn read_rows(
             let at = *keys.get(key).context("the file has changed meanwhile")?;
             let reader = &readers[at];
             values[at] = Some(match parse(raw.get(), &reader.column)? {
-                Parsed::Value(value) => value,
-                Parsed::Field(text, notation) => {
-                    reader.read(Field { text: &text, notation }, options)
+                JsonField::Value(value) => value,
+                JsonField::Field(text, notation) => {
+                    reader.read(RawField { text: &text, notation }, options)
                 }
             });
         }
 
         row.clear();
-        for (value, Reader { column, .. }) in values.iter_mut().zip(readers) {
+        for (value, ColumnReader { column, .. }) in values.iter_mut().zip(readers) {
             row.extend(column.default.is_some().then(|| Value::Boolean(value.is_some())));
             row.push(value.take().unwrap_or(Value::Null));
         }
@@ -138,7 +138,7 @@ fn read_rows(
     Ok(())
 }
 
-fn column_of(key: &str, table: &[Column], finder: &Finder, options: &Options) -> Result<Column> {
+fn column_of(key: &str, table: &[Column], finder: &ColumnFinder, options: &Options) -> Result<Column> {
     match finder.find(key) {
         Some(at) => options.retyped(&table[at]),
         None if table.is_empty() => Ok(options.new_column(key)),
@@ -157,45 +157,45 @@ fn column_of(key: &str, table: &[Column], finder: &Finder, options: &Options) ->
 }
 
 /// Returns the position of a column in `seen`, and adds the column if it is missing.
-fn place(column: Column, seen: &mut Vec<Seen>, options: &Options) -> usize {
-    let is_same = |it: &Seen| it.survey.reader.column.name.eq_ignore_ascii_case(&column.name);
+fn position_of(column: Column, seen: &mut Vec<ColumnTally>, options: &Options) -> usize {
+    let is_same = |it: &ColumnTally| it.survey.reader.column.name.eq_ignore_ascii_case(&column.name);
     seen.iter().position(is_same).unwrap_or_else(|| {
-        seen.push(Seen { survey: Survey::new(column, options), rows: 0, last_row: 0 });
+        seen.push(ColumnTally { survey: ColumnSurvey::new(column, options), rows: 0, last_row: 0 });
         seen.len() - 1
     })
 }
 
-enum Parsed<'a> {
+enum JsonField<'a> {
     /// A value that is the same however its column is read.
     Value(Value),
     Field(Cow<'a, str>, Notation),
 }
 
-fn parse<'a>(raw: &'a str, column: &Column) -> Result<Parsed<'a>> {
+fn parse<'a>(raw: &'a str, column: &Column) -> Result<JsonField<'a>> {
     Ok(match raw.as_bytes() {
-        b"null" => Parsed::Value(Value::Null),
+        b"null" => JsonField::Value(Value::Null),
         [b'"', ..] if !raw.contains('\\') => {
-            Parsed::Field(raw[1..raw.len() - 1].into(), Notation::JsonString)
+            JsonField::Field(raw[1..raw.len() - 1].into(), Notation::JsonString)
         }
         [b'"', ..] => {
             let text = serde_json::from_str::<String>(raw);
             let text = text.map_err(|_| anyhow!("a text has half of a surrogate pair"))?;
-            Parsed::Field(text.into(), Notation::JsonString)
+            JsonField::Field(text.into(), Notation::JsonString)
         }
         [b'{' | b'[', ..] => {
             let json = compact(raw);
             match bytes(&json).or_else(|| marked_text(&json, column)) {
-                Some(value) => Parsed::Value(value),
-                None => Parsed::Field(json.into(), Notation::JsonString),
+                Some(value) => JsonField::Value(value),
+                None => JsonField::Field(json.into(), Notation::JsonString),
             }
         }
-        _ => Parsed::Field(raw.into(), Notation::JsonValue),
+        _ => JsonField::Field(raw.into(), Notation::JsonValue),
     })
 }
 
 /// True when a column may read a string as something else.
 fn reads_strings(column: &Column) -> bool {
-    !column.awaits_type && (column.kind == Kind::Number || column.is_date)
+    !column.awaits_type && (column.kind == ColumnKind::Number || column.is_date)
 }
 
 fn marked_text(json: &str, column: &Column) -> Option<Value> {
@@ -227,7 +227,7 @@ fn compact(json: &str) -> String {
 
 /// Writes rows as objects.
 pub struct Writer {
-    readers: Vec<Reader>,
+    readers: Vec<ColumnReader>,
     /// The names of the columns, in quotes.
     keys: Vec<String>,
     options: Options,
@@ -236,7 +236,7 @@ pub struct Writer {
 impl Writer {
     pub fn new(columns: &[Column]) -> Writer {
         let options = Options::default();
-        let readers = columns.iter().map(|it| Reader::new(it.clone(), &options)).collect();
+        let readers = columns.iter().map(|it| ColumnReader::new(it.clone(), &options)).collect();
         let keys =
             columns.iter().map(|it| serde_json::Value::from(&*it.name).to_string()).collect();
         Writer { readers, keys, options }
@@ -247,7 +247,7 @@ impl Writer {
         let base64 = |bytes: &[u8]| BASE64_STANDARD.encode(bytes);
         for (at, (reader, value)) in self.readers.iter().zip(row).enumerate() {
             let is_kept = |text: &str| {
-                let field = Field { text, notation: Notation::JsonString };
+                let field = RawField { text, notation: Notation::JsonString };
                 !reads_strings(&reader.column) || reader.is_always_text(field, &self.options)
             };
             let value = match value.as_ref().stored() {

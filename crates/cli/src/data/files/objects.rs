@@ -11,21 +11,21 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess};
 use serde_json::value::RawValue;
 
-use quire_base::text::Line;
+use quire_base::text::LineCounter;
 
 use super::csv::records::ROW_BYTES_MAX;
 use super::dialects::json_without_nan;
 use super::plan::Options;
 use super::remarks::{Example, excerpt};
 
-pub(super) type Entry = (String, Box<RawValue>);
-type Visit<'a> = &'a mut dyn FnMut(u64, &[Entry]) -> Result<()>;
+pub(super) type ObjectEntry = (String, Box<RawValue>);
+type RowCallback<'a> = &'a mut dyn FnMut(u64, &[ObjectEntry]) -> Result<()>;
 
 /// The default column for the labels of transposed rows. pandas has the same name for it.
 pub(super) const LABELS: &str = "index";
 
 /// What a file has beside its rows.
-pub(super) struct Surroundings {
+pub(super) struct ScanExtras {
     /// The keys beside that of the rows.
     pub other_keys: Vec<String>,
     /// A name of the header that `--columns` has at another position.
@@ -39,13 +39,13 @@ const OTHER_KEYS_MAX: usize = 100;
 pub(super) fn scan(
     input: &mut dyn BufRead,
     options: &Options,
-    visit: Visit<'_>,
-) -> Result<Surroundings> {
-    let position = Position::default();
+    visit: RowCallback<'_>,
+) -> Result<ScanExtras> {
+    let position = ParserPosition::default();
     let mut input = json_without_nan(input);
     let input = BufReader::new(&mut input as &mut dyn BufRead);
-    let mut parser = serde_json::Deserializer::from_reader(Counted { input, position: &position });
-    let mut objects = Objects {
+    let mut parser = serde_json::Deserializer::from_reader(PositionTracker { input, position: &position });
+    let mut objects = ObjectVisitor {
         position: &position,
         options,
         visit,
@@ -65,7 +65,7 @@ pub(super) fn scan(
             None => anyhow!("wrong JSON: {error}{}", cause(&error, position.last_byte.get())),
         })?;
     }
-    Ok(Surroundings { other_keys: objects.other_keys, moved_name: objects.moved_name })
+    Ok(ScanExtras { other_keys: objects.other_keys, moved_name: objects.moved_name })
 }
 
 /// Explains an error of the parser by the byte at which it has stopped.
@@ -84,21 +84,21 @@ fn cause(error: &serde_json::Error, byte: u8) -> &'static str {
 
 /// Where the parser is.
 #[derive(Default)]
-struct Position {
-    line: Cell<Line>,
+struct ParserPosition {
+    line: Cell<LineCounter>,
     /// Number of bytes since the row began.
     row_bytes: Cell<usize>,
     last_byte: Cell<u8>,
 }
 
 /// Keeps the position up to date.
-struct Counted<'a> {
+struct PositionTracker<'a> {
     /// The parser asks for single bytes.
     input: BufReader<&'a mut dyn BufRead>,
-    position: &'a Position,
+    position: &'a ParserPosition,
 }
 
-impl Read for Counted<'_> {
+impl Read for PositionTracker<'_> {
     #[inline]
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let Some(first) = out.first_mut() else { return Ok(0) };
@@ -119,10 +119,10 @@ impl Read for Counted<'_> {
 }
 
 /// Visits one object, or each object of an array.
-struct Objects<'a> {
-    position: &'a Position,
+struct ObjectVisitor<'a> {
+    position: &'a ParserPosition,
     options: &'a Options,
-    visit: Visit<'a>,
+    visit: RowCallback<'a>,
     /// The columns of rows that are lists.
     names: Vec<String>,
     awaits_header: bool,
@@ -134,13 +134,13 @@ struct Objects<'a> {
     failure: Option<anyhow::Error>,
 }
 
-impl Objects<'_> {
+impl ObjectVisitor<'_> {
     fn has_lists(&self) -> bool {
         self.awaits_header || !self.names.is_empty()
     }
 
     /// Visits the rows of an outer object.
-    fn object(&mut self, line: u64, object: &[Entry]) -> Result<()> {
+    fn object(&mut self, line: u64, object: &[ObjectEntry]) -> Result<()> {
         let Some(key) = &self.options.rows_in else { return self.rows(line, object) };
         if !object.iter().any(|(name, _)| name == key) {
             let keys: Vec<String> = object.iter().take(20).map(|(name, _)| excerpt(name)).collect();
@@ -169,13 +169,13 @@ impl Objects<'_> {
 
     /// Visits the rows in the value of `key`.
     fn rows_in(&mut self, line: u64, key: &str, inner: &RawValue) -> Result<()> {
-        if let Ok(Entries(object)) = serde_json::from_str(inner.get()) {
+        if let Ok(ObjectEntries(object)) = serde_json::from_str(inner.get()) {
             return self.rows(line, &object);
         }
         let rows: Vec<&RawValue> = serde_json::from_str(inner.get())
             .map_err(|_| anyhow!("the key {} has no list of rows", excerpt(key)))?;
         for row in rows {
-            if let Ok(Entries(object)) = serde_json::from_str(row.get()) {
+            if let Ok(ObjectEntries(object)) = serde_json::from_str(row.get()) {
                 self.rows(line, &object)?;
             } else if self.has_lists() {
                 self.list(line, serde_json::from_str(row.get())?)?;
@@ -187,7 +187,7 @@ impl Objects<'_> {
     }
 
     /// Visits an object as a row, or as whole columns.
-    fn rows(&mut self, line: u64, object: &[Entry]) -> Result<()> {
+    fn rows(&mut self, line: u64, object: &[ObjectEntry]) -> Result<()> {
         ensure!(
             !self.has_lists(),
             "the row is an object, but --columns and --header are for lists"
@@ -253,7 +253,7 @@ impl Objects<'_> {
             values.len(),
             self.names.len()
         );
-        let row: Vec<Entry> = self.names.iter().cloned().zip(values).collect();
+        let row: Vec<ObjectEntry> = self.names.iter().cloned().zip(values).collect();
         (self.visit)(line, &row)
     }
 
@@ -264,7 +264,7 @@ impl Objects<'_> {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for &mut Objects<'_> {
+impl<'de> DeserializeSeed<'de> for &mut ObjectVisitor<'_> {
     type Value = ();
 
     fn deserialize<D: de::Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
@@ -272,7 +272,7 @@ impl<'de> DeserializeSeed<'de> for &mut Objects<'_> {
     }
 }
 
-impl<'de> de::Visitor<'de> for &mut Objects<'_> {
+impl<'de> de::Visitor<'de> for &mut ObjectVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -310,19 +310,19 @@ impl<'de> de::Visitor<'de> for &mut Objects<'_> {
     fn visit_map<A: MapAccess<'de>>(self, entries: A) -> Result<(), A::Error> {
         self.position.row_bytes.set(0);
         let line = self.position.line.get().number();
-        let Entries(object) = EntriesVisitor.visit_map(entries)?;
+        let ObjectEntries(object) = EntriesVisitor.visit_map(entries)?;
         let result = self.object(line, &object);
         self.check(line, result)
     }
 }
 
 /// Turns columns into rows with labels. A column is a list, or an object with a label for each row.
-fn transposed(columns: &[Entry]) -> Result<Vec<(String, Vec<Entry>)>> {
-    let mut rows: Vec<(String, Vec<Entry>)> = Vec::new();
+fn transposed(columns: &[ObjectEntry]) -> Result<Vec<(String, Vec<ObjectEntry>)>> {
+    let mut rows: Vec<(String, Vec<ObjectEntry>)> = Vec::new();
     let mut positions = HashMap::new();
     let mut length = None;
     for (name, raw) in columns {
-        let cells: Vec<Entry> = if let Ok(Entries(cells)) = serde_json::from_str(raw.get()) {
+        let cells: Vec<ObjectEntry> = if let Ok(ObjectEntries(cells)) = serde_json::from_str(raw.get()) {
             cells
         } else if let Ok(values) = serde_json::from_str::<Vec<Box<RawValue>>>(raw.get()) {
             // With a value too few, all later ones may be in the wrong row.
@@ -350,10 +350,10 @@ fn transposed(columns: &[Entry]) -> Result<Vec<(String, Vec<Entry>)>> {
 }
 
 /// The entries of an object, in their order and with repeated keys.
-pub(super) struct Entries(pub Vec<Entry>);
+pub(super) struct ObjectEntries(pub Vec<ObjectEntry>);
 
-impl<'de> de::Deserialize<'de> for Entries {
-    fn deserialize<D: de::Deserializer<'de>>(parser: D) -> Result<Entries, D::Error> {
+impl<'de> de::Deserialize<'de> for ObjectEntries {
+    fn deserialize<D: de::Deserializer<'de>>(parser: D) -> Result<ObjectEntries, D::Error> {
         parser.deserialize_map(EntriesVisitor)
     }
 }
@@ -361,17 +361,17 @@ impl<'de> de::Deserialize<'de> for Entries {
 struct EntriesVisitor;
 
 impl<'de> de::Visitor<'de> for EntriesVisitor {
-    type Value = Entries;
+    type Value = ObjectEntries;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Entries, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<ObjectEntries, A::Error> {
         let mut object = Vec::new();
         while let Some(entry) = entries.next_entry()? {
             object.push(entry);
         }
-        Ok(Entries(object))
+        Ok(ObjectEntries(object))
     }
 }

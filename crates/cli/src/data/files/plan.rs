@@ -9,8 +9,8 @@ use jiff::tz::Offset;
 use quire_base::text::Encoding;
 use quire_client::Value;
 
-use super::column::{Column, Finder, Kind};
-use super::remarks::{Finding, Remark, excerpt};
+use super::column::{Column, ColumnFinder, ColumnKind};
+use super::remarks::{FileFinding, Remark, excerpt};
 use super::values::booleans::Booleans;
 use super::values::dates::SPREADSHEET;
 use super::values::numbers::Decimal;
@@ -139,7 +139,7 @@ impl Options {
     /// position, but its user may have meant to choose by name.
     pub(super) fn moved_name<'a>(&self, header: impl Iterator<Item = &'a str>) -> Option<&'a str> {
         let given: Vec<Column> = self.columns.iter().map(|name| Column::new(name, "")).collect();
-        let finder = Finder::new(&given);
+        let finder = ColumnFinder::new(&given);
         let header: Vec<&str> = header.collect();
 
         // A name that the header has twice can stay at only one of its positions.
@@ -222,7 +222,7 @@ impl Options {
         let wanted = column.with_type(declared);
 
         // SQLite stores any value as it is only in these, so they need no change.
-        if matches!(column.kind, Kind::Any | Kind::Blob) && !column.awaits_type {
+        if matches!(column.kind, ColumnKind::Any | ColumnKind::Blob) && !column.awaits_type {
             return Ok(Column { declared: column.declared.clone(), ..wanted });
         }
         if wanted.affinity() == column.affinity() && !column.awaits_type {
@@ -351,20 +351,20 @@ pub(crate) fn parse_separator(text: &str) -> Result<u8, &'static str> {
 }
 
 /// Returns the text of the file from its beginning, for each pass.
-pub type Open<'a> = &'a dyn Fn() -> Result<Box<dyn BufRead + 'a>>;
+pub type TextOpener<'a> = &'a dyn Fn() -> Result<Box<dyn BufRead + 'a>>;
 
 /// Takes the values of a row, with its line.
-pub type Emit<'a> = &'a mut dyn FnMut(u64, &mut Vec<Value>) -> Result<()>;
+pub type RowEmitter<'a> = &'a mut dyn FnMut(u64, &mut Vec<Value>) -> Result<()>;
 
 /// The second pass. It can be repeated, and refuses nothing.
-pub type Rows = Box<dyn Fn(&mut dyn BufRead, Emit<'_>) -> Result<()> + Send + Sync>;
+pub type SecondPass = Box<dyn Fn(&mut dyn BufRead, RowEmitter<'_>) -> Result<()> + Send + Sync>;
 
-pub struct Plan {
+pub struct FilePlan {
     /// The columns that the file fills. One with a `default` has two values in each row: first a
     /// boolean that says if the row has the column.
     pub columns: Vec<Column>,
     /// What was detected, for the user.
     pub detected: Vec<String>,
-    pub findings: Vec<Finding>,
-    pub rows: Rows,
+    pub findings: Vec<FileFinding>,
+    pub rows: SecondPass,
 }

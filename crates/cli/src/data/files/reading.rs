@@ -2,17 +2,17 @@
 
 use quire_client::Value;
 
-use super::column::{Column, Kind, Sample};
-use super::field::{self, Field, Notation};
+use super::column::{Column, ColumnKind, FirstValue};
+use super::field::{self, RawField, Notation};
 use super::plan::Options;
 use super::values::booleans::{self, Booleans};
-use super::values::dates::{self, Form, Moment};
-use super::values::numbers::{self, Amount, Decimal, Look};
-use super::values::{is_gap, is_null_marker};
+use super::values::dates::{self, DateForm, ParsedDate};
+use super::values::numbers::{self, Amount, Decimal, NumberStyle};
+use super::values::{is_placeholder, is_null_marker};
 
 /// The readings that a column's type and its stored values allow.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Allowed {
+pub(super) enum ReadingRule {
     /// The file chooses the type.
     NewType,
     /// The user's column has no type, so the file may also mix texts and numbers.
@@ -22,63 +22,63 @@ pub(super) enum Allowed {
     DatesOrText,
     Bytes,
     Text,
-    /// See [`Reading::Mixed`].
+    /// See [`FieldReading::Mixed`].
     Mixed,
 }
 
-impl Allowed {
-    pub(super) fn of(column: &Column, options: &Options) -> Allowed {
+impl ReadingRule {
+    pub(super) fn of(column: &Column, options: &Options) -> ReadingRule {
         let is_given = options.type_of(&column.name).is_some();
         // If a column already holds texts such as `31/01/2026` or `t`, new ones are not converted
         // either.
         let has_own_spelling =
-            column.sample == Sample::Text && column.spelling.date_format.is_none() && !is_given;
-        let has_numbers = column.sample == Sample::Number;
+            column.sample == FirstValue::Text && column.spelling.date_format.is_none() && !is_given;
+        let has_numbers = column.sample == FirstValue::Number;
         match column.kind {
-            _ if column.awaits_type && !options.keeps_text => Allowed::NewType,
-            Kind::Text if is_given || options.as_sqlite3 || has_own_spelling => Allowed::Text,
-            Kind::Text => Allowed::DatesOrText,
-            Kind::Number if column.is_boolean && has_own_spelling => Allowed::Mixed,
-            Kind::Number => Allowed::Numbers,
-            Kind::Loose if column.is_date && !has_own_spelling && !has_numbers => Allowed::Dates,
-            Kind::Loose => Allowed::Mixed,
-            Kind::Any | Kind::Blob if options.keeps_text => Allowed::Text,
-            Kind::Any if column.is_searched || has_own_spelling => Allowed::Mixed,
-            Kind::Any => Allowed::Any,
-            Kind::Blob => Allowed::Bytes,
+            _ if column.awaits_type && !options.keeps_text => ReadingRule::NewType,
+            ColumnKind::Text if is_given || options.as_sqlite3 || has_own_spelling => ReadingRule::Text,
+            ColumnKind::Text => ReadingRule::DatesOrText,
+            ColumnKind::Number if column.is_boolean && has_own_spelling => ReadingRule::Mixed,
+            ColumnKind::Number => ReadingRule::Numbers,
+            ColumnKind::Loose if column.is_date && !has_own_spelling && !has_numbers => ReadingRule::Dates,
+            ColumnKind::Loose => ReadingRule::Mixed,
+            ColumnKind::Any | ColumnKind::Blob if options.keeps_text => ReadingRule::Text,
+            ColumnKind::Any if column.is_searched || has_own_spelling => ReadingRule::Mixed,
+            ColumnKind::Any => ReadingRule::Any,
+            ColumnKind::Blob => ReadingRule::Bytes,
         }
     }
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Reading {
+pub(super) enum FieldReading {
     Text,
     /// A plain number is a number, and all else is text.
     Mixed,
     Numbers(Decimal),
     Booleans,
     /// By the first of these forms that fits. Dates that SQLite reads stay as they are.
-    Dates(Vec<Form>),
+    Dates(Vec<DateForm>),
     Bytes,
 }
 
 /// What a field is, before its column's reading is known.
-pub(super) enum Class<'a> {
+pub(super) enum FieldClass<'a> {
     /// The same in each reading.
     Fixed(Value),
     /// A text in each reading.
     Text,
     Empty,
     /// A placeholder such as `NA` or `-`. It is NULL, unless the column is read as text.
-    Gap(&'a str),
+    Placeholder(&'a str),
     Word(&'a str),
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Reader {
+pub(super) struct ColumnReader {
     pub column: Column,
-    pub allowed: Allowed,
-    pub reading: Reading,
+    pub allowed: ReadingRule,
+    pub reading: FieldReading,
     /// True when `--type` names the column. That confirms what the type does to its values.
     pub is_given: bool,
     pub booleans: Vec<Booleans>,
@@ -86,11 +86,11 @@ pub(super) struct Reader {
     pub has_bare_null: bool,
 }
 
-impl Reader {
-    pub(super) fn new(column: Column, options: &Options) -> Reader {
-        Reader {
-            allowed: Allowed::of(&column, options),
-            reading: Reading::Text,
+impl ColumnReader {
+    pub(super) fn new(column: Column, options: &Options) -> ColumnReader {
+        ColumnReader {
+            allowed: ReadingRule::of(&column, options),
+            reading: FieldReading::Text,
             is_given: options.type_of(&column.name).is_some(),
             booleans: booleans::given_for(&column, &options.booleans),
             has_bare_null: false,
@@ -99,30 +99,30 @@ impl Reader {
     }
 
     #[inline]
-    pub(super) fn classify<'a>(&self, field: Field<'a>, options: &Options) -> Class<'a> {
+    pub(super) fn classify<'a>(&self, field: RawField<'a>, options: &Options) -> FieldClass<'a> {
         let word = field.unguarded(options).trim();
         let is_bare = field.notation == Notation::Bare;
         if options.means_null(word, &self.column.name) && (is_bare || !self.has_bare_null) {
-            return Class::Fixed(Value::Null);
+            return FieldClass::Fixed(Value::Null);
         }
         if is_bare
             && !options.keeps_text
             && let Some(value) = field::literal(field.text)
         {
-            return Class::Fixed(value);
+            return FieldClass::Fixed(value);
         }
         if let Some(boolean) = self.booleans.iter().find_map(|words| words.value_of(word)) {
-            return Class::Fixed(Value::Integer(boolean.into()));
+            return FieldClass::Fixed(Value::Integer(boolean.into()));
         }
 
         if !is_bare && self.is_meant_as_text(word, field.notation, options) {
-            Class::Text
+            FieldClass::Text
         } else if word.is_empty() {
-            Class::Empty
-        } else if is_gap(word) {
-            Class::Gap(word)
+            FieldClass::Empty
+        } else if is_placeholder(word) {
+            FieldClass::Placeholder(word)
         } else {
-            Class::Word(word)
+            FieldClass::Word(word)
         }
     }
 
@@ -136,57 +136,57 @@ impl Reader {
 
         let is_marked = notation == Notation::MarkedText;
         let column = &self.column;
-        let is_form = |text: &str| Form::new(text, &options.zone).read(word, options).is_some();
+        let is_form = |text: &str| DateForm::new(text, &options.zone).read(word, options).is_some();
         match self.allowed {
-            Allowed::NewType => false,
-            Allowed::Numbers => {
+            ReadingRule::NewType => false,
+            ReadingRule::Numbers => {
                 let is_number =
                     numbers::by_any_mark(word).is_some() && word.contains(char::is_numeric);
                 is_marked && !word.is_empty() && !is_number
             }
-            Allowed::DatesOrText if column.spelling.date_format.is_some() => {
+            ReadingRule::DatesOrText if column.spelling.date_format.is_some() => {
                 let is_date = dates::detect(word, options).next().is_some()
                     || column.spelling.date_format.as_deref().is_some_and(is_form);
-                !(is_date || word.is_empty() || is_gap(word) && !is_marked)
+                !(is_date || word.is_empty() || is_placeholder(word) && !is_marked)
             }
             _ if options.date_forms(&column.name).any(is_form) => false,
             // JSON has no second way to write a text, so all but the usual forms of dates stay.
-            Allowed::Dates if notation == Notation::JsonString => {
+            ReadingRule::Dates if notation == Notation::JsonString => {
                 let is_other_date = !dates::begins_with_iso_date(word) && dates::is_date(word);
-                !(is_other_date || is_gap(word) || word.is_empty())
+                !(is_other_date || is_placeholder(word) || word.is_empty())
             }
-            Allowed::Dates => is_marked,
-            Allowed::DatesOrText => is_marked || column.sample != Sample::Date,
-            Allowed::Bytes => !word.is_empty() || notation == Notation::JsonString,
-            Allowed::Any | Allowed::Text | Allowed::Mixed => true,
+            ReadingRule::Dates => is_marked,
+            ReadingRule::DatesOrText => is_marked || column.sample != FirstValue::Date,
+            ReadingRule::Bytes => !word.is_empty() || notation == Notation::JsonString,
+            ReadingRule::Any | ReadingRule::Text | ReadingRule::Mixed => true,
         }
     }
 
     #[inline]
-    pub(super) fn read(&self, field: Field<'_>, options: &Options) -> Value {
+    pub(super) fn read(&self, field: RawField<'_>, options: &Options) -> Value {
         let value = match self.classify(field, options) {
-            Class::Fixed(value) => Some(value),
-            Class::Text => None,
-            Class::Empty => self.read_empty(field, options),
-            Class::Gap(word) => self.is_null(word, field.notation, options).then_some(Value::Null),
-            Class::Word(word) => self.read_word(Field { text: word, ..field }, options),
+            FieldClass::Fixed(value) => Some(value),
+            FieldClass::Text => None,
+            FieldClass::Empty => self.read_empty(field, options),
+            FieldClass::Placeholder(word) => self.is_null(word, field.notation, options).then_some(Value::Null),
+            FieldClass::Word(word) => self.read_word(RawField { text: word, ..field }, options),
         };
         value.unwrap_or_else(|| field.unguarded(options).into())
     }
 
     fn needs_text(&self) -> bool {
-        self.column.is_not_null && self.column.kind == Kind::Text
+        self.column.is_not_null && self.column.kind == ColumnKind::Text
     }
 
     /// Returns `None` for a text.
-    fn read_empty(&self, field: Field<'_>, options: &Options) -> Option<Value> {
+    fn read_empty(&self, field: RawField<'_>, options: &Options) -> Option<Value> {
         if options.keeps_text || self.needs_text() {
             return None;
         }
         let is_null = match (&self.reading, field.notation) {
-            (Reading::Bytes, Notation::Bare) => true,
-            (Reading::Bytes, _) => return Some(Value::Blob(Vec::new().into())),
-            (Reading::Numbers(_) | Reading::Booleans | Reading::Dates(_), _) => true,
+            (FieldReading::Bytes, Notation::Bare) => true,
+            (FieldReading::Bytes, _) => return Some(Value::Blob(Vec::new().into())),
+            (FieldReading::Numbers(_) | FieldReading::Booleans | FieldReading::Dates(_), _) => true,
             // With escapes, only `\N` means NULL among texts.
             (_, Notation::Bare) => field.text.is_empty() && !options.escapes,
             // A file that quotes everything can write NULL only as `""`, unless it has a word for
@@ -199,53 +199,53 @@ impl Reader {
         is_null.then_some(Value::Null)
     }
 
-    pub(super) fn is_null(&self, gap: &str, notation: Notation, options: &Options) -> bool {
+    pub(super) fn is_null(&self, placeholder: &str, notation: Notation, options: &Options) -> bool {
         match self.reading {
             _ if self.needs_text() => false,
-            Reading::Numbers(_) | Reading::Booleans | Reading::Dates(_) | Reading::Bytes => true,
+            FieldReading::Numbers(_) | FieldReading::Booleans | FieldReading::Dates(_) | FieldReading::Bytes => true,
             _ if self.is_given || options.as_sqlite3 || options.escapes => false,
             _ if notation != Notation::Bare => false,
             // In a file that quotes each text, an unquoted placeholder is no text.
             _ => {
                 options.quotes_all
-                    || is_null_marker(gap)
-                    || self.column.spelling.null.as_deref() == Some(gap)
+                    || is_null_marker(placeholder)
+                    || self.column.spelling.null.as_deref() == Some(placeholder)
             }
         }
     }
 
     /// Returns `None` for a text.
     #[inline]
-    fn read_word(&self, field: Field<'_>, options: &Options) -> Option<Value> {
+    fn read_word(&self, field: RawField<'_>, options: &Options) -> Option<Value> {
         let word = field.text;
         let number = |decimal| Some(field.number(decimal)?.amount.into());
         let boolean = || Some(Value::Integer(booleans::usual(word, &self.column)?.into()));
         let converted = || number(Decimal::Point).filter(|_| self.column.converts(word));
         match &self.reading {
-            Reading::Text => None,
-            Reading::Numbers(decimal) => number(*decimal).or_else(boolean),
-            Reading::Booleans => boolean().or_else(|| number(Decimal::Point)),
-            Reading::Bytes => field.bytes_or_number(),
-            Reading::Dates(forms) => match Reader::read_date(forms, word, options) {
+            FieldReading::Text => None,
+            FieldReading::Numbers(decimal) => number(*decimal).or_else(boolean),
+            FieldReading::Booleans => boolean().or_else(|| number(Decimal::Point)),
+            FieldReading::Bytes => field.bytes_or_number(),
+            FieldReading::Dates(forms) => match ColumnReader::read_date(forms, word, options) {
                 Some(moment) => Some(moment.to_string().into()),
-                None if dates::is_readable(word) => Some(word.into()),
+                None if dates::is_sqlite_date(word) => Some(word.into()),
                 None => converted(),
             },
             // A type such as JSON keeps `true` as it is.
-            Reading::Mixed if self.column.kind == Kind::Loose => converted(),
-            Reading::Mixed if field.notation == Notation::JsonValue => {
-                let exact = field.number(Decimal::Point).filter(|it| it.look != Look::Code);
+            FieldReading::Mixed if self.column.kind == ColumnKind::Loose => converted(),
+            FieldReading::Mixed if field.notation == Notation::JsonValue => {
+                let exact = field.number(Decimal::Point).filter(|it| it.style != NumberStyle::Code);
                 exact.map(|number| number.amount.into()).or_else(boolean)
             }
-            Reading::Mixed => self.plain_number(word),
+            FieldReading::Mixed => self.plain_number(word),
         }
     }
 
     /// Returns `None` if no form fits, or the date stays as it is.
     #[inline]
-    pub(super) fn read_date(forms: &[Form], word: &str, options: &Options) -> Option<Moment> {
+    pub(super) fn read_date(forms: &[DateForm], word: &str, options: &Options) -> Option<ParsedDate> {
         // A form of the user may give another meaning to what looks like ISO's form.
-        if options.date_format.is_empty() && dates::is_readable(word) {
+        if options.date_format.is_empty() && dates::is_sqlite_date(word) {
             return None;
         }
         forms.iter().find_map(|form| form.read(word, options))
@@ -253,7 +253,7 @@ impl Reader {
 
     /// Reads a number whose spelling says no more than its value.
     fn plain_number(&self, word: &str) -> Option<Value> {
-        let number = numbers::parse(word, Decimal::Point).filter(|it| it.look == Look::Plain)?;
+        let number = numbers::parse(word, Decimal::Point).filter(|it| it.style == NumberStyle::Plain)?;
         let is_usual = match number.amount {
             // FTS finds a value by its spelling.
             Amount::Float(float) if self.column.is_searched => numbers::float_text(float) == word,
@@ -267,15 +267,15 @@ impl Reader {
     }
 
     /// True when a field is read as a text, whatever else its column has.
-    pub(super) fn is_always_text(&self, field: Field<'_>, options: &Options) -> bool {
+    pub(super) fn is_always_text(&self, field: RawField<'_>, options: &Options) -> bool {
         let word = match self.classify(field, options) {
-            Class::Text => return true,
-            Class::Word(word) => word,
-            Class::Empty => return self.needs_text(),
-            Class::Fixed(_) | Class::Gap(_) => return false,
+            FieldClass::Text => return true,
+            FieldClass::Word(word) => word,
+            FieldClass::Empty => return self.needs_text(),
+            FieldClass::Fixed(_) | FieldClass::Placeholder(_) => return false,
         };
         let is_rewritten = || {
-            if dates::is_readable(word) {
+            if dates::is_sqlite_date(word) {
                 return word != field.text;
             }
             let is_count = dates::may_be_day_count(word) && self.column.is_named_date();
@@ -283,14 +283,14 @@ impl Reader {
         };
         let is_number = || numbers::by_any_mark(word).is_some();
         match self.allowed {
-            Allowed::Text => true,
-            Allowed::DatesOrText if self.column.spelling.date_format.is_none() => !is_rewritten(),
-            Allowed::Dates | Allowed::DatesOrText => dates::is_readable(word) && !is_rewritten(),
-            Allowed::Mixed => !is_number(),
-            Allowed::Any | Allowed::NewType => {
+            ReadingRule::Text => true,
+            ReadingRule::DatesOrText if self.column.spelling.date_format.is_none() => !is_rewritten(),
+            ReadingRule::Dates | ReadingRule::DatesOrText => dates::is_sqlite_date(word) && !is_rewritten(),
+            ReadingRule::Mixed => !is_number(),
+            ReadingRule::Any | ReadingRule::NewType => {
                 !is_number() && !is_rewritten() && booleans::usual(word, &self.column).is_none()
             }
-            Allowed::Numbers | Allowed::Bytes => false,
+            ReadingRule::Numbers | ReadingRule::Bytes => false,
         }
     }
 }

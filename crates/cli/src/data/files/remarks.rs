@@ -212,7 +212,7 @@ impl Example {
         Example { line, text: text[..text.floor_char_boundary(2 * EXCERPT_BYTES)].to_owned() }
     }
 
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         match &*self.text {
             "" => format!("line {}", self.line),
             text => format!("line {}: {}", self.line, excerpt(text)),
@@ -222,7 +222,7 @@ impl Example {
 
 /// One line for the user.
 #[derive(Clone, Debug)]
-pub struct Finding {
+pub struct FileFinding {
     pub kind: &'static str,
     pub severity: Severity,
     /// Empty for a finding about whole rows, or the whole file.
@@ -231,23 +231,23 @@ pub struct Finding {
     pub advice: String,
 }
 
-impl Finding {
-    pub fn new(remark: Remark, detail: &str) -> Finding {
+impl FileFinding {
+    pub fn new(remark: Remark, detail: &str) -> FileFinding {
         let Remark { kind, severity, what, advice } = remark;
-        Finding {
+        FileFinding {
             kind,
             severity,
             advice: advice.to_owned(),
-            ..Finding::note(format!("{what} ({detail})"))
+            ..FileFinding::note(format!("{what} ({detail})"))
         }
     }
 
-    pub(crate) fn at(remark: Remark, example: &Example) -> Finding {
-        Finding::new(remark, &example.place())
+    pub(crate) fn at(remark: Remark, example: &Example) -> FileFinding {
+        FileFinding::new(remark, &example.location())
     }
 
-    pub(crate) fn note(what: String) -> Finding {
-        Finding {
+    pub(crate) fn note(what: String) -> FileFinding {
+        FileFinding {
             kind: "",
             severity: Severity::Note,
             columns: Vec::new(),
@@ -261,17 +261,17 @@ impl Finding {
         cause: &str,
         example: &Example,
         advice: &str,
-    ) -> Finding {
-        let note = Finding::note(format!("{cause} ({})", example.place()));
-        Finding { kind, severity: Severity::Refusal, advice: advice.to_owned(), ..note }
+    ) -> FileFinding {
+        let note = FileFinding::note(format!("{cause} ({})", example.location()));
+        FileFinding { kind, severity: Severity::Refusal, advice: advice.to_owned(), ..note }
     }
 
-    pub(crate) fn in_column(self, name: &str) -> Finding {
-        Finding { columns: vec![name.to_owned()], ..self }
+    pub(crate) fn in_column(self, name: &str) -> FileFinding {
+        FileFinding { columns: vec![name.to_owned()], ..self }
     }
 
     pub fn text(&self) -> String {
-        let Finding { columns, what, .. } = self;
+        let FileFinding { columns, what, .. } = self;
         let names = columns[..columns.len().min(NAMED_MAX)].join(", ");
         match columns.len() {
             0 => what.clone(),
@@ -283,8 +283,8 @@ impl Finding {
 }
 
 /// Joins the findings that say the same about several columns.
-pub(crate) fn merged(findings: Vec<Finding>) -> Vec<Finding> {
-    let mut all: Vec<Finding> = Vec::new();
+pub(crate) fn merged(findings: Vec<FileFinding>) -> Vec<FileFinding> {
+    let mut all: Vec<FileFinding> = Vec::new();
     for finding in findings {
         match all.iter_mut().find(|it| it.what == finding.what && it.advice == finding.advice) {
             Some(same) => same.columns.extend(finding.columns),
@@ -299,7 +299,7 @@ pub(crate) fn merged(findings: Vec<Finding>) -> Vec<Finding> {
 pub struct Remarks {
     counted: Vec<(Remark, u64, Example)>,
     /// The first refusal of a row that may have totals. Its advice depends on where the row is.
-    pub totals: Option<Finding>,
+    pub totals: Option<FileFinding>,
 }
 
 impl Remarks {
@@ -310,10 +310,10 @@ impl Remarks {
         }
     }
 
-    pub fn findings(&self) -> Vec<Finding> {
+    pub fn findings(&self) -> Vec<FileFinding> {
         let finding = |(remark, count, first): &(Remark, u64, Example)| match count {
-            1 => Finding::at(*remark, first),
-            _ => Finding::new(*remark, &format!("{count}, first in {}", first.place())),
+            1 => FileFinding::at(*remark, first),
+            _ => FileFinding::new(*remark, &format!("{count}, first in {}", first.location())),
         };
         self.totals.iter().cloned().chain(self.counted.iter().map(finding)).collect()
     }

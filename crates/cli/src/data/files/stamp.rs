@@ -5,19 +5,19 @@ use std::io::{self, Read};
 use std::time::SystemTime;
 
 /// A file, with the size and the time of change that it had before it was read.
-pub struct Stamp {
+pub struct FileStamp {
     file: File,
     before: (u64, SystemTime),
 }
 
-impl Stamp {
+impl FileStamp {
     /// Returns `None` for a pipe, whose bytes are read only once.
-    pub fn of(file: &File) -> io::Result<Option<Stamp>> {
+    pub fn of(file: &File) -> io::Result<Option<FileStamp>> {
         let metadata = file.metadata()?;
         if !metadata.is_file() {
             return Ok(None);
         }
-        Ok(Some(Stamp { file: file.try_clone()?, before: (metadata.len(), metadata.modified()?) }))
+        Ok(Some(FileStamp { file: file.try_clone()?, before: (metadata.len(), metadata.modified()?) }))
     }
 
     pub fn check(&self) -> io::Result<()> {
@@ -32,7 +32,7 @@ impl Stamp {
 }
 
 /// Has no bytes. Chained to the end of the file, it fails if the file has changed.
-impl Read for Stamp {
+impl Read for FileStamp {
     fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
         self.check().map(|()| 0)
     }

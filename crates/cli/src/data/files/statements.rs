@@ -13,7 +13,7 @@ use quire_base::sql::{self, Piece, Verb, lexer};
 /// SQLite's limit.
 const STATEMENT_BYTES_MAX: usize = 1_000_000_000;
 
-pub enum Part<'a> {
+pub enum DumpPart<'a> {
     Statement(Piece<'a>),
     /// The beginning of a statement. The whole statement follows later.
     Unfinished(Piece<'a>),
@@ -22,7 +22,7 @@ pub enum Part<'a> {
 }
 
 /// Calls `visit` with each statement. `input` must return whole characters.
-pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<()>) -> Result<()> {
+pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(DumpPart<'_>) -> Result<()>) -> Result<()> {
     let (mut text, mut lines, mut is_end) = (String::new(), 0, false);
     while !is_end {
         let wanted = text.len() + text.len() / 4;
@@ -45,7 +45,7 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
             let setting = piece.text.starts_with(".dbconfig").then(|| piece.text.find('\n'));
             let setting = setting.flatten();
             if !(piece.complete || is_end || setting.is_some()) {
-                visit(Part::Unfinished(piece))?;
+                visit(DumpPart::Unfinished(piece))?;
                 break;
             }
             let passed;
@@ -53,7 +53,7 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
             visit_comments(&passed[..piece.start], lines, visit)?;
             lines = pass(passed, lines)?;
             if setting.is_none() {
-                visit(Part::Statement(piece))?;
+                visit(DumpPart::Statement(piece))?;
             }
         }
 
@@ -73,7 +73,7 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
 fn visit_comments(
     blank: &str,
     lines: usize,
-    visit: &mut dyn FnMut(Part<'_>) -> Result<()>,
+    visit: &mut dyn FnMut(DumpPart<'_>) -> Result<()>,
 ) -> Result<()> {
     let mut line = lines + 1;
     let mut counted = 0;
@@ -81,7 +81,7 @@ fn visit_comments(
         let start = lexer::offset(blank, text);
         line += blank[counted..start].matches('\n').count();
         counted = start;
-        visit(Part::Comment(Piece { text, line, start, complete: true }))?;
+        visit(DumpPart::Comment(Piece { text, line, start, complete: true }))?;
     }
     Ok(())
 }
@@ -151,8 +151,8 @@ mod tests {
         for (dump, expected) in [(long_text, 1), (many_rows, 1), (one_line, 40_000)] {
             let (mut scanned, mut statements) = (0, 0);
             split(&mut BufReader::with_capacity(100, dump.as_bytes()), &mut |part| {
-                statements += usize::from(matches!(part, Part::Statement(_)));
-                let (Part::Statement(piece) | Part::Unfinished(piece) | Part::Comment(piece)) =
+                statements += usize::from(matches!(part, DumpPart::Statement(_)));
+                let (DumpPart::Statement(piece) | DumpPart::Unfinished(piece) | DumpPart::Comment(piece)) =
                     part;
                 scanned += piece.text.len();
                 Ok(())

@@ -8,17 +8,17 @@ use quire_client::Value;
 
 use super::amounts::Amounts;
 use super::column::Column;
-use super::field::{Field, Notation};
+use super::field::{RawField, Notation};
 use super::plan::Options;
-use super::reading::{Allowed, Class, Reader, Reading};
+use super::reading::{ReadingRule, FieldClass, ColumnReader, FieldReading};
 use super::remarks::Example;
 use super::values::booleans;
-use super::values::dates::{self, Form, Moment};
-use super::values::numbers::{self, Amount, Decimal, Look};
+use super::values::dates::{self, DateForm, ParsedDate};
+use super::values::numbers::{self, Amount, Decimal, NumberStyle};
 
 /// One way to read a column.
 pub(super) struct Candidate {
-    pub reading: Reading,
+    pub reading: FieldReading,
     /// The first value that it does not fit. It is not tried after that.
     pub misfit: Option<Example>,
     pub amounts: Amounts,
@@ -30,18 +30,18 @@ pub(super) struct Candidate {
 #[derive(PartialEq)]
 enum Meaning {
     Amount(Amount),
-    Moment(Moment),
+    Moment(ParsedDate),
     /// The same as for any other candidate that fits.
     Plain,
 }
 
-pub(super) struct Survey {
-    pub reader: Reader,
+pub(super) struct ColumnSurvey {
+    pub reader: ColumnReader,
     pub candidates: Vec<Candidate>,
     /// The user's forms of dates, and that of the column's earlier files.
-    given_forms: Vec<Form>,
+    given_forms: Vec<DateForm>,
     /// True when only those forms may read the column: one names it, or fits its first value.
-    pub is_demanded: bool,
+    pub requires_form: bool,
     /// Number of values whose meaning depends on the reading: not NULL, empty or marked as text.
     pub words: u64,
     /// The first value that two candidates read differently.
@@ -49,7 +49,7 @@ pub(super) struct Survey {
     /// The first value, as long as each may be a spreadsheet's count of days.
     pub day_count: Option<Example>,
     /// The first placeholder, such as `NA`, and how it is written.
-    pub gap: Option<(String, Notation)>,
+    pub placeholder: Option<(String, Notation)>,
     pub has_blob: bool,
     pub has_marked_text: bool,
     /// True after a value that is no code of capital letters.
@@ -58,34 +58,34 @@ pub(super) struct Survey {
     pub has_only_strings: Option<bool>,
 }
 
-impl Survey {
-    pub(super) fn new(column: Column, options: &Options) -> Survey {
-        let reader = Reader::new(column, options);
-        let Reader { column, allowed, is_given, .. } = &reader;
-        let numbers = [Decimal::Point, Decimal::Comma].map(Reading::Numbers);
-        let dates = Reading::Dates(Vec::new());
+impl ColumnSurvey {
+    pub(super) fn new(column: Column, options: &Options) -> ColumnSurvey {
+        let reader = ColumnReader::new(column, options);
+        let ColumnReader { column, allowed, is_given, .. } = &reader;
+        let numbers = [Decimal::Point, Decimal::Comma].map(FieldReading::Numbers);
+        let dates = FieldReading::Dates(Vec::new());
         let readings = match allowed {
-            _ if !reader.booleans.is_empty() => vec![Reading::Booleans],
-            Allowed::NewType | Allowed::Any => [numbers, [Reading::Booleans, dates]].concat(),
-            Allowed::Numbers => numbers.into(),
-            Allowed::Dates | Allowed::DatesOrText => vec![dates],
-            Allowed::Bytes => vec![Reading::Bytes],
-            Allowed::Mixed => vec![Reading::Mixed],
-            Allowed::Text => Vec::new(),
+            _ if !reader.booleans.is_empty() => vec![FieldReading::Booleans],
+            ReadingRule::NewType | ReadingRule::Any => [numbers, [FieldReading::Booleans, dates]].concat(),
+            ReadingRule::Numbers => numbers.into(),
+            ReadingRule::Dates | ReadingRule::DatesOrText => vec![dates],
+            ReadingRule::Bytes => vec![FieldReading::Bytes],
+            ReadingRule::Mixed => vec![FieldReading::Mixed],
+            ReadingRule::Text => Vec::new(),
         };
 
         let is_named = options.names_dates(&column.name);
-        let takes_forms = *allowed != Allowed::Numbers && (!is_given || column.is_date || is_named);
+        let takes_forms = *allowed != ReadingRule::Numbers && (!is_given || column.is_date || is_named);
         let forms = options.date_forms(&column.name).chain(column.spelling.date_format.as_deref());
-        let forms = forms.filter(|_| takes_forms).map(|text| Form::new(text, &options.zone));
-        Survey {
+        let forms = forms.filter(|_| takes_forms).map(|text| DateForm::new(text, &options.zone));
+        ColumnSurvey {
             candidates: readings.into_iter().map(Candidate::new).collect(),
             given_forms: forms.collect(),
-            is_demanded: false,
+            requires_form: false,
             words: 0,
             unclear: None,
             day_count: None,
-            gap: None,
+            placeholder: None,
             has_blob: false,
             has_marked_text: false,
             has_prose: false,
@@ -95,24 +95,24 @@ impl Survey {
     }
 
     #[inline]
-    pub(super) fn add(&mut self, field: Field<'_>, line: u64, options: &Options) {
+    pub(super) fn add(&mut self, field: RawField<'_>, line: u64, options: &Options) {
         match field.notation {
             Notation::JsonString => _ = self.has_only_strings.get_or_insert(true),
             Notation::JsonValue => self.has_only_strings = Some(false),
             _ => {}
         }
         match self.reader.classify(field, options) {
-            Class::Word(word) => self.add_word(word, field.notation, line, options),
-            Class::Gap(word) => {
-                _ = self.gap.get_or_insert_with(|| (word.to_owned(), field.notation))
+            FieldClass::Word(word) => self.add_word(word, field.notation, line, options),
+            FieldClass::Placeholder(word) => {
+                _ = self.placeholder.get_or_insert_with(|| (word.to_owned(), field.notation))
             }
-            Class::Fixed(Value::Blob(_)) => self.has_blob = true,
-            Class::Fixed(Value::Null) if field.notation == Notation::Bare => {
+            FieldClass::Fixed(Value::Blob(_)) => self.has_blob = true,
+            FieldClass::Fixed(Value::Null) if field.notation == Notation::Bare => {
                 let name = &self.reader.column.name;
                 self.reader.has_bare_null |= options.means_null(field.text.trim(), name);
             }
-            Class::Text => self.has_marked_text |= field.notation == Notation::MarkedText,
-            Class::Fixed(_) | Class::Empty => {}
+            FieldClass::Text => self.has_marked_text |= field.notation == Notation::MarkedText,
+            FieldClass::Fixed(_) | FieldClass::Empty => {}
         }
     }
 
@@ -132,7 +132,7 @@ impl Survey {
         let mut previous = None;
         for candidate in self.candidates.iter_mut().filter(|it| it.misfit.is_none()) {
             let Some(meaning) =
-                candidate.add(&self.reader, Field { text: word, notation }, line, options)
+                candidate.add(&self.reader, RawField { text: word, notation }, line, options)
             else {
                 candidate.misfit = Some(example());
                 continue;
@@ -148,9 +148,9 @@ impl Survey {
         // A date with an unknown zone still counts as fitting the form, so that it is refused
         // later.
         let zone = [(first.rsplit(' ').next().unwrap_or(first).to_owned(), Offset::UTC)];
-        let fits = |form: &Form| {
+        let fits = |form: &DateForm| {
             form.read(first, options)
-                .or_else(|| Form::new(&form.text, &zone).read(first, options))
+                .or_else(|| DateForm::new(&form.text, &zone).read(first, options))
                 .is_some()
         };
         let is_named =
@@ -162,25 +162,25 @@ impl Survey {
                 other.text.get(2..3) == form.get(2..3) && other.text.len() == form.len()
             })
         });
-        self.is_demanded = is_named
+        self.requires_form = is_named
             || is_swapped && !self.given_forms.is_empty()
             || self.given_forms.iter().any(fits);
-        if self.is_demanded {
-            self.candidates = vec![Candidate::new(Reading::Dates(self.given_forms.clone()))];
+        if self.requires_form {
+            self.candidates = vec![Candidate::new(FieldReading::Dates(self.given_forms.clone()))];
         }
     }
 
     /// At the first date that SQLite cannot read, makes a candidate of each form that can.
     #[inline]
     fn detect_forms(&mut self, word: &str, notation: Notation, options: &Options) {
-        let Some(Candidate { reading: Reading::Dates(forms), misfit: None, .. }) =
+        let Some(Candidate { reading: FieldReading::Dates(forms), misfit: None, .. }) =
             self.candidates.last()
         else {
             return;
         };
         let column = &self.reader.column;
         if !forms.is_empty()
-            || dates::is_readable(word)
+            || dates::is_sqlite_date(word)
             || notation == Notation::JsonValue
             || column.is_named_label()
         {
@@ -188,17 +188,17 @@ impl Survey {
         }
 
         let compact = dates::compact(word, options).filter(|_| column.is_date);
-        let forms: Vec<Form> = dates::detect(word, options).cloned().chain(compact).collect();
+        let forms: Vec<DateForm> = dates::detect(word, options).cloned().chain(compact).collect();
         if !forms.is_empty() {
             self.candidates.pop();
-            let readings = forms.into_iter().map(|form| Reading::Dates(vec![form]));
+            let readings = forms.into_iter().map(|form| FieldReading::Dates(vec![form]));
             self.candidates.extend(readings.map(Candidate::new));
         }
     }
 }
 
 impl Candidate {
-    fn new(reading: Reading) -> Candidate {
+    fn new(reading: FieldReading) -> Candidate {
         Candidate { reading, misfit: None, amounts: Amounts::default(), century: None }
     }
 
@@ -206,8 +206,8 @@ impl Candidate {
     #[inline]
     fn add(
         &mut self,
-        reader: &Reader,
-        field: Field<'_>,
+        reader: &ColumnReader,
+        field: RawField<'_>,
         line: u64,
         options: &Options,
     ) -> Option<Meaning> {
@@ -215,22 +215,22 @@ impl Candidate {
         let column = &reader.column;
         let is_boolean = || booleans::usual(word, column).is_some();
         let fits = match &self.reading {
-            Reading::Numbers(decimal) => {
+            FieldReading::Numbers(decimal) => {
                 let Some(mut number) = field.number(*decimal) else {
                     return ((column.is_boolean || column.is_integer) && is_boolean())
                         .then_some(Meaning::Plain);
                 };
-                if field.notation == Notation::JsonValue && number.look == Look::Either {
-                    number.look = Look::Plain;
+                if field.notation == Notation::JsonValue && number.style == NumberStyle::Ambiguous {
+                    number.style = NumberStyle::Plain;
                 }
                 return self
                     .amounts
                     .add(number, word, line)
                     .then_some(Meaning::Amount(number.amount));
             }
-            Reading::Dates(forms) => {
-                let Some(moment) = Reader::read_date(forms, word, options) else {
-                    return (dates::is_readable(word) || column.converts(word))
+            FieldReading::Dates(forms) => {
+                let Some(moment) = ColumnReader::read_date(forms, word, options) else {
+                    return (dates::is_sqlite_date(word) || column.converts(word))
                         .then_some(Meaning::Plain);
                 };
                 if moment.short_year.is_some_and(dates::has_two_centuries) {
@@ -238,16 +238,16 @@ impl Candidate {
                 }
                 return Some(Meaning::Moment(moment));
             }
-            Reading::Mixed => {
+            FieldReading::Mixed => {
                 let number = numbers::parse(word, Decimal::Point).filter(|_| column.converts(word));
                 number.is_none_or(|number| self.amounts.add(number, word, line))
             }
-            Reading::Booleans if reader.booleans.is_empty() => is_boolean(),
-            Reading::Booleans => is_boolean() || booleans::is_plain_bit(word, &reader.booleans),
+            FieldReading::Booleans if reader.booleans.is_empty() => is_boolean(),
+            FieldReading::Booleans => is_boolean() || booleans::is_plain_bit(word, &reader.booleans),
             // A view says BLOB for a column without a type, where `10` is no byte.
-            Reading::Bytes if column.may_lack_type && !reader.is_given => word.starts_with("\\x"),
-            Reading::Bytes => field.bytes_or_number().is_some(),
-            Reading::Text => true,
+            FieldReading::Bytes if column.may_lack_type && !reader.is_given => word.starts_with("\\x"),
+            FieldReading::Bytes => field.bytes_or_number().is_some(),
+            FieldReading::Text => true,
         };
         fits.then_some(Meaning::Plain)
     }
@@ -255,8 +255,8 @@ impl Candidate {
     /// Returns the decimal mark or the form of dates, as an option names it.
     pub(super) fn name(&self) -> &str {
         match &self.reading {
-            Reading::Numbers(decimal) => decimal.name(),
-            Reading::Dates(forms) => forms.first().map_or("", |form| &form.text),
+            FieldReading::Numbers(decimal) => decimal.name(),
+            FieldReading::Dates(forms) => forms.first().map_or("", |form| &form.text),
             _ => "",
         }
     }

@@ -8,10 +8,10 @@ use anyhow::{Result, anyhow, bail, ensure};
 use quire_base::sql::lexer::quoted;
 use quire_client::{DriverError, Session, Value, params};
 
-use super::report::RunArgs;
-use super::table::Table;
+use super::report::LoadArgs;
+use super::table::ClusterTable;
 use crate::data::files::column::Column;
-use crate::data::files::remarks::{self, Finding};
+use crate::data::files::remarks::{self, FileFinding};
 
 const DEFINITION: &str = "quire_imports(target TEXT NOT NULL COLLATE NOCASE, \
                           stored INTEGER NOT NULL, checksum INTEGER NOT NULL, \
@@ -78,7 +78,7 @@ impl RowHasher {
 
 /// The imports into one table that have not finished.
 #[derive(Default)]
-pub(super) struct Unfinished {
+pub(super) struct UnfinishedImports {
     pub bookmarks: Vec<Bookmark>,
     /// The bookmarks that this import removes, because their rows are gone or the user says so.
     pub obsolete: Vec<Bookmark>,
@@ -86,12 +86,12 @@ pub(super) struct Unfinished {
     table_rows: u64,
 }
 
-impl Unfinished {
-    pub(super) async fn read(session: &mut Session, table: &Table, run: RunArgs) -> Result<Self> {
+impl UnfinishedImports {
+    pub(super) async fn read(session: &mut Session, table: &ClusterTable, run: LoadArgs) -> Result<Self> {
         const BOOKMARKS: &str = "SELECT stored, checksum FROM main.quire_imports WHERE target = ?
             ORDER BY stored DESC LIMIT ?";
         if session.query(SCHEMA, params![]).await?.rows.is_empty() {
-            return Ok(Unfinished::default());
+            return Ok(UnfinishedImports::default());
         }
 
         let found: Vec<(i64, i64)> =
@@ -114,26 +114,26 @@ impl Unfinished {
         // A trigger may have put the rows elsewhere.
         let is_emptied = table_rows == 0 && !table.may_drop_rows;
         if is_emptied || run.restart {
-            return Ok(Unfinished { obsolete: bookmarks, ..Unfinished::default() });
+            return Ok(UnfinishedImports { obsolete: bookmarks, ..UnfinishedImports::default() });
         }
-        Ok(Unfinished { bookmarks, obsolete: Vec::new(), table_rows })
+        Ok(UnfinishedImports { bookmarks, obsolete: Vec::new(), table_rows })
     }
 
     /// Returns the position at which the import begins, and perhaps a refusal. Fails if rows would
     /// be stored twice or left out. `fitting` has the bookmarks that the file's first rows match.
     pub(super) fn start(
         &self,
-        table: &Table,
+        table: &ClusterTable,
         resume: u64,
         fitting: &[Bookmark],
-    ) -> Result<(Bookmark, Option<Finding>)> {
+    ) -> Result<(Bookmark, Option<FileFinding>)> {
         let name = &table.name;
         if let Some(&start) = fitting.iter().find(|bookmark| bookmark.rows == resume) {
             let has_lost_rows = self.table_rows < resume && !table.may_drop_rows;
             let detail = format!("{} of {resume}", self.table_rows);
             return Ok((
                 start,
-                has_lost_rows.then(|| Finding::new(remarks::MISSING_ROWS, &detail)),
+                has_lost_rows.then(|| FileFinding::new(remarks::MISSING_ROWS, &detail)),
             ));
         }
         if let Some(Bookmark { rows, .. }) = fitting.last() {
@@ -150,7 +150,7 @@ impl Unfinished {
                  all its rows, or none are there, so count them before you import the file again"
             ),
             Some(Bookmark { rows, .. }) if resume == 0 => {
-                let finding = Finding::new(remarks::UNFINISHED, &format!("it stored {rows} rows"));
+                let finding = FileFinding::new(remarks::UNFINISHED, &format!("it stored {rows} rows"));
                 Ok((Bookmark::default(), Some(finding)))
             }
             Some(Bookmark { rows, .. }) => bail!(
@@ -166,10 +166,10 @@ impl Unfinished {
 /// been dropped and filled with as many other rows, which a count does not show.
 pub(super) async fn check_last_row(
     session: &mut Session,
-    table: &Table,
+    table: &ClusterTable,
     columns: &[Column],
     row: &[Value],
-) -> Result<Option<Finding>> {
+) -> Result<Option<FileFinding>> {
     // NULL may have become a default, or a new id.
     let given = columns.iter().zip(row).filter(|(_, value)| !matches!(value, Value::Null));
     let (tests, values): (Vec<String>, Vec<Value>) = given
@@ -183,11 +183,11 @@ pub(super) async fn check_last_row(
     let query = format!("SELECT 1 FROM {} WHERE {} LIMIT 1", table.quoted, tests.join(" AND "));
     let is_missing = session.query(&query, &values[..]).await?.rows.is_empty();
     Ok(is_missing
-        .then(|| Finding::new(remarks::MISSING_ROWS, "the last one was deleted or changed")))
+        .then(|| FileFinding::new(remarks::MISSING_ROWS, "the last one was deleted or changed")))
 }
 
 /// Records the first part of an import, in the open transaction.
-pub(super) async fn add(session: &mut Session, table: &Table, bookmark: Bookmark) -> Result<()> {
+pub(super) async fn add(session: &mut Session, table: &ClusterTable, bookmark: Bookmark) -> Result<()> {
     const INSERT: &str = "INSERT OR IGNORE INTO main.quire_imports VALUES(?, ?, ?)";
     if session.query(SCHEMA, params![]).await?.rows.is_empty() {
         let create = format!("CREATE TABLE main.{DEFINITION} {TEMPORARY})");
@@ -208,7 +208,7 @@ pub(super) async fn add(session: &mut Session, table: &Table, bookmark: Bookmark
 /// Removes a bookmark in the open transaction. Returns false if it is not there.
 pub(super) async fn remove(
     session: &mut Session,
-    table: &Table,
+    table: &ClusterTable,
     bookmark: Bookmark,
 ) -> Result<bool> {
     const DELETE: &str =
@@ -235,7 +235,7 @@ pub(super) async fn tidy(session: &mut Session) -> Result<()> {
     }
 }
 
-fn key(table: &Table, bookmark: Bookmark) -> Result<[Value; 3]> {
+fn key(table: &ClusterTable, bookmark: Bookmark) -> Result<[Value; 3]> {
     let rows = Value::Integer(bookmark.rows.try_into()?);
     Ok([table.name.as_str().into(), rows, Value::Integer(bookmark.checksum.into())])
 }

@@ -9,7 +9,7 @@ use quire_schema::vector_index::CreateIndex;
 use rusqlite::Connection;
 
 use crate::data::database::explain;
-use crate::data::readable::Readable;
+use crate::data::readable::ReadHandle;
 use crate::output::escape::one_line;
 use crate::process::plural;
 use quire_base::sql::lexer::{self, quoted};
@@ -17,7 +17,7 @@ use quire_client::{Client, DriverError};
 use quire_events::db::{Database, DbError, ReadLevel, Statement};
 
 use super::report::{first_rows, show_rows};
-use crate::data::files::remarks::{self, Finding};
+use crate::data::files::remarks::{self, FileFinding};
 
 const TABLES: &str = r"SELECT name FROM pragma_table_list
     WHERE schema = 'main' AND type IN ('table', 'virtual')
@@ -56,7 +56,7 @@ fn has_column(file: &Connection, table: &str, column: &str) -> bool {
 }
 
 /// Notes the tables that name a collation of another program, such as Android's LOCALIZED.
-pub(super) fn unknown_collations(file: &Connection) -> Result<Option<Finding>> {
+pub(super) fn unknown_collations(file: &Connection) -> Result<Option<FileFinding>> {
     const DEFINITIONS: &str =
         "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%COLLATE%'";
     let is_unknown =
@@ -73,7 +73,7 @@ pub(super) fn unknown_collations(file: &Connection) -> Result<Option<Finding>> {
         found.extend(unknown.map(|pair| one_line(&format!("{} in {table}", pair[1])).to_string()));
     }
     found.truncate(SHOWN_TABLES);
-    Ok((!found.is_empty()).then(|| Finding::new(remarks::COLLATION, &found.join(", "))))
+    Ok((!found.is_empty()).then(|| FileFinding::new(remarks::COLLATION, &found.join(", "))))
 }
 
 /// Fails for a vector index that libSQL has built, because SQLite can neither check nor update it.
@@ -128,12 +128,12 @@ pub(super) fn show(file: &Connection, checks: bool, out: &mut dyn Write) -> Resu
 }
 
 /// The database that has the name of the import.
-pub(super) enum Present {
+pub(super) enum ExistingDatabase {
     Missing,
     /// The node refuses to say if there is one. It will refuse the import too, and give the reason.
     Hidden(DriverError),
     /// It is damaged.
-    Unread,
+    Unreadable,
     /// The file has each of its tables and columns, and has rows in the tables that have some now.
     Covered,
     /// The file lacks these tables or columns, or all rows of these tables.
@@ -146,21 +146,21 @@ async fn texts(db: &dyn Database, query: Statement) -> Result<Vec<String>, DbErr
 }
 
 /// `client` must not create databases.
-pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> Result<Present> {
+pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> Result<ExistingDatabase> {
     match client.databases().await {
         Ok(names) if names.iter().any(|it| it == name) => {}
-        Ok(_) => return Ok(Present::Missing),
-        Err(error @ DriverError::Sqlite { .. }) => return Ok(Present::Hidden(error)),
+        Ok(_) => return Ok(ExistingDatabase::Missing),
+        Err(error @ DriverError::Sqlite { .. }) => return Ok(ExistingDatabase::Hidden(error)),
         Err(error) => return Err(explain(error)),
     }
 
-    let Ok(Readable { db, has_gate, .. }) = &Readable::open(client, name, Some(READ_MAX)).await
+    let Ok(ReadHandle { db, has_gate, .. }) = &ReadHandle::open(client, name, Some(READ_MAX)).await
     else {
-        return Ok(Present::Unread);
+        return Ok(ExistingDatabase::Unreadable);
     };
     let (Ok(mut present), Ok(brought)) = (texts(&**db, Statement::new(TABLES)).await, tables(file))
     else {
-        return Ok(Present::Unread);
+        return Ok(ExistingDatabase::Unreadable);
     };
     // A gate makes its own tables again.
     present.retain(|table| !has_gate || !table.starts_with(GATE_PREFIX));
@@ -190,5 +190,5 @@ pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> R
         let more = lost.split_off(SHOWN_TABLES).len();
         lost.push(format!("and {more} more"));
     }
-    Ok(if lost.is_empty() { Present::Covered } else { Present::Larger(lost.join(", ")) })
+    Ok(if lost.is_empty() { ExistingDatabase::Covered } else { ExistingDatabase::Larger(lost.join(", ")) })
 }

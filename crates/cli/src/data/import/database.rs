@@ -11,26 +11,26 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
 
 use crate::data::Functions;
-use crate::data::upload::{UNCHANGED, Unchanged, upload};
-use crate::events::erasures::{Erasures, Sources};
+use crate::data::upload::{UNCHANGED, UnchangedError, upload};
+use crate::events::erasures::{PendingErasures, ErasureSources};
 use crate::output::escape;
 use crate::process::{note, remember_interruption, say, unless_interrupted};
 use quire_backup::encryption::Identities;
 use quire_base::phrases::NAME_TAKEN;
 use quire_client::ImportTarget;
 
-use super::contents::{self, Present};
+use super::contents::{self, ExistingDatabase};
 use super::report::{advice_to_add, script_command};
-use super::source::Source;
+use super::source::SqliteSource;
 use super::{ImportArgs, dump, rows};
-use crate::data::files::input::{Format, Input, beside, name_of};
-use crate::data::files::remarks::{self, Finding};
+use crate::data::files::input::{FileFormat, InputFile, beside, name_of};
+use crate::data::files::remarks::{self, FileFinding};
 
 /// A file that is ready to be sent.
-struct Opened {
-    source: Source,
+struct OpenedImport {
+    source: SqliteSource,
     is_dump: bool,
-    findings: Vec<Finding>,
+    findings: Vec<FileFinding>,
 }
 
 pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()> {
@@ -49,25 +49,25 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
     opened.findings.extend(contents::unknown_collations(opened.source.sqlite())?);
     let replaces = unless_interrupted(check_present(args, &mut opened)).await?;
 
-    let Opened { mut source, is_dump, mut findings } = opened;
+    let OpenedImport { mut source, is_dump, mut findings } = opened;
     if args.run.dry_run {
         let kind = if is_dump { "SQL" } else { "an SQLite file" };
         note(format_args!("{}: {kind}", name_of(&args.file)));
         contents::show(source.sqlite(), !args.no_check, &mut escape::stdout())?;
     }
 
-    let mut erasures = Erasures::new(&args.cluster, name, &args.repeat, args.replace)?;
+    let mut erasures = PendingErasures::new(&args.cluster, name, &args.repeat, args.replace)?;
     let no_keys = Identities::default();
-    let sources = Sources::new(&args.cluster, &no_keys)?;
+    let sources = ErasureSources::new(&args.cluster, &no_keys)?;
     let has_keys = contents::has_rows(source.sqlite(), "ev_key");
     let collect = erasures.collect_for(source.sqlite(), has_keys, &sources);
-    unless_interrupted(async { Ok(collect.await.map_err(Unchanged)?) }).await?;
+    unless_interrupted(async { Ok(collect.await.map_err(UnchangedError)?) }).await?;
 
-    // `Erasures::repeat` warns after the import, which is too late for `--dry-run` and `--strict`.
+    // `PendingErasures::repeat` warns after the import, which is too late for `--dry-run` and `--strict`.
     if (args.run.dry_run || args.run.strict)
-        && let Some(doubt) = erasures.doubt()
+        && let Some(cause) = erasures.warning_cause()
     {
-        findings.push(Finding::new(remarks::ERASURES, &doubt));
+        findings.push(FileFinding::new(remarks::ERASURES, &cause));
     }
     if let Err(error) = args.run.report(findings, &args.options) {
         return Err(erasures.abandon(anyhow!("{}: {error}{UNCHANGED}", name_of(&args.file))));
@@ -84,7 +84,7 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
     if erasures.may_meet_gate() {
         let erased = temporary.path().join("erased.db");
         source = with_erasures(source, &erased, &mut erasures, functions)
-            .map_err(|error| erasures.abandon(Unchanged(error).into()))?;
+            .map_err(|error| erasures.abandon(UnchangedError(error).into()))?;
     }
 
     let target = ImportTarget {
@@ -103,34 +103,34 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
 
 /// Copies `source` to the temporary path `copy`, and repeats the erasures there.
 fn with_erasures(
-    mut source: Source,
+    mut source: SqliteSource,
     copy: &Path,
-    erasures: &mut Erasures,
+    erasures: &mut PendingErasures,
     functions: Functions,
-) -> Result<Source> {
+) -> Result<SqliteSource> {
     let mut file = std::fs::File::create(copy)?;
     while let Some(pages) = source.next()? {
         file.write_all(&pages)?;
     }
     drop(file);
     erasures.repeat_in(copy)?;
-    Source::open(copy, &name_of(copy), &copy.with_extension("2"), functions)
+    SqliteSource::open(copy, &name_of(copy), &copy.with_extension("2"), functions)
 }
 
 /// Fails if the name is taken, and notes what a replacement loses. Returns true if there is a
 /// database to replace.
-async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
+async fn check_present(args: &ImportArgs, opened: &mut OpenedImport) -> Result<bool> {
     let name = args.database.as_str();
     let client = args.cluster.client_no_create()?;
     let compared = contents::compare(&client, name, opened.source.sqlite()).await;
     match compared.map_err(|error| anyhow!("{error:#}{UNCHANGED}"))? {
-        Present::Missing => return Ok(false),
-        Present::Hidden(error) if args.run.dry_run => return Err(error.into()),
-        Present::Hidden(_) => {}
-        Present::Larger(lost) if args.replace => {
-            opened.findings.push(Finding::new(remarks::LOST_TABLES, &lost));
+        ExistingDatabase::Missing => return Ok(false),
+        ExistingDatabase::Hidden(error) if args.run.dry_run => return Err(error.into()),
+        ExistingDatabase::Hidden(_) => {}
+        ExistingDatabase::Larger(lost) if args.replace => {
+            opened.findings.push(FileFinding::new(remarks::LOST_TABLES, &lost));
         }
-        Present::Larger(lost) => {
+        ExistingDatabase::Larger(lost) => {
             let advice = if opened.is_dump {
                 advice_to_add(name, &args.file)
             } else {
@@ -141,11 +141,11 @@ async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
                  ({lost}): {advice}{UNCHANGED}"
             );
         }
-        Present::Unread if args.replace => {
+        ExistingDatabase::Unreadable if args.replace => {
             let detail = format!("perhaps: {name} cannot be read");
-            opened.findings.push(Finding::new(remarks::LOST_TABLES, &detail));
+            opened.findings.push(FileFinding::new(remarks::LOST_TABLES, &detail));
         }
-        Present::Unread | Present::Covered => ensure!(
+        ExistingDatabase::Unreadable | ExistingDatabase::Covered => ensure!(
             args.replace,
             "the database {name} {NAME_TAKEN}, or use --replace to give up all its present \
              rows{UNCHANGED}"
@@ -155,9 +155,9 @@ async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
 }
 
 /// Opens an SQLite file or a dump. Uses the path `copy` if a temporary file is needed.
-fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> {
+fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<OpenedImport> {
     let ImportArgs { options, run, .. } = args;
-    let input = Input::open(&args.file)?;
+    let input = InputFile::open(&args.file)?;
     let name = name_of(&args.file);
     ensure!(!input.is_empty(), "{name} is empty");
     let is_in_parts = run.commit_every.is_some() || run.resume > 0 || run.restart;
@@ -172,7 +172,7 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
     // A file that SQLite can open by its path is read there, with its `-wal`.
     if let Some(path) = input.path_of_database() {
         if input.is_in_wal_mode() && may_have_wal_elsewhere(&path)? {
-            findings.push(Finding::new(remarks::WAL, "if it has one under its other name"));
+            findings.push(FileFinding::new(remarks::WAL, "if it has one under its other name"));
         }
         let wal = wal_of(&path)?;
         ensure!(
@@ -182,19 +182,19 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
             wal.display()
         );
         drop(input);
-        let source = Source::open(&path, &name, copy, functions)?;
-        return Ok(Opened { source, is_dump, findings });
+        let source = SqliteSource::open(&path, &name, copy, functions)?;
+        return Ok(OpenedImport { source, is_dump, findings });
     }
 
     if is_dump {
         ensure!(
-            [args.format.unwrap_or(input.format()), input.format_of_words()].contains(&Format::Sql),
+            [args.format.unwrap_or(input.format()), input.format_of_words()].contains(&FileFormat::Sql),
             "{name} is neither an SQLite database nor a dump of one: for CSV or JSON, use --table \
              NAME (or is it encrypted?)"
         );
-        findings.extend(input.doubt_about(options.encoding));
-        let reading = dump::Reading {
-            origin: dump::Origin::of(&input.start()),
+        findings.extend(input.encoding_conflict(options.encoding));
+        let reading = dump::DumpContext {
+            origin: dump::DumpOrigin::of(&input.start()),
             options,
             script_command: script_command(args.database.as_str(), &args.file),
         };
@@ -204,15 +204,15 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
         findings.extend(loaded.map_err(|error| rows::refusal(&name, &error))?);
     } else {
         if input.is_in_wal_mode() {
-            findings.push(Finding::new(remarks::WAL, "if it has one"));
+            findings.push(FileFinding::new(remarks::WAL, "if it has one"));
         } else {
-            findings.push(Finding::new(remarks::JOURNAL, "if it has one"));
+            findings.push(FileFinding::new(remarks::JOURNAL, "if it has one"));
         }
         let copied = std::io::copy(&mut input.into_stream(), &mut std::fs::File::create(copy)?);
         copied.with_context(|| name.clone())?;
     }
-    let source = Source::open(copy, &name, &copy.with_extension("2"), functions)?;
-    Ok(Opened { source, is_dump, findings })
+    let source = SqliteSource::open(copy, &name, &copy.with_extension("2"), functions)?;
+    Ok(OpenedImport { source, is_dump, findings })
 }
 
 /// SQLite names the `-wal` after the path by which a program has opened the file.

@@ -17,8 +17,8 @@ use quire_base::sql::lexer::{self, quoted};
 use quire_client::{Session, params};
 use quire_schema::alter_column;
 
-use super::table::Table;
-use crate::data::files::column::{Column, Kind, Spelling};
+use super::table::ClusterTable;
+use crate::data::files::column::{Column, ColumnKind, Spelling};
 
 const NO_VALUES: &str = "/* no values yet */";
 const IMPORTED_FROM: &str = "/* imported from ";
@@ -45,7 +45,7 @@ fn comment(column: &Column) -> String {
 }
 
 /// Where a column's definition stands in its CREATE TABLE.
-struct Definition {
+struct DefinitionSpan {
     name: String,
     /// From the end of the name to the end of the last token.
     rest: Range<usize>,
@@ -53,7 +53,7 @@ struct Definition {
     comment: Range<usize>,
 }
 
-fn definitions(create: &str) -> impl Iterator<Item = Definition> {
+fn definitions(create: &str) -> impl Iterator<Item = DefinitionSpan> {
     alter_column::definitions(create).into_iter().filter_map(|text| {
         let name = lexer::tokens(text).next()?;
         let start = lexer::offset(create, text);
@@ -61,7 +61,7 @@ fn definitions(create: &str) -> impl Iterator<Item = Definition> {
         let next = lexer::with_comments(&create[end..]).next();
         let own = next.filter(|it| *it == NO_VALUES || it.starts_with(IMPORTED_FROM));
         let comment_end = own.map_or(end, |it| lexer::offset(create, it) + it.len());
-        Some(Definition {
+        Some(DefinitionSpan {
             name: lexer::unquote(name),
             rest: start + name.len()..end,
             comment: end..comment_end,
@@ -85,10 +85,10 @@ pub(super) fn read(create: &str, columns: &mut [Column]) {
 }
 
 /// Gives the table the types and comments of `columns`, in the open transaction. That copies it.
-pub(super) async fn change(session: &mut Session, table: &Table, columns: &[Column]) -> Result<()> {
+pub(super) async fn change(session: &mut Session, table: &ClusterTable, columns: &[Column]) -> Result<()> {
     let Some(create) = &table.create else { return Ok(()) };
     let mut changed = create.clone();
-    let all: Vec<Definition> = definitions(create).collect();
+    let all: Vec<DefinitionSpan> = definitions(create).collect();
     for definition in all.iter().rev() {
         let is_meant = |column: &&Column| column.name == definition.name;
         let Some(old) = table.columns.iter().find(is_meant) else { continue };
@@ -112,11 +112,11 @@ pub(super) async fn change(session: &mut Session, table: &Table, columns: &[Colu
 
 async fn may_retype(
     session: &mut Session,
-    table: &Table,
+    table: &ClusterTable,
     old: &Column,
     new: &Column,
 ) -> Result<bool> {
-    if new.kind == Kind::Text && !old.awaits_type {
+    if new.kind == ColumnKind::Text && !old.awaits_type {
         return Ok(true);
     }
     let any =
@@ -134,10 +134,10 @@ async fn may_retype(
     Ok(is_empty)
 }
 
-async fn rebuild(session: &mut Session, table: &Table, create: &str) -> Result<()> {
+async fn rebuild(session: &mut Session, table: &ClusterTable, create: &str) -> Result<()> {
     let described: Vec<String> =
         session.query_as(alter_column::DESCRIBE, params![&*table.name]).await?;
-    let described = alter_column::Table::parse(&table.name, described.first().map(String::as_str))?;
+    let described = alter_column::TableSchema::parse(&table.name, described.first().map(String::as_str))?;
     ensure!(Some(&described.create) == table.create.as_ref(), "the table has changed meanwhile");
 
     // With foreign keys on, dropping the old table would delete the rows that refer to it.

@@ -22,8 +22,8 @@ use super::contents::has_rows;
 use super::literals::Literals;
 use crate::data::files::dialects;
 use crate::data::files::plan::Options;
-use crate::data::files::remarks::{self, Finding, Remark, Remarks};
-use crate::data::files::statements::{self, Part};
+use crate::data::files::remarks::{self, FileFinding, Remark, Remarks};
+use crate::data::files::statements::{self, DumpPart};
 
 const CUT: &str = "the dump is cut short: it ends without COMMIT";
 
@@ -32,16 +32,16 @@ const LONG_BYTES: usize = 32 << 10;
 
 /// The program that has written a dump.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Origin {
+pub(super) enum DumpOrigin {
     Sqlite,
     Mysql,
     Postgres,
     Unknown,
 }
 
-impl Origin {
+impl DumpOrigin {
     /// Looks at the comments and settings before the first row, which could have any text.
-    pub(super) fn of(start: &str) -> Origin {
+    pub(super) fn of(start: &str) -> DumpOrigin {
         const MYSQL: [&str; 6] = [
             "-- MySQL dump",
             "-- MariaDB dump",
@@ -52,33 +52,33 @@ impl Origin {
         ];
         let start = start.split("INSERT INTO").next().unwrap_or_default();
         if start.starts_with("PRAGMA") {
-            Origin::Sqlite
+            DumpOrigin::Sqlite
         } else if MYSQL.iter().any(|mark| start.contains(mark)) {
-            Origin::Mysql
+            DumpOrigin::Mysql
         } else if start.contains("-- PostgreSQL database") || start.contains("pg_catalog.") {
-            Origin::Postgres
+            DumpOrigin::Postgres
         } else {
-            Origin::Unknown
+            DumpOrigin::Unknown
         }
     }
 }
 
-pub(super) struct Reading<'a> {
-    pub origin: Origin,
+pub(super) struct DumpContext<'a> {
+    pub origin: DumpOrigin,
     pub options: &'a Options,
     /// The advice to run the file in a database that exists.
     pub script_command: String,
 }
 
-impl Reading<'_> {
+impl DumpContext<'_> {
     /// Refuses the backslashes of a statement if they may be escapes. That cannot wait for the end
     /// of the dump, because a quote after one of them would cause a syntax error.
     fn check_backslashes(&self, piece: Piece<'_>) -> Result<()> {
-        let may_be_mysql = self.origin == Origin::Mysql
-            || self.origin == Origin::Unknown && has_backticks(piece.text);
+        let may_be_mysql = self.origin == DumpOrigin::Mysql
+            || self.origin == DumpOrigin::Unknown && has_backticks(piece.text);
         let is_open = may_be_mysql && !self.options.accepts(remarks::ESCAPES);
         if is_open && has_backslash_in_string(piece.text) {
-            let refusal = Finding::new(remarks::ESCAPES, &format!("near line {}", piece.line));
+            let refusal = FileFinding::new(remarks::ESCAPES, &format!("near line {}", piece.line));
             bail!("{}: {}", refusal.what, refusal.advice);
         }
         Ok(())
@@ -103,7 +103,7 @@ impl Reading<'_> {
 
     /// `quire sql` would store MySQL's escapes and bytes as other values.
     fn explain_missing_table(&self, insert: &str) -> String {
-        let advice = if self.origin == Origin::Mysql
+        let advice = if self.origin == DumpOrigin::Mysql
             || self.options.escapes
             || has_backticks(insert)
         {
@@ -121,7 +121,7 @@ impl Reading<'_> {
     fn explain_encoding(&self, error: anyhow::Error) -> anyhow::Error {
         let message = format!("{error:#}");
         match message.strip_suffix(quire_base::text::ADVICE_UTF8) {
-            Some(cause) if self.origin == Origin::Sqlite => {
+            Some(cause) if self.origin == DumpOrigin::Sqlite => {
                 anyhow!(
                     "{cause}import the database file itself, which keeps such texts as they are"
                 )
@@ -139,14 +139,14 @@ impl Reading<'_> {
             _ if message.contains("no such table") && Verb::of(statement) == Verb::Insert => {
                 self.explain_missing_table(statement)
             }
-            Origin::Postgres => format!(
+            DumpOrigin::Postgres => format!(
                 "this is a dump of PostgreSQL, {OTHER_SQL} `\\copy t TO t.csv CSV HEADER`, and \
                  import it with --table t"
             ),
             _ if is_syntax && !self.options.escapes && statement.contains("\\'") => {
                 "if \\ escapes a quote, as in MySQL, use --escapes".to_owned()
             }
-            Origin::Mysql => format!(
+            DumpOrigin::Mysql => format!(
                 "this is a dump of MySQL, {OTHER_SQL} `mysqldump --tab`, and import it with \
                  --table t --escapes --no-header"
             ),
@@ -177,9 +177,9 @@ fn has_backslash_in_string(statement: &str) -> bool {
 pub(super) fn load(
     dump: &mut dyn BufRead,
     target: &Path,
-    reading: &Reading<'_>,
+    reading: &DumpContext<'_>,
     functions: Functions,
-) -> Result<Vec<Finding>> {
+) -> Result<Vec<FileFinding>> {
     let mut sqlite = Connection::open(target)?;
     sqlite.execute_batch(
         "PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE; PRAGMA foreign_keys = OFF",
@@ -193,10 +193,10 @@ pub(super) fn load(
     }))?;
 
     let mut remarks = Remarks::default();
-    let mut literals = Literals::new(reading.origin == Origin::Mysql || reading.options.escapes);
+    let mut literals = Literals::new(reading.origin == DumpOrigin::Mysql || reading.options.escapes);
     let mut inserts = BoundInserts::new(&sqlite)?;
-    let mut visit = |part: Part<'_>| match part {
-        Part::Statement(piece) => {
+    let mut visit = |part: DumpPart<'_>| match part {
+        DumpPart::Statement(piece) => {
             reading.check_rollback(piece, &mut remarks)?;
             if !piece.complete && Verb::of(piece.text) == Verb::Insert {
                 remarks.add(remarks::CUT, piece.line as u64, "");
@@ -222,13 +222,13 @@ pub(super) fn load(
             };
             ran.map_err(|error| reading.explain(error, &text))
         }
-        Part::Comment(piece) => {
+        DumpPart::Comment(piece) => {
             if let Some(remark) = remark_on_comment(piece.text) {
                 remarks.add(remark, piece.line as u64, piece.text);
             }
             Ok(())
         }
-        Part::Unfinished(piece) => {
+        DumpPart::Unfinished(piece) => {
             check_start(&sqlite, piece).map_err(|error| reading.explain(error, piece.text))
         }
     };
@@ -283,16 +283,16 @@ fn remark_on_comment(comment: &str) -> Option<Remark> {
 }
 
 /// Returns a note about the tables that end with this connection.
-fn temporary_tables(sqlite: &Connection) -> Result<Option<Finding>> {
+fn temporary_tables(sqlite: &Connection) -> Result<Option<FileFinding>> {
     const NAMES: &str = r"SELECT substr(group_concat(name, ', '), 1, 200) FROM pragma_table_list
         WHERE schema != 'main' AND type != 'shadow' AND name NOT LIKE 'sqlite\_%' ESCAPE '\'";
     let names: Option<String> = sqlite.query_row(NAMES, [], |row| row.get(0))?;
-    Ok(names.map(|names| Finding::new(remarks::TEMPORARY, &names)))
+    Ok(names.map(|names| FileFinding::new(remarks::TEMPORARY, &names)))
 }
 
 /// Rebuilds each index of FTS5 that does not fit its external content. `.dump` gives new rowids to
 /// the content, and keeps the old ones in the index. `PRAGMA integrity_check` does not see that.
-fn rebuild_stale_indexes(sqlite: &Connection) -> Result<Option<Finding>> {
+fn rebuild_stale_indexes(sqlite: &Connection) -> Result<Option<FileFinding>> {
     const INDEXES: &str =
         "SELECT name FROM sqlite_schema WHERE sql LIKE 'CREATE VIRTUAL TABLE%fts5%content%=%'";
     let mut query = sqlite.prepare(INDEXES)?;
@@ -310,7 +310,7 @@ fn rebuild_stale_indexes(sqlite: &Connection) -> Result<Option<Finding>> {
     for table in stale.iter().map(|name| lexer::quoted(name)) {
         sqlite.execute_batch(&format!("INSERT INTO {table}({table}) VALUES ('rebuild')"))?;
     }
-    Ok((!stale.is_empty()).then(|| Finding::new(remarks::STALE_INDEX, &stale.join(", "))))
+    Ok((!stale.is_empty()).then(|| FileFinding::new(remarks::STALE_INDEX, &stale.join(", "))))
 }
 
 /// True when an index has only some rows of its content. Its owner may have left the others out.

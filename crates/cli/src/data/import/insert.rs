@@ -9,13 +9,13 @@ use quire_base::sql::lexer::quoted;
 use quire_client::{DriverError, Session, params};
 
 use super::definition;
-use super::rows::Batch;
-use super::table::Table;
+use super::rows::InsertBatch;
+use super::table::ClusterTable;
 use crate::data::files::column::Column;
-use crate::data::files::remarks::{self, Finding};
+use crate::data::files::remarks::{self, FileFinding};
 
-pub(super) struct Part<'a> {
-    table: &'a Table,
+pub(super) struct ImportPart<'a> {
+    table: &'a ClusterTable,
     columns: &'a [Column],
     /// True if the import begins its own transaction. False within one that the user of the shell
     /// has begun, where a savepoint is used instead.
@@ -32,13 +32,13 @@ pub(super) struct Part<'a> {
     before: Option<u64>,
 }
 
-impl<'a> Part<'a> {
-    pub(super) fn new(table: &'a Table, columns: &'a [Column], is_own: bool) -> Part<'a> {
+impl<'a> ImportPart<'a> {
+    pub(super) fn new(table: &'a ClusterTable, columns: &'a [Column], is_own: bool) -> ImportPart<'a> {
         let list = |of: fn(&Column) -> String| columns.iter().map(of).collect::<Vec<_>>().join(",");
         let row =
             list(|it| it.default.as_ref().map_or("?".into(), |sql| format!("iif(?,?,{sql}\n)")));
         let names = list(|it| quoted(&it.name));
-        Part {
+        ImportPart {
             table,
             columns,
             is_own,
@@ -55,7 +55,7 @@ impl<'a> Part<'a> {
     pub(super) async fn begin(&mut self, session: &mut Session, is_first: bool) -> Result<()> {
         const OWN_KEYS: &str =
             "SELECT 1 FROM pragma_foreign_key_list(?1) WHERE \"table\" = ?1 COLLATE NOCASE";
-        let Table { name, quoted: target, .. } = self.table;
+        let ClusterTable { name, quoted: target, .. } = self.table;
         self.sent = 0;
         self.stored = 0;
         let begin = if self.is_own { "BEGIN IMMEDIATE" } else { "SAVEPOINT quire_file" };
@@ -86,8 +86,8 @@ impl<'a> Part<'a> {
     }
 
     /// If SQLite refuses the batch, inserts its rows one by one to find the line.
-    pub(super) async fn insert(&mut self, session: &mut Session, batch: &Batch) -> Result<()> {
-        let Batch { lines, values, .. } = batch;
+    pub(super) async fn insert(&mut self, session: &mut Session, batch: &InsertBatch) -> Result<()> {
+        let InsertBatch { lines, values, .. } = batch;
         let sql = self.first.clone() + &self.next.repeat(lines.len() - 1);
         match session.execute(&sql, &values[..]).await {
             Ok(done) => self.stored += done.rows_affected,
@@ -109,16 +109,16 @@ impl<'a> Part<'a> {
     }
 
     /// Returns the notes about rows that are not in the table now.
-    pub(super) async fn losses(&self, session: &mut Session) -> Result<Vec<Finding>> {
+    pub(super) async fn losses(&self, session: &mut Session) -> Result<Vec<FileFinding>> {
         let mut findings = Vec::new();
         if self.stored < self.sent {
             findings
-                .push(Finding::new(remarks::SKIPPED_ROWS, &(self.sent - self.stored).to_string()));
+                .push(FileFinding::new(remarks::SKIPPED_ROWS, &(self.sent - self.stored).to_string()));
         }
         if let Some(before) = self.before {
             let replaced = (before + self.stored).saturating_sub(self.count(session).await?);
             if replaced > 0 {
-                findings.push(Finding::new(remarks::REPLACED_ROWS, &replaced.to_string()));
+                findings.push(FileFinding::new(remarks::REPLACED_ROWS, &replaced.to_string()));
             }
         }
         Ok(findings)

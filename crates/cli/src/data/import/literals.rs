@@ -11,9 +11,9 @@ use rusqlite::Connection;
 use quire_base::sql::lexer::{self, is_any};
 use quire_base::sql::{Piece, Verb};
 
-use crate::data::files::column::{Column, Kind};
+use crate::data::files::column::{Column, ColumnKind};
 use crate::data::files::remarks::{self, Remarks};
-use crate::data::files::values::numbers::{self, Amount, Decimal, Look};
+use crate::data::files::values::numbers::{self, Amount, Decimal, NumberStyle};
 
 pub(super) struct Literals {
     is_mysql: bool,
@@ -77,7 +77,7 @@ impl Literals {
 
             let remark = match hexadecimal_digits(value) {
                 None => loses_digits(value, column, self.is_mysql).then_some(remarks::LOST_DIGITS),
-                Some(_) if column.kind == Kind::Number || is_bit(column) => None,
+                Some(_) if column.kind == ColumnKind::Number || is_bit(column) => None,
                 Some(_) => Some(remarks::HEX_NUMBER),
             };
             if let Some(remark) = remark {
@@ -187,11 +187,11 @@ fn is_bit(column: &Column) -> bool {
 /// Returns the SQL of SQLite for a value that means bytes or bits in MySQL, if it needs other SQL.
 fn translate_bytes(value: &str, column: &Column) -> Option<String> {
     if let Some(digits) = hexadecimal_digits(value) {
-        return (column.kind != Kind::Number && !is_bit(column)).then(|| bytes(digits, column));
+        return (column.kind != ColumnKind::Number && !is_bit(column)).then(|| bytes(digits, column));
     }
 
     let first_word = lexer::tokens(&column.declared).next()?;
-    if column.kind == Kind::Blob || is_any(first_word, &["BINARY", "VARBINARY"]) {
+    if column.kind == ColumnKind::Blob || is_any(first_word, &["BINARY", "VARBINARY"]) {
         return Some(bytes(&digits_of_string(value)?, column));
     }
     // Some programs write one bit as a digit.
@@ -211,7 +211,7 @@ fn digits_of_string(value: &str) -> Option<String> {
 /// Returns the SQL of SQLite for MySQL's `0x..`.
 fn bytes(digits: &str, column: &Column) -> String {
     let zero = if digits.len().is_multiple_of(2) { "" } else { "0" };
-    if column.kind == Kind::Text {
+    if column.kind == ColumnKind::Text {
         format!("CAST(x'{zero}{digits}' AS TEXT)")
     } else {
         format!("x'{zero}{digits}'")
@@ -221,20 +221,20 @@ fn bytes(digits: &str, column: &Column) -> String {
 fn loses_digits(value: &str, column: &Column, is_mysql: bool) -> bool {
     let is_string = value.starts_with(['\'', '"']);
     let text = value.trim_matches(['\'', '"']);
-    let is_converted = !is_string || matches!(column.kind, Kind::Number | Kind::Loose);
+    let is_converted = !is_string || matches!(column.kind, ColumnKind::Number | ColumnKind::Loose);
     let number = numbers::parse(text, Decimal::Point).filter(|_| text.parse::<f64>().is_ok());
     let Some(number) = number.filter(|_| is_converted) else { return false };
 
     let is_padded = number.fraction.len() > 1 && number.fraction.ends_with('0');
     match number.amount {
-        Amount::Float(float) if number.look == Look::Code => {
+        Amount::Float(float) if number.style == NumberStyle::Code => {
             is_mysql || !is_printed_float(text, float)
         }
-        _ if number.look == Look::Code => true,
+        _ if number.style == NumberStyle::Code => true,
         // Another database keeps the text in a type such as UUID or ENUM.
-        _ if is_string && column.kind == Kind::Loose => number.look == Look::Either || is_padded,
+        _ if is_string && column.kind == ColumnKind::Loose => number.style == NumberStyle::Ambiguous || is_padded,
         // SQLite reads a number first, and then writes its own text for it.
-        Amount::Float(_) if column.kind == Kind::Text => is_padded || text.contains(['e', 'E']),
+        Amount::Float(_) if column.kind == ColumnKind::Text => is_padded || text.contains(['e', 'E']),
         // An exact decimal may have many places.
         Amount::Float(float) if column.declared.contains('(') => {
             let digits = |text: &str| numbers::significant(text).trim_end_matches('0').to_owned();

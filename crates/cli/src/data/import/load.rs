@@ -16,16 +16,16 @@ use tokio::task::spawn_blocking;
 use crate::process::{note, unless_interrupted};
 use quire_client::{DriverError, Session};
 
-use super::bookmark::{self, Bookmark, Unfinished};
-use super::insert::Part;
+use super::bookmark::{self, Bookmark, UnfinishedImports};
+use super::insert::ImportPart;
 use super::references;
-use super::report::{RunArgs, print_notes, show_rows};
+use super::report::{LoadArgs, print_notes, show_rows};
 use super::rows::{RowFile, advice, refusal};
-use super::table::Table;
+use super::table::ClusterTable;
 use crate::data::files::column::Column;
-use crate::data::files::input::Format;
+use crate::data::files::input::FileFormat;
 use crate::data::files::plan::Options;
-use crate::data::files::remarks::{self, Finding};
+use crate::data::files::remarks::{self, FileFinding};
 
 /// Only a deferred foreign key can break a constraint at the commit.
 #[derive(Debug, thiserror::Error)]
@@ -33,40 +33,40 @@ use crate::data::files::remarks::{self, Finding};
 struct CommitFailed(DriverError);
 
 /// A file that has passed the first pass.
-pub(crate) struct Load {
-    table: Table,
+pub(crate) struct TableLoad {
+    table: ClusterTable,
     file: Arc<RowFile>,
-    run: RunArgs,
+    run: LoadArgs,
     /// What the summary says beyond its first line.
-    notes: Vec<Finding>,
+    notes: Vec<FileFinding>,
     /// The number of rows, if a rehearsal has counted them and printed the summary.
     rehearsed: Option<u64>,
-    unfinished: Unfinished,
+    unfinished: UnfinishedImports,
     /// The position after the rows that an earlier command has stored.
     start: Bookmark,
 }
 
 /// How far the commits have got.
 #[derive(Clone, Copy)]
-struct Progress {
+struct LoadProgress {
     /// The position after the file's rows that are stored, also by an earlier command.
     committed: Bookmark,
     /// Number of rows that this command has stored.
     inserted: u64,
     /// The rows of a commit that has no answer yet.
-    in_doubt: Option<Extent>,
+    unanswered: Option<PartExtent>,
 }
 
 /// The rows of one transaction.
 #[derive(Clone, Copy)]
-enum Extent {
+enum PartExtent {
     /// More rows follow after this position.
     UpTo(Bookmark),
     Rest,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Ending {
+enum PartEnding {
     Commit,
     /// Rolls the first part back.
     Trial,
@@ -74,20 +74,20 @@ enum Ending {
     Diagnosis,
 }
 
-impl Load {
+impl TableLoad {
     /// Reads the file without changing anything. A dry run writes the first rows to `out`.
     /// There is no `session` if the database is missing.
     pub(crate) async fn check(
         mut session: Option<&mut Session>,
-        (path, format): (&Path, Option<Format>),
-        mut table: Table,
-        (options, run): (Options, RunArgs),
+        (path, format): (&Path, Option<FileFormat>),
+        mut table: ClusterTable,
+        (options, run): (Options, LoadArgs),
         out: &mut dyn Write,
-    ) -> Result<Load> {
-        let mut unfinished = Unfinished::default();
+    ) -> Result<TableLoad> {
+        let mut unfinished = UnfinishedImports::default();
         if let Some(session) = &mut session {
             table.read_samples(session).await?;
-            unfinished = Unfinished::read(session, &table, run).await?;
+            unfinished = UnfinishedImports::read(session, &table, run).await?;
         }
 
         let is_accepted =
@@ -105,12 +105,12 @@ impl Load {
             spawn_blocking(move || RowFile::open(&path, format, &columns, options)).await??;
         let mut findings = file.plan.findings.clone();
         if table.is_only_index {
-            findings.push(Finding::new(remarks::ONLY_INDEX, &table.name));
+            findings.push(FileFinding::new(remarks::ONLY_INDEX, &table.name));
         }
         let notes =
             run.judge(findings, &file.options).map_err(|error| refusal(&file.name, &error))?;
 
-        let mut load = Load {
+        let mut load = TableLoad {
             table,
             file: Arc::new(file),
             run,
@@ -130,12 +130,12 @@ impl Load {
         let resume = self.run.resume;
         let bookmarks = self.unfinished.bookmarks.clone();
         let rehearsal = spawn_blocking(move || file.rehearse(resume, &bookmarks)).await??;
-        let (start, mut doubt) = self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
-        if let (None, Some(session), Some(row)) = (&doubt, session, &rehearsal.last_skipped) {
+        let (start, mut conflict) = self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
+        if let (None, Some(session), Some(row)) = (&conflict, session, &rehearsal.last_skipped) {
             let columns = &self.file.plan.columns;
-            doubt = bookmark::check_last_row(session, &self.table, columns, row).await?;
+            conflict = bookmark::check_last_row(session, &self.table, columns, row).await?;
         }
-        self.report(Vec::from_iter(doubt))?;
+        self.report(Vec::from_iter(conflict))?;
         self.start = start;
         self.rehearsed = Some(rehearsal.count - resume);
 
@@ -161,7 +161,7 @@ impl Load {
         print_notes(&self.notes);
     }
 
-    fn report(&self, findings: Vec<Finding>) -> Result<()> {
+    fn report(&self, findings: Vec<FileFinding>) -> Result<()> {
         self.run.report(findings, &self.file.options)
     }
 
@@ -184,11 +184,11 @@ impl Load {
         result.map_err(|error| self.failure(&error, progress))
     }
 
-    fn progress(&self) -> Progress {
-        Progress { committed: self.start, inserted: 0, in_doubt: None }
+    fn progress(&self) -> LoadProgress {
+        LoadProgress { committed: self.start, inserted: 0, unanswered: None }
     }
 
-    async fn insert_from(&self, session: &mut Session, progress: &mut Progress) -> Result<u64> {
+    async fn insert_from(&self, session: &mut Session, progress: &mut LoadProgress) -> Result<u64> {
         ensure!(
             self.run.commit_every.is_none() || !session.in_transaction(),
             "--commit-every cannot be used in a transaction"
@@ -196,14 +196,14 @@ impl Load {
         if self.rehearsed.is_none() {
             self.print_summary();
         }
-        let ending = if self.run.dry_run { Ending::Trial } else { Ending::Commit };
+        let ending = if self.run.dry_run { PartEnding::Trial } else { PartEnding::Commit };
         let Err(mut error) = self.attempt(session, ending, progress).await else {
             return Ok(self.rehearsed.unwrap_or(progress.inserted));
         };
 
         // The failed commit has ended the transaction, so only another one can find the line.
         if error.downcast_ref().is_some_and(|CommitFailed(cause)| cause.is_constraint())
-            && let Err(found) = self.attempt(session, Ending::Diagnosis, progress).await
+            && let Err(found) = self.attempt(session, PartEnding::Diagnosis, progress).await
             && found.to_string().contains("FOREIGN KEY")
         {
             error = found;
@@ -212,19 +212,19 @@ impl Load {
     }
 
     /// Says what is stored after an error, and how to go on.
-    fn failure(&self, error: &anyhow::Error, progress: Progress) -> anyhow::Error {
+    fn failure(&self, error: &anyhow::Error, progress: LoadProgress) -> anyhow::Error {
         let name = &self.file.name;
         let committed = progress.committed.rows;
-        match progress.in_doubt {
-            Some(Extent::Rest) if committed == 0 => anyhow!(
+        match progress.unanswered {
+            Some(PartExtent::Rest) if committed == 0 => anyhow!(
                 "{name}: all rows were imported, or none ({error:#}). The commit may still be on \
                  its way, so count the rows after BEGIN IMMEDIATE, which waits for it"
             ),
-            Some(Extent::Rest) => anyhow!(
+            Some(PartExtent::Rest) => anyhow!(
                 "{name}: the first {committed} rows are stored, or all ({error:#}): go on with \
                  --resume {committed}, which is refused if the import has finished"
             ),
-            Some(Extent::UpTo(perhaps)) => anyhow!(
+            Some(PartExtent::UpTo(perhaps)) => anyhow!(
                 "{name}: the first {committed} rows are stored, or {} ({error:#}): go on with \
                  --resume {committed}, which names the right number if this one is wrong",
                 perhaps.rows
@@ -241,10 +241,10 @@ impl Load {
     async fn attempt(
         &self,
         session: &mut Session,
-        ending: Ending,
-        progress: &mut Progress,
+        ending: PartEnding,
+        progress: &mut LoadProgress,
     ) -> Result<()> {
-        let mut part = Part::new(&self.table, &self.file.plan.columns, !session.in_transaction());
+        let mut part = ImportPart::new(&self.table, &self.file.plan.columns, !session.in_transaction());
         let result = self.fill(session, &mut part, ending, progress).await;
         part.undo(session).await;
         result
@@ -254,14 +254,14 @@ impl Load {
     async fn fill(
         &self,
         session: &mut Session,
-        part: &mut Part<'_>,
-        ending: Ending,
-        progress: &mut Progress,
+        part: &mut ImportPart<'_>,
+        ending: PartEnding,
+        progress: &mut LoadProgress,
     ) -> Result<()> {
         let is_new = self.table.columns.is_empty();
         part.begin(session, progress.inserted == 0).await?;
         // A new table has no constraints to try.
-        if is_new && ending != Ending::Commit {
+        if is_new && ending != PartEnding::Commit {
             return Ok(());
         }
 
@@ -273,11 +273,11 @@ impl Load {
         let mut part_end = None;
         while let Some(batch) = batches.recv().await {
             if let Some(end) = part_end {
-                if ending == Ending::Trial {
+                if ending == PartEnding::Trial {
                     note(format_args!("note: constraints are tried on {} rows only", part.sent));
                 }
-                self.finish(session, part, Extent::UpTo(end), ending, progress).await?;
-                if ending != Ending::Commit {
+                self.finish(session, part, PartExtent::UpTo(end), ending, progress).await?;
+                if ending != PartEnding::Commit {
                     return Ok(());
                 }
                 note(format_args!("note: the first {} rows are stored", end.rows));
@@ -288,38 +288,38 @@ impl Load {
         }
 
         reader.await??;
-        self.finish(session, part, Extent::Rest, ending, progress).await
+        self.finish(session, part, PartExtent::Rest, ending, progress).await
     }
 
     /// Prints the notes of a part, and then commits or tries it.
     async fn finish(
         &self,
         session: &mut Session,
-        part: &mut Part<'_>,
-        extent: Extent,
-        ending: Ending,
-        progress: &mut Progress,
+        part: &mut ImportPart<'_>,
+        extent: PartExtent,
+        ending: PartEnding,
+        progress: &mut LoadProgress,
     ) -> Result<()> {
-        if ending != Ending::Diagnosis {
+        if ending != PartEnding::Diagnosis {
             self.report(part.losses(session).await?)?;
         }
-        if ending != Ending::Commit {
+        if ending != PartEnding::Commit {
             return self.check_references(session, progress.committed.rows, part.sent).await;
         }
         self.move_bookmark(session, extent, *progress).await?;
 
         // A signal may end the wait for the answer.
-        progress.in_doubt = Some(extent);
+        progress.unanswered = Some(extent);
         match part.commit(session).await {
-            Ok(()) => progress.in_doubt = None,
+            Ok(()) => progress.unanswered = None,
             Err(DriverError::OutcomeUnknown { cause }) => bail!(cause),
             Err(error) => {
-                progress.in_doubt = None;
+                progress.unanswered = None;
                 bail!(CommitFailed(error));
             }
         }
         progress.inserted += part.sent;
-        if let Extent::UpTo(end) = extent {
+        if let PartExtent::UpTo(end) = extent {
             progress.committed = end;
         }
         Ok(())
@@ -329,8 +329,8 @@ impl Load {
     async fn move_bookmark(
         &self,
         session: &mut Session,
-        extent: Extent,
-        progress: Progress,
+        extent: PartExtent,
+        progress: LoadProgress,
     ) -> Result<()> {
         let table = &self.table;
         let obsolete = &self.unfinished.obsolete;
@@ -347,9 +347,9 @@ impl Load {
         }
 
         match extent {
-            Extent::UpTo(end) => bookmark::add(session, table, end).await,
-            Extent::Rest if has_bookmark || !obsolete.is_empty() => bookmark::tidy(session).await,
-            Extent::Rest => Ok(()),
+            PartExtent::UpTo(end) => bookmark::add(session, table, end).await,
+            PartExtent::Rest if has_bookmark || !obsolete.is_empty() => bookmark::tidy(session).await,
+            PartExtent::Rest => Ok(()),
         }
     }
 

@@ -9,21 +9,21 @@ use quire_base::sql::lexer::quoted;
 use quire_base::sql::references::lacks_parent;
 use quire_client::{Session, Value, params};
 
-use super::table::Table;
+use super::table::ClusterTable;
 use crate::data::files::column::Column;
 
 /// Most missing parents that are looked for in the file, for each foreign key.
 const MISSING_MAX: usize = 10_000;
 
 /// A foreign key, and its values that have no parent.
-pub(super) struct Broken {
+pub(super) struct BrokenKey {
     parent: String,
     /// The positions of its columns among those of the file.
     positions: Vec<usize>,
     missing: HashSet<Vec<String>>,
 }
 
-impl Broken {
+impl BrokenKey {
     /// Describes the fault of a row of the file, if it has one.
     pub(super) fn fault_of(&self, row: &[Value]) -> Option<String> {
         let key: Vec<String> = self.positions.iter().map(|at| text_of(&row[*at])).collect();
@@ -45,9 +45,9 @@ fn text_of(value: &Value) -> String {
 /// Reads the whole table. `columns` are those of the file.
 pub(super) async fn broken(
     session: &mut Session,
-    table: &Table,
+    table: &ClusterTable,
     columns: &[Column],
-) -> Result<Vec<Broken>> {
+) -> Result<Vec<BrokenKey>> {
     // A key that names no columns of its parent means the primary key.
     const KEYS: &str = r#"SELECT id, "table", "from",
         coalesce("to", (SELECT name FROM pragma_table_info(key."table") WHERE pk = key.seq + 1))
@@ -79,7 +79,7 @@ pub(super) async fn broken(
         let found = session.query(&query, params![]).await?.rows;
         if !found.is_empty() {
             let missing = found.iter().map(|row| row.iter().map(text_of).collect()).collect();
-            all.push(Broken { parent, positions, missing });
+            all.push(BrokenKey { parent, positions, missing });
         }
     }
     Ok(all)

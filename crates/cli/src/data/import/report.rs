@@ -6,12 +6,12 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 
 use crate::output::literal;
-use crate::output::table::{Mode, Output};
+use crate::output::table::{OutputMode, Output};
 use crate::process::{note, shell_word};
 use quire_client::Value;
 
 use crate::data::files::plan::Options;
-use crate::data::files::remarks::{Finding, Severity, merged};
+use crate::data::files::remarks::{FileFinding, Severity, merged};
 
 /// Number of rows that a dry run shows.
 pub(super) const SHOWN_ROWS: usize = 5;
@@ -23,7 +23,7 @@ const REFUSALS_MAX: usize = 3;
 const SHOWN_CHARS: usize = 40;
 
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub(crate) struct RunArgs {
+pub(crate) struct LoadArgs {
     /// Show what was detected and the first rows, and store nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -41,12 +41,12 @@ pub(crate) struct RunArgs {
     pub restart: bool,
 }
 
-impl RunArgs {
+impl LoadArgs {
     /// Fails if a finding is a refusal that the user has not accepted. Otherwise returns the notes.
-    pub(super) fn judge(self, findings: Vec<Finding>, options: &Options) -> Result<Vec<Finding>> {
+    pub(super) fn judge(self, findings: Vec<FileFinding>, options: &Options) -> Result<Vec<FileFinding>> {
         let mut findings = merged(findings);
         let open = |severity: Severity| {
-            let is_accepted = |it: &Finding| options.accept.iter().any(|kind| kind == it.kind);
+            let is_accepted = |it: &FileFinding| options.accept.iter().any(|kind| kind == it.kind);
             findings.iter().filter(move |it| it.severity == severity && !is_accepted(it))
         };
 
@@ -70,13 +70,13 @@ impl RunArgs {
     }
 
     /// Like [`Self::judge`], and prints the notes.
-    pub(super) fn report(self, findings: Vec<Finding>, options: &Options) -> Result<()> {
+    pub(super) fn report(self, findings: Vec<FileFinding>, options: &Options) -> Result<()> {
         print_notes(&self.judge(findings, options)?);
         Ok(())
     }
 }
 
-pub(super) fn print_notes(notes: &[Finding]) {
+pub(super) fn print_notes(notes: &[FileFinding]) {
     for finding in notes {
         note(format_args!("note: {}", finding.text()));
     }
@@ -134,7 +134,7 @@ pub(super) fn first_rows(
 
 pub(super) fn show_rows(out: &mut dyn Write, names: &[String], rows: &[Vec<Value>]) -> Result<()> {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let mut output = Output::new(out, Mode::Table);
+    let mut output = Output::new(out, OutputMode::Table);
     output.table(&names, rows)?;
     // A closed pipe is no error.
     let _ = output.flush();

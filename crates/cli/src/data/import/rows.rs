@@ -18,9 +18,9 @@ use quire_client::Value;
 use super::bookmark::{Bookmark, RowHasher};
 use super::report::{SHOWN_ROWS, advice_to_add, first_rows};
 use crate::data::files::column::Column;
-use crate::data::files::input::{Format, Input, name_of};
-use crate::data::files::plan::{Emit, Options, Plan};
-use crate::data::files::stamp::Stamp;
+use crate::data::files::input::{FileFormat, InputFile, name_of};
+use crate::data::files::plan::{RowEmitter, Options, FilePlan};
+use crate::data::files::stamp::FileStamp;
 use crate::data::files::{csv, json};
 
 /// Size of one INSERT. The node keeps a statement with this many parameters prepared.
@@ -29,7 +29,7 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// Rows for one INSERT.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct InsertBatch {
     pub lines: Vec<u64>,
     pub values: Vec<Value>,
     pub bytes: usize,
@@ -41,14 +41,14 @@ pub(super) struct Batch {
 pub(super) struct RowFile {
     pub name: String,
     pub options: Options,
-    pub plan: Plan,
+    pub plan: FilePlan,
     file: File,
     /// Taken before the first pass. All passes must read the same bytes.
-    stamp: Stamp,
+    stamp: FileStamp,
 }
 
 /// The result of a second pass that stores nothing.
-pub(super) struct Rehearsal {
+pub(super) struct DryPass {
     pub count: u64,
     pub first_rows: Vec<Vec<Value>>,
     /// The bookmarks that the file's first rows match, in rising order.
@@ -60,21 +60,21 @@ impl RowFile {
     /// Makes the first pass. `table` is empty for a new table.
     pub(super) fn open(
         path: &Path,
-        format: Option<Format>,
+        format: Option<FileFormat>,
         table: &[Column],
         mut options: Options,
     ) -> Result<RowFile> {
         let name = name_of(path);
-        let input = Input::open(path)?;
+        let input = InputFile::open(path)?;
         let is_json = check_format(&input, path, format, &options)?.is_json();
-        if format == Some(Format::Tsv) {
+        if format == Some(FileFormat::Tsv) {
             options.separator.get_or_insert(b'\t');
         }
-        let wrong_encoding = input.doubt_about(options.encoding);
+        let wrong_encoding = input.encoding_conflict(options.encoding);
 
         let survey = || {
             let file = input.into_file()?;
-            let stamp = Stamp::of(&file)?.context("it is no file")?;
+            let stamp = FileStamp::of(&file)?.context("it is no file")?;
             let open = || {
                 let text = text(&file, options.encoding, "checking")?;
                 Ok(Box::new(text) as Box<dyn BufRead>)
@@ -95,7 +95,7 @@ impl RowFile {
     }
 
     /// Makes the second pass.
-    fn read(&self, doing: &'static str, emit: Emit<'_>) -> Result<()> {
+    fn read(&self, doing: &'static str, emit: RowEmitter<'_>) -> Result<()> {
         let mut text = text(&self.file, self.options.encoding, doing)?;
         (self.plan.rows)(&mut text, emit)?;
         Ok(self.stamp.check()?)
@@ -121,7 +121,7 @@ impl RowFile {
         Ok(count)
     }
 
-    pub(super) fn rehearse(&self, skipped: u64, bookmarks: &[Bookmark]) -> Result<Rehearsal> {
+    pub(super) fn rehearse(&self, skipped: u64, bookmarks: &[Bookmark]) -> Result<DryPass> {
         let shown = skipped..skipped.saturating_add(SHOWN_ROWS as u64);
         let hashed = bookmarks.iter().map(|bookmark| bookmark.rows).max().unwrap_or(0);
         let mut first_rows = Vec::new();
@@ -144,7 +144,7 @@ impl RowFile {
             }
             Ok(())
         })?;
-        Ok(Rehearsal { count, first_rows, fitting, last_skipped })
+        Ok(DryPass { count, first_rows, fitting, last_skipped })
     }
 
     /// Returns the names of the columns, and rows as they look after SQLite's conversions.
@@ -166,16 +166,16 @@ impl RowFile {
         &self,
         skipped: u64,
         part_rows: Option<u64>,
-        sender: &mpsc::Sender<Batch>,
+        sender: &mpsc::Sender<InsertBatch>,
     ) -> Result<()> {
-        let send = |batch: &mut Batch| {
+        let send = |batch: &mut InsertBatch| {
             if batch.lines.is_empty() {
                 return Ok(());
             }
             sender.blocking_send(std::mem::take(batch)).ok().context("cancelled")
         };
 
-        let mut batch = Batch::default();
+        let mut batch = InsertBatch::default();
         let mut to_skip = skipped;
         let mut in_part = 0;
         let mut hasher = RowHasher::default();
@@ -217,11 +217,11 @@ impl RowFile {
 
 /// Returns the format of a file of rows. Fails if the file has none, or if an option does not fit.
 fn check_format(
-    input: &Input,
+    input: &InputFile,
     path: &Path,
-    given: Option<Format>,
+    given: Option<FileFormat>,
     options: &Options,
-) -> Result<Format> {
+) -> Result<FileFormat> {
     let name = name_of(path);
     ensure!(
         !input.is_database(),
@@ -230,9 +230,9 @@ fn check_format(
     );
     // The shell's `.import` reads only CSV, under any name.
     let format =
-        given.unwrap_or_else(|| if options.as_sqlite3 { Format::Csv } else { input.format() });
+        given.unwrap_or_else(|| if options.as_sqlite3 { FileFormat::Csv } else { input.format() });
     ensure!(
-        format != Format::Sql,
+        format != FileFormat::Sql,
         "{name} is SQL, not rows: {}; if it is CSV, use --format csv",
         advice_to_add("DATABASE", path)
     );
@@ -254,17 +254,17 @@ fn text<'a>(
     doing: &'static str,
 ) -> Result<Reader<Box<dyn Read + 'a>>> {
     let progress = progress_bar(file.metadata()?.len()).with_message(doing);
-    Ok(Reader::with_encoding(Box::new(progress.wrap_read(Pass { file, offset: 0 })), encoding))
+    Ok(Reader::with_encoding(Box::new(progress.wrap_read(PassReader { file, offset: 0 })), encoding))
 }
 
 /// Reads a file from its start. A cancelled pass may still be reading while the next one begins, so
 /// each has its own position.
-struct Pass<'a> {
+struct PassReader<'a> {
     file: &'a File,
     offset: u64,
 }
 
-impl Read for Pass<'_> {
+impl Read for PassReader<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let read = self.file.read_at(out, self.offset)?;
         self.offset += read as u64;
@@ -316,7 +316,7 @@ mod tests {
         let dir = tempfile::tempdir()?;
         let path = dir.path().join("dump.sql");
         std::fs::write(&path, "CREATE TABLE t(a);\nINSERT INTO t VALUES(1);\n")?;
-        let mut stream = Input::open(&path)?.into_stream();
+        let mut stream = InputFile::open(&path)?.into_stream();
 
         std::fs::write(&path, "CREATE TABLE t(a);\n")?;
         let error = stream.read_to_end(&mut Vec::new()).err().context("it was read")?;

@@ -21,7 +21,7 @@ use quire_base::sqlite_file::{self, FileHeader, HEADER_BYTES};
 
 use crate::data::files::input::beside;
 
-pub(crate) struct Source {
+pub(crate) struct SqliteSource {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file
     /// releases all locks of this process on that file.
     lock: Connection,
@@ -32,14 +32,14 @@ pub(crate) struct Source {
     offset: u64,
 }
 
-impl Source {
+impl SqliteSource {
     /// Opens an SQLite file, which messages call `name`. Uses the path `copy` if it must be copied.
     pub(crate) fn open(
         path: &Path,
         name: &str,
         copy: &Path,
         functions: Functions,
-    ) -> Result<Source> {
+    ) -> Result<SqliteSource> {
         let file = File::open(path)
             .map_err(quire_base::owners::explain(path))
             .with_context(|| format!("cannot read {name}"))?;
@@ -69,7 +69,7 @@ impl Source {
         // A node takes no reserved bytes. VACUUM INTO writes a copy without them.
         if header.has_reserved_bytes {
             lock.execute("VACUUM INTO ?", [format!("{}?reserve=0", uri(copy))]).map_err(failed)?;
-            return Source::open(copy, name, &copy.with_added_extension("2"), functions);
+            return SqliteSource::open(copy, name, &copy.with_added_extension("2"), functions);
         }
 
         lock.execute_batch("BEGIN; SELECT count(*) FROM sqlite_schema").map_err(failed)?;
@@ -79,7 +79,7 @@ impl Source {
             let step = Backup::new(&lock, &mut to).and_then(|all| all.step(-1)).map_err(failed)?;
             ensure!(step == StepResult::Done, "another program has locked {name}: try again");
             drop(to);
-            return Source::open(copy, name, &copy.with_added_extension("2"), functions);
+            return SqliteSource::open(copy, name, &copy.with_added_extension("2"), functions);
         }
 
         let ask = |pragma| lock.pragma_query_value(None, pragma, |row| row.get(0)).map_err(failed);
@@ -88,7 +88,7 @@ impl Source {
         if has < needs {
             bail!("{name} is cut short: it has {has} of {needs} bytes");
         }
-        Ok(Source { lock, file, page_size, pages, offset: 0 })
+        Ok(SqliteSource { lock, file, page_size, pages, offset: 0 })
     }
 
     /// Returns a connection that sees the version that is imported.

@@ -4,14 +4,14 @@ use quire_base::sql::lexer::{self, is_any, quoted};
 use quire_client::{DriverError, Session, Value, params};
 
 use super::definition;
-use crate::data::files::column::{Column, Kind, Sample};
+use crate::data::files::column::{Column, ColumnKind, FirstValue};
 use crate::data::files::values::dates;
 
 /// Most rows in which the first value of a column is looked for.
 const SAMPLE_ROWS: usize = 10_000;
 
 #[derive(Default)]
-pub(crate) struct Table {
+pub(crate) struct ClusterTable {
     pub name: String,
     /// The name in SQL, with its schema if the user has named one.
     pub quoted: String,
@@ -28,17 +28,17 @@ pub(crate) struct Table {
     pub is_only_index: bool,
 }
 
-impl Table {
+impl ClusterTable {
     /// Describes a table that does not exist.
-    pub(crate) fn missing(name: &str) -> Table {
+    pub(crate) fn missing(name: &str) -> ClusterTable {
         let (schema, name) = split_schema(name);
         let schema = schema.map(|schema| format!("{schema}.")).unwrap_or_default();
-        Table { name: name.to_owned(), quoted: schema + &quoted(name), ..Table::default() }
+        ClusterTable { name: name.to_owned(), quoted: schema + &quoted(name), ..ClusterTable::default() }
     }
 
     /// `main.t` means `t`, unless a table has that whole name.
-    pub(crate) async fn look_up(session: &mut Session, name: &str) -> Result<Table, DriverError> {
-        let mut table = Table { name: name.to_owned(), quoted: quoted(name), ..Table::default() };
+    pub(crate) async fn look_up(session: &mut Session, name: &str) -> Result<ClusterTable, DriverError> {
+        let mut table = ClusterTable { name: name.to_owned(), quoted: quoted(name), ..ClusterTable::default() };
         for (schema, bare) in [(None, name), split_schema(name)] {
             let sql = "SELECT name, type, dflt_value, [notnull], pk > 0 FROM pragma_table_info";
             let schema = schema.map(|schema| format!(", '{schema}'")).unwrap_or_default();
@@ -54,7 +54,7 @@ impl Table {
                 table.read_definition(session).await?;
                 break;
             }
-            table = Table::missing(name);
+            table = ClusterTable::missing(name);
         }
         Ok(table)
     }
@@ -100,7 +100,7 @@ impl Table {
         let mut options = tokens.iter().rev().take_while(|token| **token != ")");
         if !options.any(|token| is_any(token, &["STRICT"])) {
             for column in self.columns.iter_mut().filter(|it| is_any(&it.declared, &["ANY"])) {
-                column.kind = Kind::Loose;
+                column.kind = ColumnKind::Loose;
             }
         }
         Ok(())
@@ -110,7 +110,7 @@ impl Table {
     pub(super) async fn read_samples(&mut self, session: &mut Session) -> Result<(), DriverError> {
         let is_open = |column: &&mut Column| {
             !column.awaits_type
-                && (column.is_boolean || !matches!(column.kind, Kind::Number | Kind::Blob))
+                && (column.is_boolean || !matches!(column.kind, ColumnKind::Number | ColumnKind::Blob))
         };
         let open: Vec<&mut Column> = self.columns.iter_mut().filter(is_open).collect();
         if open.is_empty() || self.create.is_none() {
@@ -129,10 +129,10 @@ impl Table {
         let found = session.query(&query, params![]).await?.rows;
         for (column, value) in open.into_iter().zip(found.iter().flatten()) {
             column.sample = match value {
-                Value::Null => Sample::Missing,
-                Value::Text(text) if text.as_str().is_some_and(dates::is_readable) => Sample::Date,
-                Value::Text(_) => Sample::Text,
-                _ => Sample::Number,
+                Value::Null => FirstValue::Missing,
+                Value::Text(text) if text.as_str().is_some_and(dates::is_sqlite_date) => FirstValue::Date,
+                Value::Text(_) => FirstValue::Text,
+                _ => FirstValue::Number,
             };
         }
         Ok(())

@@ -11,13 +11,13 @@ use anyhow::{Result, bail, ensure};
 use serde_json::json;
 
 use super::{MigrateArgs, describe_step};
-use crate::api::answers::Listed;
-use crate::data::sets::{self, Round};
+use crate::api::answers::ListedDatabase;
+use crate::data::sets::{self, TenantRun};
 use crate::process::{note, say, say_json};
 use quire_base::{DatabaseId, DatabaseSet};
 use quire_client::Client;
 use quire_schema::Replicated;
-use quire_schema::migrate::{self, Entry, Folder, Migration, Report, State};
+use quire_schema::migrate::{self, FileStatus, Folder, Migration, MigrationReport, State};
 
 /// Most times that the command lists the set, to find tenants that were created, renamed or
 /// restored meanwhile.
@@ -49,7 +49,7 @@ pub(super) async fn run(
         unless_gone(&client, name, migration.run(&database).await.map_err(Into::into)).await
     };
 
-    let mut round = Round::new(Some(&api));
+    let mut round = TenantRun::new(Some(&api));
     let mut tally =
         Tally { is_dry: args.dry_run, is_repair: migration.is_repair, ..Tally::default() };
     // A name may get another database, and a database another name. Either needs another visit.
@@ -86,7 +86,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-fn names(tenants: &[Listed]) -> Vec<&str> {
+fn names(tenants: &[ListedDatabase]) -> Vec<&str> {
     tenants.iter().map(|tenant| tenant.name.as_str()).collect()
 }
 
@@ -102,8 +102,8 @@ struct Tally {
 
 impl Tally {
     /// Prints and counts what became of one tenant.
-    fn add(&mut self, name: &str, report: Option<Report>) {
-        let Some(Report { steps, warnings }) = report else {
+    fn add(&mut self, name: &str, report: Option<MigrationReport>) {
+        let Some(MigrationReport { steps, warnings }) = report else {
             self.gone.insert(name.to_owned());
             return note(format_args!("note: {name} was dropped or renamed meanwhile"));
         };
@@ -146,12 +146,12 @@ pub(super) async fn status(args: &MigrateArgs, set: &DatabaseSet, folder: &Folde
         let database = client.database(&with_role_schema(name));
         let status = migrate::status(folder, Some(database)).await?;
         status.check(folder)?;
-        let is_pending = |it: &Entry| it.state != State::Applied && !status.is_newer;
+        let is_pending = |it: &FileStatus| it.state != State::Applied && !status.is_newer;
         Ok(Vec::from_iter(status.entries.into_iter().filter(is_pending).map(|it| it.file)))
     };
     let mut behind = Vec::new();
     let mut current = 0;
-    let mut round = Round::new(Some(&api));
+    let mut round = TenantRun::new(Some(&api));
     let read = async |name: &str| unless_gone(&client, name, read_pending(name).await).await;
     let count = |name: &str, pending: Option<Vec<String>>| match pending {
         Some(files) if files.is_empty() => current += 1,

@@ -11,10 +11,10 @@ use clap::Args;
 
 use crate::NodeRules;
 use crate::args::ServerArgs;
-use crate::data::import::source::Source;
+use crate::data::import::source::SqliteSource;
 use crate::process::{progress_bar, say, unless_interrupted};
 use quire_client::Options;
-use quire_schema::{Database, Module, Rehearsed};
+use quire_schema::{Database, Module, RehearsalReport};
 
 /// A private copy of a database that is being filled with the bytes of its file. The finished copy
 /// runs SQL by the rules of a node.
@@ -64,7 +64,7 @@ impl DataArgs {
 
         let path = self.dump.as_deref().context("no data")?;
         let name = path.display().to_string();
-        let mut source = Source::open(path, &name, &scratch.join("copy.db"), node.functions)?;
+        let mut source = SqliteSource::open(path, &name, &scratch.join("copy.db"), node.functions)?;
         let bytes = u64::from(source.pages) * u64::from(source.page_size);
         let mut copy = (node.begin_copy)(scratch, bytes)?;
         while let Some(pages) = source.next().with_context(|| name.clone())? {
@@ -90,13 +90,13 @@ pub(super) async fn run(
         match quire_schema::rehearse(module, &*copy).await {
             Ok(rehearsed) => Ok((rehearsed, bytes)),
             Err(error) if error.is_transient() => {
-                let place = crate::scratch::directory();
-                Err(anyhow!("the copy in {} has failed, not the update: {error}", place.display()))
+                let directory = crate::scratch::directory();
+                Err(anyhow!("the copy in {} has failed, not the update: {error}", directory.display()))
             }
             Err(error) => Err(anyhow!("on a copy of {name}: {error}")),
         }
     };
-    let (rehearsed, bytes): (Rehearsed, u64) = unless_interrupted(rehearse).await?;
+    let (rehearsed, bytes): (RehearsalReport, u64) = unless_interrupted(rehearse).await?;
 
     for (update, took) in &rehearsed.updates {
         say(format_args!("{update}: {:.2} s", took.as_secs_f64()));

@@ -10,62 +10,62 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use tokio::sync::{Mutex, OnceCell};
 
-use quire_backup::Place;
+use quire_backup::StoragePath;
 use quire_backup::encryption::Identities;
-use quire_backup::erasures::{self, Knowledge, Live, SavedState};
-use quire_backup::history::Survey;
+use quire_backup::erasures::{self, ErasureCoverage, LiveDatabase, SavedState};
+use quire_backup::history::ArchiveSurvey;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::{Client, DriverError};
 use quire_events::erasure;
 
 use super::count;
-use crate::api::answers::{Identity, Listed};
-use crate::api::{Api, Unanswered, unless_refused};
+use crate::api::answers::{ClusterIdentity, ListedDatabase};
+use crate::api::{Api, UnansweredRequest, unless_refused};
 use crate::backup::history::past;
 use crate::data::database::ClusterArgs;
-use crate::data::readable::Readable;
+use crate::data::readable::ReadHandle;
 use crate::data::sets;
 use crate::process::note;
 use crate::scratch;
 
 /// One command's sources. Each is listed at most once, however many databases come back.
-pub(crate) struct Sources<'a> {
+pub(crate) struct ErasureSources<'a> {
     api: Api,
     client: Client,
     keys: &'a Identities,
     /// Holds `None` if the cluster refuses to identify itself, or if the command needs no cluster
     /// and none answers.
-    running: OnceCell<Option<Running>>,
-    surveys: Mutex<BTreeMap<String, Survey>>,
+    running: OnceCell<Option<LiveCluster>>,
+    surveys: Mutex<BTreeMap<String, ArchiveSurvey>>,
 }
 
-struct Running {
-    identity: Identity,
-    databases: Vec<Listed>,
+struct LiveCluster {
+    identity: ClusterIdentity,
+    databases: Vec<ListedDatabase>,
 }
 
 /// A saved state, and where it was found.
-pub(crate) struct Found {
+pub(crate) struct LocatedState {
     pub state: SavedState,
     /// The destination with the backups or archives, unless only the running cluster has named it.
-    pub place: Option<Place>,
+    pub destination: Option<StoragePath>,
 }
 
-impl<'a> Sources<'a> {
-    pub(crate) fn new(cluster: &ClusterArgs, keys: &'a Identities) -> Result<Sources<'a>> {
+impl<'a> ErasureSources<'a> {
+    pub(crate) fn new(cluster: &ClusterArgs, keys: &'a Identities) -> Result<ErasureSources<'a>> {
         let api = cluster.api();
         let client = cluster.client_no_create()?;
-        Ok(Sources { api, client, keys, running: OnceCell::new(), surveys: Mutex::default() })
+        Ok(ErasureSources { api, client, keys, running: OnceCell::new(), surveys: Mutex::default() })
     }
 
     /// Repeats the later erasures in a temporary file with the state `found`.
-    pub(crate) async fn repeat_in(&self, file: &Path, found: &Found) -> Result<()> {
+    pub(crate) async fn repeat_in(&self, file: &Path, found: &LocatedState) -> Result<()> {
         // A file with a damaged schema shows no keys either, and must still come back.
         if !erasures::has_key_table(file).unwrap_or(false) {
             return Ok(());
         }
         let running = async || match self.read_running().await {
-            Err(error) if error.is::<Unanswered>() && found.place.is_some() => Ok(None),
+            Err(error) if error.is::<UnansweredRequest>() && found.destination.is_some() => Ok(None),
             read => read,
         };
         self.running.get_or_try_init(running).await?;
@@ -85,79 +85,79 @@ impl<'a> Sources<'a> {
     /// erasure can be missing.
     pub(super) async fn read(
         &self,
-        Found { state, place }: &Found,
+        LocatedState { state, destination }: &LocatedState,
         replaced: Option<DatabaseId>,
         subjects: &mut Vec<String>,
     ) -> Result<bool> {
         let running = self.running.get_or_try_init(|| self.read_running()).await?;
         let mut read = Vec::from_iter(replaced);
-        let mut places = Vec::from_iter(place.clone());
+        let mut destinations = Vec::from_iter(destination.clone());
         let mut own = "";
-        let mut own_places = Vec::new();
+        let mut own_destinations = Vec::new();
         if let Some(running) = running {
             if self.read_live(running, state, &mut read, subjects).await? {
                 return Ok(true);
             }
             own = &running.identity.cluster;
             let name = DatabaseName::new(&state.name)?;
-            own_places = past::completed_places(&self.api, &name, &read).await?;
-            places.extend(own_places.iter().cloned());
+            own_destinations = past::completed_destinations(&self.api, &name, &read).await?;
+            destinations.extend(own_destinations.iter().cloned());
         }
-        places.sort_by_key(Place::to_string);
-        places.dedup_by_key(|it| it.to_string());
+        destinations.sort_by_key(StoragePath::to_string);
+        destinations.dedup_by_key(|it| it.to_string());
 
         let scratch = (self.keys, &*scratch::directory());
         let mut is_complete = false;
         let mut surveys = self.surveys.lock().await;
-        for destination in &places {
+        for destination in &destinations {
             let survey = match surveys.entry(destination.to_string()) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => new.insert(Survey::read(destination, None).await?),
+                Entry::Vacant(new) => new.insert(ArchiveSurvey::read(destination, None).await?),
             };
             ensure!(
-                own_places.iter().all(|it| it.to_string() != destination.to_string())
-                    || survey.lines.iter().any(|it| it.cluster() == own),
+                own_destinations.iter().all(|it| it.to_string() != destination.to_string())
+                    || survey.timelines.iter().any(|it| it.cluster() == own),
                 "the cluster archives {} to {destination}, but this machine does not see those files",
                 state.name
             );
             is_complete |= state.read_archived(survey, (own, &read), scratch, subjects).await?;
         }
-        if let Some(place) = place {
-            state.read_backed_up(place, scratch, subjects).await?;
+        if let Some(destination) = destination {
+            state.read_backed_up(destination, scratch, subjects).await?;
         }
         Ok(is_complete)
     }
 
-    async fn read_running(&self) -> Result<Option<Running>> {
-        let Some(identity) = unless_refused(Identity::read(&self.api).await)? else {
+    async fn read_running(&self) -> Result<Option<LiveCluster>> {
+        let Some(identity) = unless_refused(ClusterIdentity::read(&self.api).await)? else {
             return Ok(None);
         };
         let listed = unless_refused(sets::list(&self.api, &DatabaseSet::all()).await)?;
-        Ok(Some(Running { identity, databases: listed.unwrap_or_default() }))
+        Ok(Some(LiveCluster { identity, databases: listed.unwrap_or_default() }))
     }
 
     /// Adds the subjects of the databases that continue `state`, and their ids to `read`. Returns
     /// true if one of them knows all erasures.
     async fn read_live(
         &self,
-        running: &Running,
+        running: &LiveCluster,
         state: &SavedState,
         read: &mut Vec<DatabaseId>,
         subjects: &mut Vec<String>,
     ) -> Result<bool> {
         let mut is_complete = false;
-        for Listed { name, id, import, .. } in &running.databases {
+        for ListedDatabase { name, id, import, .. } in &running.databases {
             let is_imported = import.as_ref().is_some_and(|it| !it.is_copy);
             let lineage = import.as_ref().and_then(|it| it.lineage.as_deref());
-            let live = Live { name, id: *id, is_imported, lineage };
+            let live = LiveDatabase { name, id: *id, is_imported, lineage };
             let knowledge = state.known_to(&live, |cluster| running.identity.continues(cluster));
-            if knowledge == Knowledge::Nothing {
+            if knowledge == ErasureCoverage::Nothing {
                 continue;
             }
             if !read.contains(id) && self.read_database(name, *id, subjects).await? {
                 read.push(*id);
             }
-            is_complete |= knowledge == Knowledge::All && read.contains(id);
+            is_complete |= knowledge == ErasureCoverage::All && read.contains(id);
         }
         Ok(is_complete)
     }
@@ -171,7 +171,7 @@ impl<'a> Sources<'a> {
     ) -> Result<bool> {
         let mut found = Vec::new();
         let read = async {
-            let readable = Readable::open(&self.client, name, None).await?;
+            let readable = ReadHandle::open(&self.client, name, None).await?;
             anyhow::Ok(erasure::read_all(&*readable.db, &mut found).await?)
         };
         let read = read.await;

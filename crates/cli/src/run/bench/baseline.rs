@@ -17,35 +17,35 @@ use rusqlite::Connection;
 
 use quire_client::Value;
 
-use super::measure::{Figures, Sample};
+use super::measure::{Figures, LatencySample};
 use super::workload::{
-    Data, INSERT, PAGE_READS, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+    RandomData, INSERT, PAGE_READS, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
 const SYNCS: u64 = 100;
 
 const SYNC_BYTES: usize = 4096;
 
-pub(crate) struct LocalFile {
+pub(crate) struct BaselineFile {
     connection: Mutex<Connection>,
 }
 
-impl LocalFile {
+impl BaselineFile {
     /// Creates the SQLite file, with `ROWS_BEFORE` rows in the table `bench`.
-    pub(crate) fn create(path: &Path) -> Result<LocalFile> {
+    pub(crate) fn create(path: &Path) -> Result<BaselineFile> {
         let at = || path.display().to_string();
         let connection = Connection::open(path).with_context(at)?;
         let mode: String = connection.query_row("PRAGMA journal_mode=WAL", [], |row| row.get(0))?;
         anyhow::ensure!(mode == "wal", "{}: no WAL, but {mode}", path.display());
         connection.execute_batch("PRAGMA synchronous=FULL")?;
         connection.execute_batch(&SCHEMA.join(";"))?;
-        let data = Data::new(0, usize::from(u16::MAX));
+        let data = RandomData::new(0, usize::from(u16::MAX));
         connection.execute_batch("BEGIN")?;
         for _ in 0..ROWS_BEFORE {
             connection.prepare_cached(INSERT)?.execute([data.text()])?;
         }
         connection.execute_batch("COMMIT")?;
-        Ok(LocalFile { connection: Mutex::new(connection) })
+        Ok(BaselineFile { connection: Mutex::new(connection) })
     }
 
     pub(crate) fn add_tables(&self, script: &str) -> Result<()> {
@@ -66,7 +66,7 @@ impl LocalFile {
             let client = |number| {
                 let ready = &ready;
                 move || {
-                    let data = Data::new(number, round);
+                    let data = RandomData::new(number, round);
                     ready.wait();
                     self.client(workload, &data, Instant::now() + length)
                 }
@@ -74,7 +74,7 @@ impl LocalFile {
             let running: Vec<_> = (1..=threads).map(|number| scope.spawn(client(number))).collect();
             ready.wait();
             let start = Instant::now();
-            let mut all = Sample::new()?;
+            let mut all = LatencySample::new()?;
             for thread in running {
                 let sample = thread.join().map_err(|_| anyhow!("a thread ended by a panic"))?;
                 all.add(&sample?);
@@ -83,8 +83,8 @@ impl LocalFile {
         })
     }
 
-    fn client(&self, workload: Workload, data: &Data, deadline: Instant) -> Result<Sample> {
-        let mut sample = Sample::new()?;
+    fn client(&self, workload: Workload, data: &RandomData, deadline: Instant) -> Result<LatencySample> {
+        let mut sample = LatencySample::new()?;
         while Instant::now() < deadline {
             let start = Instant::now();
             self.operate(workload, data).context("local SQLite")?;
@@ -93,7 +93,7 @@ impl LocalFile {
         Ok(sample)
     }
 
-    fn operate(&self, workload: Workload, data: &Data) -> rusqlite::Result<()> {
+    fn operate(&self, workload: Workload, data: &RandomData) -> rusqlite::Result<()> {
         match workload {
             Workload::Insert => {
                 let text = data.text();
@@ -161,7 +161,7 @@ pub(crate) fn fdatasync(path: &Path) -> Result<Figures> {
     let at = || path.display().to_string();
     let file = File::create(path).with_context(at)?;
     let bytes = [0x5A_u8; SYNC_BYTES];
-    let mut sample = Sample::new()?;
+    let mut sample = LatencySample::new()?;
     let begin = Instant::now();
     for n in 0..SYNCS {
         file.write_all_at(&bytes, n * SYNC_BYTES as u64).with_context(at)?;
@@ -176,12 +176,12 @@ pub(crate) fn fdatasync(path: &Path) -> Result<Figures> {
 mod tests {
     use std::time::Duration;
 
-    use super::{LocalFile, Workload, fdatasync};
+    use super::{BaselineFile, Workload, fdatasync};
 
     #[test]
     fn every_workload_runs_on_a_local_file() {
         let dir = tempfile::tempdir().unwrap();
-        let file = LocalFile::create(&dir.path().join("local.db")).unwrap();
+        let file = BaselineFile::create(&dir.path().join("local.db")).unwrap();
         for workload in [
             Workload::Insert,
             Workload::Txn100,

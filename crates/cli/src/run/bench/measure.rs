@@ -9,15 +9,15 @@ use hdrhistogram::Histogram;
 /// Longest latency that the histogram can store, in nanoseconds: one minute.
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
-pub(crate) struct Sample {
+pub(crate) struct LatencySample {
     latencies_ns: Histogram<u64>,
     /// Times that a transaction has run again.
     pub retries: u64,
 }
 
-impl Sample {
-    pub(crate) fn new() -> anyhow::Result<Sample> {
-        Ok(Sample { latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)?, retries: 0 })
+impl LatencySample {
+    pub(crate) fn new() -> anyhow::Result<LatencySample> {
+        Ok(LatencySample { latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)?, retries: 0 })
     }
 
     pub(crate) fn record(&mut self, latency: Duration) {
@@ -25,7 +25,7 @@ impl Sample {
         self.latencies_ns.saturating_record(ns);
     }
 
-    pub(crate) fn add(&mut self, other: &Sample) {
+    pub(crate) fn add(&mut self, other: &LatencySample) {
         // `add` cannot fail, because both histograms have the same bounds.
         let _ = self.latencies_ns.add(&other.latencies_ns);
         self.retries += other.retries;
@@ -75,7 +75,7 @@ fn median(mut values: Vec<f64>) -> Option<f64> {
 mod tests {
     use std::time::Duration;
 
-    use super::{Figures, Sample, median};
+    use super::{Figures, LatencySample, median};
 
     #[test]
     fn medians_are_measured_values() {
@@ -87,9 +87,9 @@ mod tests {
 
     #[test]
     fn a_round_in_figures() {
-        let mut all = Sample::new().unwrap();
+        let mut all = LatencySample::new().unwrap();
         for _ in 0..2 {
-            let mut one = Sample::new().unwrap();
+            let mut one = LatencySample::new().unwrap();
             for ms in 1..=100 {
                 one.record(Duration::from_millis(ms));
             }

@@ -31,7 +31,7 @@ use crate::run::ports;
 use crate::run::signals::StopSignals;
 use quire_base::ReadLevel;
 
-use baseline::LocalFile;
+use baseline::BaselineFile;
 use measure::Figures;
 use report::Measurement;
 use workload::{Case, Workload};
@@ -138,13 +138,13 @@ impl Drop for Scratch {
     }
 }
 
-type Measured = (Vec<Measurement>, Figures);
+type BenchResults = (Vec<Measurement>, Figures);
 
 async fn until_stopped(
     args: &BenchArgs,
     log: &LogArgs,
     scratch: &Path,
-) -> Result<Measured, CommandError> {
+) -> Result<BenchResults, CommandError> {
     let mut stop = StopSignals::listen(false)?;
     if !args.server.is_empty() {
         return tokio::select! {
@@ -166,7 +166,7 @@ async fn until_stopped(
     };
     let outcome = tokio::select! {
         measured = work => measured,
-        error = cluster.broken() => Err(error),
+        error = cluster.wait_until_broken() => Err(error),
         why = stop.requested() => Err(anyhow::anyhow!("interrupted by {why}")),
     };
     cluster.stop().await;
@@ -217,10 +217,10 @@ fn local_case(case: Case) -> Case {
     Case { level: None, ..case }
 }
 
-async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Result<Measured> {
+async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Result<BenchResults> {
     let cases = cases(args);
     let length = Duration::from_secs_f64(args.seconds);
-    let file = Arc::new(LocalFile::create(&scratch.join("local.db"))?);
+    let file = Arc::new(BaselineFile::create(&scratch.join("local.db"))?);
     remote::prepare(addresses).await?;
     for script in cases.iter().filter_map(|case| case.workload.tables()).collect::<BTreeSet<_>>() {
         file.add_tables(script)?;
@@ -258,7 +258,7 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
 }
 
 impl Measurements {
-    fn outcomes(&self, cases: &[Case]) -> Result<Measured> {
+    fn outcomes(&self, cases: &[Case]) -> Result<BenchResults> {
         let medians = |of: &[(Case, Figures)], case: Case| {
             let rounds: Vec<Figures> =
                 of.iter().filter(|(c, _)| *c == case).map(|(_, figures)| *figures).collect();

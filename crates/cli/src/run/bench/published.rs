@@ -2,7 +2,7 @@
 
 use quire_client::params;
 
-use super::workload::{Data, Step};
+use super::workload::{RandomData, SqlStep};
 
 const ROWS: u64 = 100_000;
 const TELLERS: u64 = 100;
@@ -27,7 +27,7 @@ pub(super) const READ_WRITE_TABLE: &str = "DROP TABLE IF EXISTS sbtest;
         format('%-119d', id * 55623058987 % 90000000000), format('%059d', id) FROM n;
     CREATE INDEX sbtest_k ON sbtest(k)";
 
-pub(super) fn tpcb(data: &Data) -> Vec<Step> {
+pub(super) fn tpcb(data: &RandomData) -> Vec<SqlStep> {
     const RECORD: &str =
         "INSERT INTO history(tid, bid, aid, delta, mtime) VALUES(?, ?, ?, ?, CURRENT_TIMESTAMP)";
     let [account, teller, branch] = [ROWS, TELLERS, BRANCHES].map(|count| data.one_of(count));
@@ -41,7 +41,7 @@ pub(super) fn tpcb(data: &Data) -> Vec<Step> {
     ]
 }
 
-pub(super) fn read_write(data: &Data) -> Vec<Step> {
+pub(super) fn read_write(data: &RandomData) -> Vec<SqlStep> {
     const RANGES: [&str; 4] = [
         "SELECT c FROM sbtest WHERE id BETWEEN ? AND ?",
         "SELECT sum(k) FROM sbtest WHERE id BETWEEN ? AND ?",
@@ -49,7 +49,7 @@ pub(super) fn read_write(data: &Data) -> Vec<Step> {
         "SELECT DISTINCT c FROM sbtest WHERE id BETWEEN ? AND ? ORDER BY c",
     ];
     let key = || data.one_of(ROWS);
-    let mut steps: Vec<Step> =
+    let mut steps: Vec<SqlStep> =
         (0..10).map(|_| ("SELECT c FROM sbtest WHERE id = ?", params![key()])).collect();
     for query in RANGES {
         let first = key();
@@ -68,7 +68,7 @@ pub(super) fn read_write(data: &Data) -> Vec<Step> {
 }
 
 /// Returns groups of eleven random digits, with dashes between them.
-fn digits(data: &Data, groups: usize) -> String {
+fn digits(data: &RandomData, groups: usize) -> String {
     let group = |_| format!("{:011}", data.one_of(99_999_999_999));
     (0..groups).map(group).collect::<Vec<_>>().join("-")
 }

@@ -11,9 +11,9 @@ use tokio::task::JoinSet;
 
 use quire_client::{Client, Database, DriverError, Options, Session, Statement, params, sql};
 
-use super::measure::{Figures, Sample};
+use super::measure::{Figures, LatencySample};
 use super::workload::{
-    Case, Data, INSERT, PAGE_READS, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+    Case, RandomData, INSERT, PAGE_READS, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
 /// Name of the benchmark's database. Each run of the benchmark recreates the table `bench` there.
@@ -38,7 +38,7 @@ pub(crate) async fn prepare(addresses: &[String]) -> Result<()> {
     for sql in SCHEMA {
         run(sql.to_owned()).await.context("preparing the table")?;
     }
-    let data = Data::new(0, usize::from(u16::MAX));
+    let data = RandomData::new(0, usize::from(u16::MAX));
     for _ in 0..ROWS_BEFORE / FILL_ROWS {
         let rows: Vec<String> = (0..FILL_ROWS).map(|_| format!("('{}')", data.text())).collect();
         run(format!("INSERT INTO bench(v) VALUES {}", rows.join(",")))
@@ -66,16 +66,16 @@ pub(crate) async fn run(
     let mut workers = JoinSet::new();
     for number in 1..=case.clients {
         let (client, ready) = (client.clone(), ready.clone());
-        let data = Data::new(number, round);
+        let data = RandomData::new(number, round);
         workers.spawn(async move {
-            let worker = Worker::start(client, case, data).await;
+            let worker = BenchWorker::start(client, case, data).await;
             ready.wait().await;
             worker?.work(Instant::now() + length).await
         });
     }
     ready.wait().await;
     let start = Instant::now();
-    let (mut all, mut errors, mut last_error) = (Sample::new()?, 0, None);
+    let (mut all, mut errors, mut last_error) = (LatencySample::new()?, 0, None);
     while let Some(worker) = workers.join_next().await {
         let done = worker.map_err(|error| anyhow!("a client ended: {error}"))??;
         all.add(&done.sample);
@@ -95,12 +95,12 @@ pub(crate) async fn run(
     }
 }
 
-struct Worker {
-    operation: Operation,
-    data: Data,
+struct BenchWorker {
+    operation: BenchOperation,
+    data: RandomData,
 }
 
-enum Operation {
+enum BenchOperation {
     Insert(Statement),
     Txn100(Session),
     Batch100(Database),
@@ -111,38 +111,38 @@ enum Operation {
 }
 
 struct WorkerResult {
-    sample: Sample,
+    sample: LatencySample,
     errors: u64,
     last_error: Option<DriverError>,
 }
 
-impl Worker {
+impl BenchWorker {
     /// Creates a worker, and runs one unmeasured operation to warm up its connection.
-    async fn start(client: Client, case: Case, data: Data) -> Result<Worker> {
+    async fn start(client: Client, case: Case, data: RandomData) -> Result<BenchWorker> {
         let level = case.level.unwrap_or_default();
         let database: Database = client.database(DATABASE).read_level(level);
         let operation = match case.workload {
-            Workload::Insert => Operation::Insert(database.prepare(INSERT).await?),
-            Workload::Txn100 => Operation::Txn100(database.session()),
-            Workload::Batch100 => Operation::Batch100(database),
-            Workload::Select => Operation::Select(database.prepare(SELECT).await?),
-            Workload::Ping => Operation::Ping(client),
-            Workload::Page => Operation::Page(database.prepare(SELECT).await?),
+            Workload::Insert => BenchOperation::Insert(database.prepare(INSERT).await?),
+            Workload::Txn100 => BenchOperation::Txn100(database.session()),
+            Workload::Batch100 => BenchOperation::Batch100(database),
+            Workload::Select => BenchOperation::Select(database.prepare(SELECT).await?),
+            Workload::Ping => BenchOperation::Ping(client),
+            Workload::Page => BenchOperation::Page(database.prepare(SELECT).await?),
             Workload::Transfer
             | Workload::TransferPause
             | Workload::TransferHot
             | Workload::Tpcb
             | Workload::TpcbPause
             | Workload::Readwrite
-            | Workload::ReadwritePause => Operation::Concurrent(database, case.workload),
+            | Workload::ReadwritePause => BenchOperation::Concurrent(database, case.workload),
         };
-        let mut worker = Worker { operation, data };
+        let mut worker = BenchWorker { operation, data };
         worker.operate(&mut 0).await.with_context(|| case.workload.name())?;
         Ok(worker)
     }
 
     async fn work(mut self, deadline: Instant) -> Result<WorkerResult> {
-        let mut done = WorkerResult { sample: Sample::new()?, errors: 0, last_error: None };
+        let mut done = WorkerResult { sample: LatencySample::new()?, errors: 0, last_error: None };
         while Instant::now() < deadline {
             let start = Instant::now();
             match self.operate(&mut done.sample.retries).await {
@@ -160,24 +160,24 @@ impl Worker {
     async fn operate(&mut self, retries: &mut u64) -> Result<(), DriverError> {
         let data = &self.data;
         match &mut self.operation {
-            Operation::Insert(insert) => insert.execute(params![data.text()]).await.map(drop),
-            Operation::Select(select) => select.query(params![data.key()]).await.map(drop),
-            Operation::Ping(client) => client.ping().await,
-            Operation::Page(select) => {
+            BenchOperation::Insert(insert) => insert.execute(params![data.text()]).await.map(drop),
+            BenchOperation::Select(select) => select.query(params![data.key()]).await.map(drop),
+            BenchOperation::Ping(client) => client.ping().await,
+            BenchOperation::Page(select) => {
                 for _ in 0..PAGE_READS {
                     select.query(params![data.key()]).await?;
                 }
                 Ok(())
             }
-            Operation::Concurrent(database, workload) => {
+            BenchOperation::Concurrent(database, workload) => {
                 *retries += concurrent(database, *workload, data).await?;
                 Ok(())
             }
-            Operation::Batch100(database) => {
+            BenchOperation::Batch100(database) => {
                 let row = |_| (INSERT, params![data.text()]);
                 database.batch((0..TRANSACTION_ROWS).map(row)).await.map(drop)
             }
-            Operation::Txn100(session) => {
+            BenchOperation::Txn100(session) => {
                 let outcome = transaction(session, data).await;
                 if outcome.is_err() {
                     session.abandon();
@@ -192,7 +192,7 @@ impl Worker {
 async fn concurrent(
     database: &Database,
     workload: Workload,
-    data: &Data,
+    data: &RandomData,
 ) -> Result<u64, DriverError> {
     let statements = &data.transaction(workload);
     let pause = move || async move {
@@ -221,7 +221,7 @@ async fn concurrent(
     Ok(runs - 1)
 }
 
-async fn transaction(session: &mut Session, data: &Data) -> Result<(), DriverError> {
+async fn transaction(session: &mut Session, data: &RandomData) -> Result<(), DriverError> {
     session.execute("BEGIN IMMEDIATE", params![]).await?;
     for _ in 0..TRANSACTION_ROWS {
         session.execute(INSERT, params![data.text()]).await?;

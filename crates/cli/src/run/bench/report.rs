@@ -121,7 +121,7 @@ fn time(us: f64) -> String {
 
 /// Reference rate with which `--check` compares the cluster's rate.
 #[derive(Clone, Copy, Debug)]
-enum Baseline {
+enum ReferenceRate {
     /// Rate of the same load on the local file.
     Local,
     /// Rate of empty requests from the same number of clients.
@@ -129,10 +129,10 @@ enum Baseline {
 }
 
 /// Each checked case, its reference, and the minimum of the ratio.
-const THRESHOLDS: [(Case, Baseline, f64); 3] = [
-    (Case { clients: 64, ..INSERT }, Baseline::Local, 0.5),
-    (INSERT, Baseline::Local, 0.2),
-    (SELECT, Baseline::Ping, 0.5),
+const THRESHOLDS: [(Case, ReferenceRate, f64); 3] = [
+    (Case { clients: 64, ..INSERT }, ReferenceRate::Local, 0.5),
+    (INSERT, ReferenceRate::Local, 0.2),
+    (SELECT, ReferenceRate::Ping, 0.5),
 ];
 
 const INSERT: Case = Case { workload: Workload::Insert, level: None, clients: 1 };
@@ -153,8 +153,8 @@ pub(crate) fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
     for (case, baseline, least) in THRESHOLDS {
         let find = |case: Case| outcomes.iter().find(|outcome| outcome.case == case);
         let (ratio, to) = match baseline {
-            Baseline::Local => (find(case).and_then(Measurement::ratio), "local SQLite"),
-            Baseline::Ping => {
+            ReferenceRate::Local => (find(case).and_then(Measurement::ratio), "local SQLite"),
+            ReferenceRate::Ping => {
                 let ping = find(Case { clients: case.clients, ..PING });
                 let both = find(case).zip(ping);
                 (both.map(|(o, ping)| o.cluster.rate_per_s / ping.cluster.rate_per_s), "ping")

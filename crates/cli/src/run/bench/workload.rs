@@ -13,7 +13,7 @@ use quire_client::{Value, params};
 use super::published;
 
 /// A statement of a transaction, with its parameters.
-pub(super) type Step = (&'static str, Vec<Value>);
+pub(super) type SqlStep = (&'static str, Vec<Value>);
 
 pub(crate) const SCHEMA: [&str; 2] = [
     "CREATE TABLE IF NOT EXISTS bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)",
@@ -128,11 +128,11 @@ impl Case {
 }
 
 /// Generator of one client's random data. The seed is the client's number and the round's number.
-pub(crate) struct Data(SplitMix);
+pub(crate) struct RandomData(SplitMix);
 
-impl Data {
-    pub(crate) fn new(client: usize, round: usize) -> Data {
-        Data(SplitMix::new(((round as u64) << 32) | client as u64))
+impl RandomData {
+    pub(crate) fn new(client: usize, round: usize) -> RandomData {
+        RandomData(SplitMix::new(((round as u64) << 32) | client as u64))
     }
 
     pub(crate) fn text(&self) -> String {
@@ -145,7 +145,7 @@ impl Data {
     }
 
     /// Returns the statements between BEGIN and COMMIT, for a workload with tables of its own.
-    pub(super) fn transaction(&self, workload: Workload) -> Vec<Step> {
+    pub(super) fn transaction(&self, workload: Workload) -> Vec<SqlStep> {
         match workload {
             Workload::Tpcb | Workload::TpcbPause => published::tpcb(self),
             Workload::Readwrite | Workload::ReadwritePause => published::read_write(self),
@@ -154,7 +154,7 @@ impl Data {
         }
     }
 
-    fn transfer(&self, among: u64) -> Vec<Step> {
+    fn transfer(&self, among: u64) -> Vec<SqlStep> {
         const PAY: &str = "UPDATE account SET balance = balance + ?1 WHERE id = ?2";
         let from = self.0.next_u64() % among;
         let to = (from + 1 + self.0.next_u64() % (among - 1)) % among;
@@ -180,15 +180,15 @@ impl Data {
 
 #[cfg(test)]
 mod tests {
-    use super::{Data, ROWS_BEFORE};
+    use super::{RandomData, ROWS_BEFORE};
 
     #[test]
     fn data_is_as_promised() {
-        let data = Data::new(1, 2);
+        let data = RandomData::new(1, 2);
         assert_eq!(data.text().len(), 100);
         assert_ne!(data.text(), data.text());
-        assert_eq!(Data::new(1, 2).text(), Data::new(1, 2).text());
-        assert_ne!(Data::new(1, 2).text(), Data::new(2, 2).text());
+        assert_eq!(RandomData::new(1, 2).text(), RandomData::new(1, 2).text());
+        assert_ne!(RandomData::new(1, 2).text(), RandomData::new(2, 2).text());
         assert!((0..1000).all(|_| (1..=ROWS_BEFORE).contains(&data.key())));
     }
 }

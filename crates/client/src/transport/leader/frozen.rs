@@ -31,20 +31,20 @@ pub(crate) const FROZEN: &str = "no answer, and another member leads now";
 type Check = Shared<BoxFuture<'static, bool>>;
 
 /// A node, and the end of its check.
-type Checked = Option<(Arc<str>, Instant)>;
+type CheckedNode = Option<(Arc<str>, Instant)>;
 
 #[derive(Default)]
 pub(super) struct Checks {
     running: Option<Check>,
     /// The last node that was found alive.
-    alive: Checked,
+    alive: CheckedNode,
     /// The last node that was found frozen.
-    frozen: Checked,
+    frozen: CheckedNode,
     /// Connection on which the last check was answered.
     pub(super) kept: Option<Box<Connection>>,
 }
 
-enum Verdict {
+enum Liveness {
     Alive(Option<Box<Connection>>),
     /// Holds the new leader.
     Frozen(Arc<str>, Box<Connection>),
@@ -52,7 +52,7 @@ enum Verdict {
     Undecided,
 }
 
-fn time_of(checked: &Checked, address: &str) -> Option<Instant> {
+fn time_of(checked: &CheckedNode, address: &str) -> Option<Instant> {
     checked.as_ref().filter(|(node, _)| **node == *address).map(|(_, at)| *at)
 }
 
@@ -78,7 +78,7 @@ pub(crate) async fn unless_frozen<T>(
 
 impl Leaders {
     /// Returns the time without an answer after which a node is checked.
-    pub(crate) fn silence_max(&self) -> Duration {
+    pub(crate) fn check_after(&self) -> Duration {
         self.options.probe_timeout / 2
     }
 
@@ -91,7 +91,7 @@ impl Leaders {
     async fn wait_until_frozen(self: &Arc<Self>, suspect: &Arc<str>, since: Instant) {
         let mut heard = since;
         loop {
-            sleep_until(heard + self.silence_max()).await;
+            sleep_until(heard + self.check_after()).await;
             let check = {
                 let mut state = self.state.lock();
                 if time_of(&state.checks.frozen, suspect).is_some_and(|at| at >= since) {
@@ -121,7 +121,7 @@ impl Leaders {
         let background = self.background.clone();
         let task = background.spawn(async move {
             let verdict = self.check(&suspect).await;
-            self.note_verdict(suspect, verdict);
+            self.record_liveness(suspect, verdict);
         });
         let has_ended = async move {
             let Some(task) = task else { return false };
@@ -130,13 +130,13 @@ impl Leaders {
         has_ended.boxed().shared()
     }
 
-    async fn check(&self, suspect: &Arc<str>) -> Verdict {
+    async fn check(&self, suspect: &Arc<str>) -> Liveness {
         let limit = self.options.probe_timeout;
         let kept = self.state.lock().checks.kept.take().filter(|it| it.address() == suspect);
         if let Some(mut connection) = kept
             && connection.request(&Request::Leader, Instant::now() + limit / 8).await.is_ok()
         {
-            return Verdict::Alive(Some(connection));
+            return Liveness::Alive(Some(connection));
         }
         let deadline = Instant::now() + limit;
         let alive = async {
@@ -153,33 +153,33 @@ impl Leaders {
             self.search(Some(suspect), deadline + self.options.dial_timeout).await
         };
         match select(pin!(alive), pin!(new_leader)).await {
-            Either::Left((connection, _)) => Verdict::Alive(connection),
-            Either::Right((Some((leader, connection)), _)) => Verdict::Frozen(leader, connection),
-            Either::Right((None, _)) => Verdict::Undecided,
+            Either::Left((connection, _)) => Liveness::Alive(connection),
+            Either::Right((Some((leader, connection)), _)) => Liveness::Frozen(leader, connection),
+            Either::Right((None, _)) => Liveness::Undecided,
         }
     }
 
-    fn note_verdict(self: Arc<Self>, suspect: Arc<str>, verdict: Verdict) {
+    fn record_liveness(self: Arc<Self>, suspect: Arc<str>, verdict: Liveness) {
         let (mut state, now) = (self.state.lock(), Instant::now());
         state.checks.running = None;
         match verdict {
-            Verdict::Alive(connection) => {
+            Liveness::Alive(connection) => {
                 state.checks.alive = Some((suspect, now));
                 state.checks.kept = connection.filter(|_| !self.closed.load(Ordering::Acquire));
                 drop(state);
                 self.close_unused(now);
             }
-            Verdict::Frozen(leader, connection) => {
+            Liveness::Frozen(leader, connection) => {
                 tracing::debug!(%suspect, %leader, "left a frozen leader");
-                state.members.note(&suspect, Outcome::Broke(FROZEN.to_owned()));
+                state.members.record_outcome(&suspect, Outcome::Broke(FROZEN.to_owned()));
                 state.members.avoid(&suspect, now);
-                state.members.note_leader(&leader);
+                state.members.record_leader(&leader);
                 state.checks.frozen = Some((suspect, now));
                 (state.current, state.refreshed) = (Some(leader), Some(now));
                 drop(state);
                 self.refresh(connection);
             }
-            Verdict::Undecided => {}
+            Liveness::Undecided => {}
         }
     }
 

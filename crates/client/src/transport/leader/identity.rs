@@ -10,11 +10,11 @@ use futures_util::future::{Either, select, select_ok};
 use tokio::time::{Instant, timeout_at};
 
 use super::Leaders;
-use crate::transport::connection::{Connection, Identity, dial_deadline};
+use crate::transport::connection::{Connection, ServerIdentity, dial_deadline};
 use crate::transport::vote::{ClusterId, agree};
 use crate::{Outcome, Server};
 
-pub(super) fn stranger() -> Outcome {
+pub(super) fn other_cluster() -> Outcome {
     Outcome::Unreachable("a node of another cluster answers there".to_owned())
 }
 
@@ -24,7 +24,7 @@ impl Leaders {
         self.cluster.borrow().flatten()
     }
 
-    pub(super) fn is_ours(&self, identity: Identity) -> bool {
+    pub(super) fn is_ours(&self, identity: ServerIdentity) -> bool {
         agree(self.cluster(), identity.cluster)
     }
 
@@ -35,7 +35,7 @@ impl Leaders {
         let found = self.state.lock().members.node_at(connection.address());
         let has_changed = found.is_some() && found != identity.node;
         match self.is_ours(identity) {
-            false => Err(stranger()),
+            false => Err(other_cluster()),
             true if has_changed && !connection.is_follower() => Err(Outcome::NotLeader),
             true => Ok(()),
         }
@@ -77,7 +77,7 @@ impl Leaders {
         if identity.cluster.is_some() && !self.wait_for_cluster(deadline).await {
             return Err(Outcome::Unreachable(self.no_leader().to_string()));
         }
-        self.is_ours(identity).then_some(identity.node).ok_or_else(stranger)
+        self.is_ours(identity).then_some(identity.node).ok_or_else(other_cluster)
     }
 
     /// Returns `listed` if the member `node` answers there, and else a given address at which it
@@ -116,10 +116,10 @@ impl Leaders {
 
     /// True when `servers` lead from this machine to `leader`, which has answered at `address`.
     /// Otherwise they must not replace the stored addresses.
-    pub(super) async fn lead_to(
+    pub(super) async fn reaches_leader(
         &self,
         servers: &[Server],
-        leader: Identity,
+        leader: ServerIdentity,
         address: &str,
     ) -> bool {
         match servers.iter().find(|server| Some(server.id) == leader.node) {

@@ -21,16 +21,16 @@ use crate::wire::{Value, ValueRef};
 pub struct SqliteTime<T>(pub T);
 
 /// A time in the form that the visitor of its type takes.
-pub(super) enum ForVisitor {
+pub(super) enum VisitorTime {
     Text(String),
     /// `time`'s types take a tuple, whichever of its features are on.
     #[cfg_attr(not(feature = "time"), expect(dead_code))]
     Fields(Vec<i64>),
 }
 
-impl ForVisitor {
+impl VisitorTime {
     /// Returns `None` if `V` reads no time, or if `value` is none.
-    pub(super) fn of<V>(value: &Value) -> Option<ForVisitor> {
+    pub(super) fn of<V>(value: &Value) -> Option<VisitorTime> {
         #[cfg(feature = "chrono")]
         if let Some(time) = of_chrono::for_visitor::<V>(value) {
             return Some(time);
@@ -47,8 +47,8 @@ impl ForVisitor {
         visitor: V,
     ) -> Result<V::Value, E> {
         match self {
-            ForVisitor::Text(text) => visitor.visit_str(&text),
-            ForVisitor::Fields(fields) => {
+            VisitorTime::Text(text) => visitor.visit_str(&text),
+            VisitorTime::Fields(fields) => {
                 visitor.visit_seq(SeqDeserializer::new(fields.into_iter()))
             }
         }

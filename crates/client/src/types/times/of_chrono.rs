@@ -3,7 +3,7 @@
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 use serde::Deserialize as _;
 
-use super::{ForVisitor, SqliteTime, as_rfc3339, seconds, text};
+use super::{VisitorTime, SqliteTime, as_rfc3339, seconds, text};
 use crate::types::probe::is_visitor_of;
 use crate::wire::Value;
 
@@ -45,16 +45,16 @@ impl<Z: TimeZone> From<SqliteTime<DateTime<Z>>> for Value {
 }
 
 /// Dates and times of day need nothing here: their own parsers take SQLite's forms.
-pub(super) fn for_visitor<V>(value: &Value) -> Option<ForVisitor> {
+pub(super) fn for_visitor<V>(value: &Value) -> Option<VisitorTime> {
     if is_visitor_of::<V, _>(NaiveDateTime::deserialize) {
         // Without its offset, the time of another zone would be another time.
         let time = date_time(value).filter(|time| time.offset().local_minus_utc() == 0);
         let time = time.filter(|_| text(value).is_some())?;
-        return Some(ForVisitor::Text(format!("{:?}", time.naive_utc())));
+        return Some(VisitorTime::Text(format!("{:?}", time.naive_utc())));
     }
     // All zones share this visitor.
     if is_visitor_of::<V, _>(DateTime::<FixedOffset>::deserialize) {
-        return Some(ForVisitor::Text(date_time(value)?.to_rfc3339()));
+        return Some(VisitorTime::Text(date_time(value)?.to_rfc3339()));
     }
     None
 }

@@ -4,7 +4,7 @@ use serde::Deserialize as _;
 use time::format_description::well_known::Rfc3339;
 use time::{Date, OffsetDateTime, PrimitiveDateTime, Time, UtcDateTime, UtcOffset};
 
-use super::{ForVisitor, SqliteTime, as_rfc3339, seconds, text};
+use super::{VisitorTime, SqliteTime, as_rfc3339, seconds, text};
 use crate::types::probe::is_visitor_of;
 use crate::wire::Value;
 
@@ -72,9 +72,9 @@ pub(crate) fn in_utc(time: OffsetDateTime) -> Option<PrimitiveDateTime> {
     Some(time.date().with_time(time.time()))
 }
 
-pub(super) fn for_visitor<V>(value: &Value) -> Option<ForVisitor> {
+pub(super) fn for_visitor<V>(value: &Value) -> Option<VisitorTime> {
     if is_visitor_of::<V, _>(time::serde::rfc3339::deserialize) {
-        return date_time(value)?.format(&Rfc3339).ok().map(ForVisitor::Text);
+        return date_time(value)?.format(&Rfc3339).ok().map(VisitorTime::Text);
     }
     let fields = if is_visitor_of::<V, _>(OffsetDateTime::deserialize) {
         let time = date_time(value)?;
@@ -94,7 +94,7 @@ pub(super) fn for_visitor<V>(value: &Value) -> Option<ForVisitor> {
     } else {
         return None;
     };
-    Some(ForVisitor::Fields(fields))
+    Some(VisitorTime::Fields(fields))
 }
 
 fn date_fields(date: Date) -> Vec<i64> {

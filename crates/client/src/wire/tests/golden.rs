@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use super::super::response::{Digest, Status, StatusMember};
 use super::super::*;
 use super::{encode_request, encode_response, encode_rows, frame, rows, unhex};
-use crate::wire::supervisor::{Committed, Piece, Supervise, Supervised, SupervisorAction};
+use crate::wire::supervisor::{CommittedVersion, CommitPiece, SupervisorRequest, SupervisorResponse, SupervisorAction};
 
 const MESSAGES: &str = include_str!("../testdata/messages.txt");
 
@@ -75,8 +75,8 @@ fn database_requests() -> Vec<(&'static str, Request)> {
     let finish = |digest| ImportAction::Finish { id: 258, target: target(false, true), digest };
     let remove = ScheduleAction::Remove(name(), "/backups".into());
     let supervise =
-        |action| Request::Supervise(Supervise { supervisor: 258, databases: vec![name()], action });
-    let piece = Piece {
+        |action| Request::Supervise(SupervisorRequest { supervisor: 258, databases: vec![name()], action });
+    let piece = CommitPiece {
         base: DatabaseVersion { database: 2, version: 3 },
         page_count: 7,
         digest: 6 << 64 | 5,
@@ -111,10 +111,10 @@ fn database_requests() -> Vec<(&'static str, Request)> {
     ]
 }
 
-fn supervised() -> Supervised {
+fn supervised() -> SupervisorResponse {
     let at = DatabaseVersion { database: 2, version: 3 };
-    let databases = vec![Committed { at, page_size: 4096, digest: 6 << 64 | 5 }];
-    Supervised { must_hand_over: true, databases }
+    let databases = vec![CommittedVersion { at, page_size: 4096, digest: 6 << 64 | 5 }];
+    SupervisorResponse { must_hand_over: true, databases }
 }
 
 fn schedule() -> Schedule {
@@ -179,7 +179,7 @@ fn table() -> Bytes {
         Value::Boolean(true),
     ];
     let names: Vec<Vec<u8>> = (b'a'..=b'h').map(|letter| vec![letter]).collect();
-    let message = encode_rows(&names, &[values], End::Done);
+    let message = encode_rows(&names, &[values], RowsEnd::Done);
     frame(&message).body
 }
 
@@ -255,11 +255,11 @@ fn sessions() -> Sessions {
     Sessions { node: 2, total: 9, sessions: vec![session] }
 }
 
-fn responses() -> Vec<(&'static str, Response, Dialect)> {
+fn responses() -> Vec<(&'static str, Response, ResponseDialect)> {
     let address = || Text::from("10.0.0.1:9001");
     let node = |role| NodeInfo { id: 2, address: address(), role };
     let stmt = |tail| Response::Stmt { database: 1, statement: 2, params: 3, tail };
-    let file = |name: &str, content: &'static [u8]| File {
+    let file = |name: &str, content: &'static [u8]| DumpFile {
         name: name.into(),
         content: Bytes::from_static(content),
     };
@@ -272,11 +272,11 @@ fn responses() -> Vec<(&'static str, Response, Dialect)> {
         pages: 7,
         state: response::DIGEST_DAMAGED,
     };
-    let now = Dialect::default();
-    let legacy = Dialect { legacy: true, ..now };
-    let bare = Dialect { roles: false, ..now };
-    let none = encode_rows(&[], &[], End::Done);
-    let part = encode_rows(&[b"a".to_vec()], &[vec![Value::Integer(1)]], End::Part);
+    let now = ResponseDialect::default();
+    let legacy = ResponseDialect { legacy: true, ..now };
+    let bare = ResponseDialect { roles: false, ..now };
+    let none = encode_rows(&[], &[], RowsEnd::Done);
+    let part = encode_rows(&[b"a".to_vec()], &[vec![Value::Integer(1)]], RowsEnd::Part);
     vec![
         ("< Failure", Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT), now),
         ("< Node", Response::Node { id: 2, address: address() }, now),
@@ -362,7 +362,7 @@ fn every_message_is_read_from_its_bytes() {
         assert_eq!(read, Ok(response), "{name}");
     }
     let (names, table, end) = rows(&frame(&golden["< Rows"]).body).unwrap();
-    assert_eq!((names.len(), table.len(), end), (8, 1, End::Done));
+    assert_eq!((names.len(), table.len(), end), (8, 1, RowsEnd::Done));
     assert_eq!(table[0][5], Value::UnixTime(1_800_000_000));
 }
 

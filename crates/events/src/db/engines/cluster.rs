@@ -17,7 +17,7 @@ use quire_client::{
 };
 use tokio::time::sleep;
 
-use crate::db::watch::{Feed, Signals, Watch};
+use crate::db::watch::{SignalTask, Signals, Watch};
 use crate::db::{
     Access, Batch, Begun, Database, DbError, Dialect, Done, EngineTx, Retries, Row, Statement,
     Status, Tx, Value, WriteId,
@@ -36,7 +36,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(200);
 pub struct Cluster {
     database: quire_client::Database,
     signals: Arc<Signals>,
-    feed: Feed,
+    feed: SignalTask,
     #[cfg(feature = "gate")]
     gate: Option<tokio::sync::watch::Receiver<quire_schema::Gate>>,
 }
@@ -48,7 +48,7 @@ impl Cluster {
         Cluster {
             database,
             signals: Arc::default(),
-            feed: Feed::default(),
+            feed: SignalTask::default(),
             #[cfg(feature = "gate")]
             gate: None,
         }

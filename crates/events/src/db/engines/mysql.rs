@@ -12,7 +12,7 @@ use mysql_async::{
 use quire_base::sql::Verb;
 
 use super::pool::{Connection, Connector, is_bad_certificate, judge};
-use super::pooled::Pooled;
+use super::pooled::PooledDatabase;
 use crate::db::dialect::{Dialect, replace_parameters};
 use crate::db::url::take_options;
 use crate::db::{Access, Database, DbError, Done, PoolOptions, Row, Statement, Value};
@@ -32,7 +32,7 @@ const TRIGGER_NEEDS_SUPER: u16 = 1419;
 /// `mysql-tls`, or a TLS feature of `mysql_async`.
 pub fn mysql(server: Opts, options: PoolOptions) -> Arc<dyn Database> {
     let server = OptsBuilder::from_opts(server).client_found_rows(true).prefer_socket(false);
-    Pooled::open(Server(server.into()), options)
+    PooledDatabase::open(Server(server.into()), options)
 }
 
 /// Makes a handle from a URL.
@@ -86,7 +86,7 @@ fn check_driver_has_tls() -> Result<(), DbError> {
 
 struct Server(Opts);
 
-struct Open {
+struct MysqlConnection {
     connection: Conn,
     /// The session's `wait_timeout` outside of writes. MariaDB has `None`, and keeps its value.
     usual_wait: Option<u64>,
@@ -111,7 +111,7 @@ impl Connector for Server {
         connection.query_drop(SETTINGS).await?;
         let wait = "SELECT @@session.wait_timeout FROM DUAL WHERE VERSION() NOT LIKE '%MariaDB%'";
         let usual_wait = connection.query_first(wait).await?;
-        Ok(Box::new(Open { connection, usual_wait, limits_pauses: false }))
+        Ok(Box::new(MysqlConnection { connection, usual_wait, limits_pauses: false }))
     }
 }
 
@@ -173,7 +173,7 @@ async fn execute(
 }
 
 #[async_trait]
-impl Connection for Open {
+impl Connection for MysqlConnection {
     async fn command(&mut self, sql: &'static str) -> Result<(), DbError> {
         Ok(self.connection.query_drop(sql).await?)
     }

@@ -1,6 +1,6 @@
 //! The pool of connections of SQLite, PostgreSQL and MariaDB.
 //!
-//! *Invariant*: only [`Lent::give_back`] returns a connection. Any other end closes it, so a call
+//! *Invariant*: only [`PoolGuard::give_back`] returns a connection. Any other end closes it, so a call
 //! that is given up cannot leave a transaction or an unread answer in the pool.
 
 use std::sync::Arc;
@@ -80,18 +80,18 @@ pub(super) struct Pool {
     pub(super) options: PoolOptions,
     permits: Arc<Semaphore>,
     /// Unused connections, in the order of their return.
-    idle: Mutex<Vec<Idle>>,
+    idle: Mutex<Vec<IdlePoolEntry>>,
     /// Permit of the task that closes surplus connections.
     closer: Arc<Semaphore>,
 }
 
-struct Idle {
+struct IdlePoolEntry {
     connection: Box<dyn Connection>,
     opened: Instant,
     returned: Instant,
 }
 
-pub(super) struct Lent {
+pub(super) struct PoolGuard {
     pub(super) connection: Box<dyn Connection>,
     opened: Instant,
     pool: Arc<Pool>,
@@ -106,7 +106,7 @@ impl Pool {
         Arc::new(Pool { connector, options, permits, idle: Mutex::default(), closer })
     }
 
-    pub(super) async fn lend(self: &Arc<Pool>) -> Result<Lent, DbError> {
+    pub(super) async fn lend(self: &Arc<Pool>) -> Result<PoolGuard, DbError> {
         let permit = self.permits.clone().acquire_owned().await;
         let permit = permit.map_err(|closed| DbError::Refused(closed.to_string()))?;
         self.close_old();
@@ -115,7 +115,7 @@ impl Pool {
             Some(idle) => (idle.connection, idle.opened),
             None => (self.connect().await?, Instant::now()),
         };
-        Ok(Lent { connection, opened, pool: self.clone(), _permit: permit })
+        Ok(PoolGuard { connection, opened, pool: self.clone(), _permit: permit })
     }
 
     /// Connects, or gives up early enough for a retry. If a server dies during the handshake, the
@@ -151,7 +151,7 @@ impl Pool {
     fn close_old(&self) {
         let mut idle = self.idle.lock();
         let surplus = idle.len().saturating_sub(self.options.idle_max);
-        let mut old: Vec<Idle> =
+        let mut old: Vec<IdlePoolEntry> =
             idle.extract_if(..surplus, |it| it.returned.elapsed() >= SURPLUS_KEPT).collect();
         old.extend(idle.extract_if(.., |it| it.opened.elapsed() >= self.options.lifetime_max));
         // Closing may take a moment, so the lock is released first.
@@ -159,11 +159,11 @@ impl Pool {
     }
 }
 
-impl Lent {
+impl PoolGuard {
     pub(super) fn give_back(self) {
-        let Lent { connection, opened, pool, _permit } = self;
+        let PoolGuard { connection, opened, pool, _permit } = self;
         let mut idle = pool.idle.lock();
-        idle.push(Idle { connection, opened, returned: Instant::now() });
+        idle.push(IdlePoolEntry { connection, opened, returned: Instant::now() });
         if idle.len() > pool.options.idle_max {
             pool.close_surplus_later();
         }

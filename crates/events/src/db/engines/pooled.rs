@@ -17,7 +17,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::pool::{Connector, Lent, Pool};
+use super::pool::{Connector, PoolGuard, Pool};
 use crate::db::{
     Access, Batch, Begun, Database, DbError, Dialect, Done, EngineTx, PoolOptions, Retries, Row,
     Signals, Statement, Tx, Value, Watch, WriteId,
@@ -36,7 +36,7 @@ const PURGE_EVERY: Duration = Duration::from_secs(10);
 const PURGED_MAX: u64 = 10_000;
 
 #[derive(Clone)]
-pub(super) struct Pooled {
+pub(super) struct PooledDatabase {
     pool: Arc<Pool>,
     signals: Arc<Signals>,
     /// SQLite only: the turn to write. SQLite itself would let its writers sleep, in no order.
@@ -45,8 +45,8 @@ pub(super) struct Pooled {
 }
 
 struct PooledTx {
-    lent: Lent,
-    database: Pooled,
+    lent: PoolGuard,
+    database: PooledDatabase,
     id: Option<WriteId>,
     topics: Vec<String>,
     _turn: Option<OwnedMutexGuard<()>>,
@@ -61,10 +61,10 @@ fn now(dialect: Dialect) -> &'static str {
     }
 }
 
-impl Pooled {
+impl PooledDatabase {
     pub(super) fn open(connector: impl Connector, options: PoolOptions) -> Arc<dyn Database> {
         let pool = Pool::new(Box::new(connector), options);
-        Arc::new(Pooled {
+        Arc::new(PooledDatabase {
             pool,
             signals: Arc::default(),
             turn: Arc::default(),
@@ -239,7 +239,7 @@ fn decode(answer: &[u8], fingerprint: [u8; 8]) -> Result<Vec<Done>, DbError> {
 }
 
 #[async_trait]
-impl Database for Pooled {
+impl Database for PooledDatabase {
     fn dialect(&self) -> Dialect {
         self.pool.connector.dialect()
     }

@@ -25,11 +25,11 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{AsyncMessage, Client, Config, NoTls, RowStream, SimpleQueryMessage, Socket};
 
 use super::pool::{Connection, Connector, is_bad_certificate, judge};
-use super::pooled::Pooled;
+use super::pooled::PooledDatabase;
 use crate::BoxError;
 use crate::db::dialect::{Dialect, replace_parameters};
 use crate::db::url::take_options;
-use crate::db::watch::{Feed, Signals};
+use crate::db::watch::{SignalTask, Signals};
 use crate::db::{Database, DbError, Done, PoolOptions, Row, Statement, Value};
 
 /// Most prepared statements of a connection.
@@ -115,7 +115,7 @@ where
                     }
                 }
             });
-            let mut open = Open { client, prepared: None, task: task.abort_handle() };
+            let mut open = PgConnection { client, prepared: None, task: task.abort_handle() };
             if has_own_session(&open.client, &config).await? {
                 open.prepared = Some(HashMap::new());
             }
@@ -123,7 +123,7 @@ where
         }) as Dialing
     };
     let poll_every = options.or_default().poll_every.min(LISTEN_CHECK);
-    Pooled::open(Server { dial: Arc::new(dial), feed: Feed::default(), poll_every }, options)
+    PooledDatabase::open(Server { dial: Arc::new(dial), feed: SignalTask::default(), poll_every }, options)
 }
 
 /// Returns true if the handshake has failed, or if `pg_hba.conf` has refused the connection.
@@ -163,26 +163,26 @@ async fn has_own_session(client: &Client, config: &Config) -> Result<bool, DbErr
 }
 
 /// A future connection, and its task, which ends when the connection breaks.
-type Dialing = BoxFuture<'static, Result<(Open, tokio::task::JoinHandle<()>), DbError>>;
+type Dialing = BoxFuture<'static, Result<(PgConnection, tokio::task::JoinHandle<()>), DbError>>;
 
 /// Connects. Notifications go to the given signals.
 type Dial = dyn Fn(Option<Arc<Signals>>) -> Dialing + Send + Sync;
 
 struct Server {
     dial: Arc<Dial>,
-    feed: Feed,
+    feed: SignalTask,
     /// Interval of polling behind a pooler.
     poll_every: Duration,
 }
 
-struct Open {
+struct PgConnection {
     client: Client,
     /// Prepared statements by their SQL. `None` behind a pooler.
     prepared: Option<HashMap<String, tokio_postgres::Statement>>,
     task: AbortHandle,
 }
 
-impl Drop for Open {
+impl Drop for PgConnection {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -237,7 +237,7 @@ fn with_numbered_parameters(sql: &str) -> String {
     replace_parameters(Dialect::Postgres, sql, |number| format!("${number}"))
 }
 
-impl Open {
+impl PgConnection {
     /// Prepares a statement, unless the connection is behind a pooler.
     async fn prepare(&mut self, sql: &str) -> Result<(), DbError> {
         let Some(prepared) = self.prepared.as_mut().filter(|it| !it.contains_key(sql)) else {
@@ -317,7 +317,7 @@ impl Open {
 }
 
 #[async_trait]
-impl Connection for Open {
+impl Connection for PgConnection {
     async fn command(&mut self, sql: &'static str) -> Result<(), DbError> {
         Ok(self.client.batch_execute(sql).await?)
     }

@@ -11,7 +11,7 @@ use rusqlite::types::{Null, ValueRef};
 use rusqlite::{ErrorCode, ToSql, ffi, params_from_iter};
 
 use super::pool::{Connection, Connector, judge};
-use super::pooled::Pooled;
+use super::pooled::PooledDatabase;
 use crate::db::{Database, DbError, Dialect, Done, PoolOptions, Row, Statement, Value};
 
 /// Time for which one attempt waits for a writer of another process.
@@ -19,13 +19,13 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Makes a handle on an SQLite file. The first call opens or creates the file.
 pub fn sqlite(path: impl Into<PathBuf>, options: PoolOptions) -> Arc<dyn Database> {
-    Pooled::open(File(path.into()), options)
+    PooledDatabase::open(File(path.into()), options)
 }
 
 struct File(PathBuf);
 
 /// A connection. `None` while a thread uses it, and after a call was given up.
-struct Open(Option<rusqlite::Connection>);
+struct FileConnection(Option<rusqlite::Connection>);
 
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
@@ -55,11 +55,11 @@ impl Connector for File {
             )?;
             Ok(connection)
         };
-        Ok(Box::new(Open(Some(blocking(open).await??))))
+        Ok(Box::new(FileConnection(Some(blocking(open).await??))))
     }
 }
 
-impl Open {
+impl FileConnection {
     async fn with<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&rusqlite::Connection) -> Result<T, DbError> + Send + 'static,
@@ -72,7 +72,7 @@ impl Open {
 }
 
 #[async_trait]
-impl Connection for Open {
+impl Connection for FileConnection {
     async fn command(&mut self, sql: &'static str) -> Result<(), DbError> {
         self.with(move |connection| Ok(connection.execute_batch(sql)?)).await
     }

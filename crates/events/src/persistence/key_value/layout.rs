@@ -28,9 +28,9 @@ pub(super) enum Table {
     EventTypes = 6,
     /// Handler, instance and offset: nothing.
     EventSources = 7,
-    /// Message id: [`Queued`].
+    /// Message id: [`QueueRecord`].
     Queue = 8,
-    /// Next attempt and [`Queued::number`]: the message id.
+    /// Next attempt and [`QueueRecord::number`]: the message id.
     QueueOrder = 9,
     /// Handler, instance and message id: the message id.
     Timeouts = 10,
@@ -133,7 +133,7 @@ pub(super) struct Instance {
 }
 
 #[derive(Message)]
-pub(super) struct Queued {
+pub(super) struct QueueRecord {
     #[prost(uint64, tag = "1")]
     pub(super) revision: u64,
     #[prost(uint32, tag = "2")]

@@ -3,7 +3,7 @@
 use crate::persistence::error::Error;
 
 /// Receives a key and its value. Returns true to get the next pair.
-pub(crate) type Each<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<bool, Error>;
+pub(crate) type PairVisitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<bool, Error>;
 
 pub(crate) trait Storage: Send + Sync + 'static {
     /// True if a transaction may wait for a disk, and so needs a thread that may block.
@@ -13,17 +13,17 @@ pub(crate) trait Storage: Send + Sync + 'static {
     fn read<T>(&self, work: impl FnOnce(&dyn View) -> Result<T, Error>) -> Result<T, Error>;
 
     /// Runs `work` alone, and keeps its changes if it succeeds.
-    fn write<T>(&self, work: impl FnOnce(&mut dyn Change) -> Result<T, Error>) -> Result<T, Error>;
+    fn write<T>(&self, work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>) -> Result<T, Error>;
 }
 
 pub(crate) trait View {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error>;
 
     /// Passes on the pairs from the key `from` on.
-    fn scan(&self, from: &[u8], each: Each<'_>) -> Result<(), Error>;
+    fn scan(&self, from: &[u8], each: PairVisitor<'_>) -> Result<(), Error>;
 }
 
-pub(crate) trait Change: View {
+pub(crate) trait WriteView: View {
     /// Stores a value. `None` removes the key.
     fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error>;
 }

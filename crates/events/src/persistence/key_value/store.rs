@@ -12,7 +12,7 @@ use prost::Message as _;
 use tokio::sync::RwLock;
 
 use super::apply::apply;
-use super::layout::{Counters, Instance, Key, Queued, Table};
+use super::layout::{Counters, Instance, Key, QueueRecord, Table};
 use super::storage::{Storage, View};
 use crate::clock::from_micros;
 use crate::db::DbError;
@@ -38,24 +38,24 @@ pub(crate) struct Stores<S> {
 }
 
 /// One application's part of a storage.
-struct Part<S> {
+struct Partition<S> {
     stores: Arc<Stores<S>>,
     application: String,
 }
 
 /// The right to write to a part. A drop lets the application be opened again.
-struct Claim<S>(Arc<Part<S>>);
+struct PartitionLock<S>(Arc<Partition<S>>);
 
-impl<S> Drop for Claim<S> {
+impl<S> Drop for PartitionLock<S> {
     fn drop(&mut self) {
         self.0.stores.open.lock().remove(&self.0.application);
     }
 }
 
 struct Store<S> {
-    part: Arc<Part<S>>,
+    part: Arc<Partition<S>>,
     /// `None` after the store was closed.
-    claim: Arc<RwLock<Option<Claim<S>>>>,
+    claim: Arc<RwLock<Option<PartitionLock<S>>>>,
 }
 
 impl<S: Storage> Stores<S> {
@@ -69,12 +69,12 @@ impl<S: Storage> Stores<S> {
         if !self.open.lock().insert(application.to_owned()) {
             return Err(Error::DataStoreLocked);
         }
-        let part = Arc::new(Part { stores: self.clone(), application: application.to_owned() });
-        Ok(Arc::new(Store { claim: Arc::new(RwLock::new(Some(Claim(part.clone())))), part }))
+        let part = Arc::new(Partition { stores: self.clone(), application: application.to_owned() });
+        Ok(Arc::new(Store { claim: Arc::new(RwLock::new(Some(PartitionLock(part.clone())))), part }))
     }
 }
 
-impl<S: Storage> Part<S> {
+impl<S: Storage> Partition<S> {
     fn key(&self, table: Table) -> Key {
         Key::new(&self.application, table)
     }
@@ -132,7 +132,7 @@ impl<S: Storage> Persister for Store<S> {
         let claim = self.claim.clone().read_owned().await;
         claim.as_ref().ok_or(Error::DataStoreClosed)?;
         batch.validate(&self.part.application)?;
-        let write = move |part: &Part<S>| {
+        let write = move |part: &Partition<S>| {
             let _claim = claim;
             part.stores.storage.write(|map| apply(map, &part.application, &batch))
         };
@@ -183,10 +183,10 @@ impl<S: Storage> OffsetRepository for Store<S> {
 #[async_trait]
 impl<S: Storage> QueueRepository for Store<S> {
     async fn load_queue_messages(&self, count: usize) -> Result<Vec<QueueMessage>, Error> {
-        let read = move |part: &Part<S>, view: &dyn View| {
+        let read = move |part: &Partition<S>, view: &dyn View| {
             let ids: Vec<String> = part.key(Table::QueueOrder).list(view, count)?;
             let message = |id: &String| {
-                let Queued { revision, failure_count, next_attempt_at, envelope, .. } =
+                let QueueRecord { revision, failure_count, next_attempt_at, envelope, .. } =
                     part.key(Table::Queue).text(id).load_known(view)?;
                 let next_attempt_at = from_micros(next_attempt_at);
                 Ok(QueueMessage { revision, failure_count, next_attempt_at, envelope })
@@ -233,7 +233,7 @@ impl<S: Storage> EventRepository for Store<S> {
 
 /// The events from offset `next` to before `end` that are in any of the indices.
 struct Events<S> {
-    part: Arc<Part<S>>,
+    part: Arc<Partition<S>>,
     indices: Arc<[Key]>,
     next: u64,
     end: u64,
@@ -257,7 +257,7 @@ impl<S: Storage> EventResult for Events<S> {
 }
 
 fn page<S: Storage>(
-    part: &Part<S>,
+    part: &Partition<S>,
     view: &dyn View,
     indices: &[Key],
     offsets: std::ops::Range<u64>,

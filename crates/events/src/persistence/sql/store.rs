@@ -58,7 +58,7 @@ impl Persister for Store {
             return Ok(BatchResult::default());
         }
         match self.combiner.write(batch.0).await {
-            Err(Error::LockExpired) => Err(lease.note_fenced().into()),
+            Err(Error::LockExpired) => Err(lease.mark_fenced().into()),
             Err(Error::LockNotRenewed(why)) => Err(lease.lose(Loss::RenewalFailed(why)).into()),
             result => result,
         }

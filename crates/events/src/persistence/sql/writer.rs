@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::plan::Planner;
-use crate::combine::Target;
+use crate::combine::GroupCommitter;
 use crate::db::{Batch, Database, DbError, Done, Fate};
 use crate::feed::Position;
 use crate::lease::Fence;
@@ -23,7 +23,7 @@ pub(super) struct Writer {
     pub(super) written: Option<AtomicU64>,
 }
 
-impl Target for Writer {
+impl GroupCommitter for Writer {
     type Item = Operation;
     type Output = BatchResult;
     type Error = Error;

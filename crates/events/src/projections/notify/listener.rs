@@ -41,7 +41,7 @@ pub struct StreamListener {
 }
 
 /// The head of a stream, and the count of operators' requests for its projections.
-type Reported = (Position, u64);
+type ReportedHead = (Position, u64);
 
 impl StreamListener {
     /// Uses the database's watch: the leader's report on a cluster, LISTEN on PostgreSQL.
@@ -79,8 +79,8 @@ impl StreamListener {
     /// Returns the next notifications, and what is reported after them.
     async fn news(
         &self,
-        reported: Option<Reported>,
-    ) -> Result<(Reported, Vec<Option<ProjectionNotification>>), Error> {
+        reported: Option<ReportedHead>,
+    ) -> Result<(ReportedHead, Vec<Option<ProjectionNotification>>), Error> {
         let asked = requests(self.feed.log().id()).load(&*self.feed.db).await?.position;
         let page = match reported.filter(|(_, seen)| *seen == asked) {
             Some((last, _)) => match self.feed.outline(last).await {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::core::{Core, Outcome};
+use super::core::{Core, ProjectorOutcome};
 use super::options::ProjectorOptions;
 use crate::feed::SqlFeed;
 use crate::payload::Registry;
@@ -139,7 +139,7 @@ impl<P: Projection> AggregateProjector<P> {
         let mut workers = self.processor.start(handler);
         let (queue, core) = (workers.trigger(), self.core.clone());
         let trigger: ProjectionTrigger = Arc::new(move |notification| {
-            core.note(notification.as_ref());
+            core.record_notification(notification.as_ref());
             queue(notification)
         });
         let listen = async {
@@ -182,7 +182,7 @@ impl<P: Projection> Run<P> {
             trigger(None).await?;
         }
         let error = match self.core.attempt(None, Some(&notification), &self.stop).await {
-            Ok(Outcome::Retry | Outcome::Later) => {
+            Ok(ProjectorOutcome::Retry | ProjectorOutcome::Later) => {
                 // If the queue cannot take the notification, a catch-up finds the aggregate.
                 return if trigger(Some(notification)).await.is_ok() {
                     Ok(())

@@ -13,13 +13,13 @@ use futures::TryStreamExt as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::load::{Item, Source, Wanted};
+use super::load::{LoadedEvent, EventOrigin, EventRange};
 use super::options::ProjectorOptions;
 use super::storage::{ProjectionRawState, ProjectorTransaction};
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
 use crate::log::dropped;
 use crate::payload::Registry;
-use crate::poison::{Orders, Poison};
+use crate::poison::{OperatorRequests, Poison};
 use crate::projections::error::Error;
 use crate::projections::instances::Presence;
 use crate::projections::message::Message;
@@ -29,22 +29,22 @@ use crate::projections::query::{Effects, Projection, ProjectionStateSerializatio
 pub(super) struct Job<'a, P> {
     pub(super) projection: &'a P,
     pub(super) registry: &'a Arc<Registry>,
-    pub(super) source: &'a Source,
+    pub(super) source: &'a EventOrigin,
     pub(super) options: &'a ProjectorOptions,
-    pub(super) wanted: Wanted<'a>,
+    pub(super) wanted: EventRange<'a>,
     pub(super) presence: &'a Presence,
     pub(super) stop: &'a CancellationToken,
 }
 
 /// An event that cannot be decoded or handled.
-pub(super) struct Failure {
+pub(super) struct EventFailure {
     pub(super) no: u64,
     pub(super) kind: String,
     pub(super) error: Error,
 }
 
 /// The work since the last commit.
-struct Pending<S> {
+struct UncommittedWork<S> {
     state: S,
     effects: Effects,
     position: u64,
@@ -59,25 +59,25 @@ struct Pending<S> {
 
 /// What earlier passes have learned from a failure, and the next pass must respect.
 #[derive(Default)]
-struct Care {
+struct RetryHints {
     /// Events up to this number get a commit each.
     singly_to: u64,
     /// The pass ends before this event. Its handler is not called twice.
-    failed: Option<Failure>,
+    failed: Option<EventFailure>,
 }
 
 impl<P: Projection> Job<'_, P> {
     pub(super) async fn run(
         &self,
         tx: &mut ProjectorTransaction<'_>,
-        orders: &Orders,
-    ) -> Result<Option<Failure>, Error> {
+        orders: &OperatorRequests,
+    ) -> Result<Option<EventFailure>, Error> {
         for poison in &orders.due {
             if poison.part == tx.checkpoint.part {
                 self.retry(tx, poison).await?;
             }
         }
-        let mut care = Care::default();
+        let mut care = RetryHints::default();
         while !self.pass(tx, &orders.skipped, &mut care).await? {}
         Ok(care.failed)
     }
@@ -86,14 +86,14 @@ impl<P: Projection> Job<'_, P> {
     async fn retry(&self, tx: &mut ProjectorTransaction<'_>, poison: &Poison) -> Result<(), Error> {
         let (poisons, no) = (tx.poisons(), poison.position);
         let after = dropped::number_before(no, tx.projection.last_dropped);
-        let wanted = Wanted { after, last: no, ..self.wanted };
+        let wanted = EventRange { after, last: no, ..self.wanted };
         let item = self.source.load(self.registry, wanted).await?.try_next().await?;
-        let mut pending = Pending::<P::State>::after(tx)?;
+        let mut pending = UncommittedWork::<P::State>::after(tx)?;
         pending.effects.push(poisons.delete(poison).expect(1));
         let error = match item.filter(|item| item.no == no).and_then(|it| it.message).transpose() {
             Err(error) => error,
             Ok(message) => {
-                let (stored, mut care) = (tx.stored.clone(), Care::default());
+                let (stored, mut care) = (tx.stored.clone(), RetryHints::default());
                 match self.step(tx, &mut pending, message.as_ref(), no).await {
                     Err(error @ Error::ProjectionHandler(_)) => error,
                     stepped => {
@@ -107,7 +107,7 @@ impl<P: Projection> Job<'_, P> {
                 }
             }
         };
-        tx.note(vec![poisons.park_again(poison, error.reason())]).await
+        tx.write_fenced(vec![poisons.park_again(poison, error.reason())]).await
     }
 
     /// Handles events from the stored state on. Returns false if a batch must be repeated.
@@ -115,13 +115,13 @@ impl<P: Projection> Job<'_, P> {
         &self,
         tx: &mut ProjectorTransaction<'_>,
         skipped: &BTreeSet<u64>,
-        care: &mut Care,
+        care: &mut RetryHints,
     ) -> Result<bool, Error> {
-        let mut pending = Pending::<P::State>::after(tx)?;
-        let wanted = Wanted { after: pending.scanned_to, ..self.wanted };
+        let mut pending = UncommittedWork::<P::State>::after(tx)?;
+        let wanted = EventRange { after: pending.scanned_to, ..self.wanted };
         let mut events = self.source.load(self.registry, wanted).await?;
         let ended = loop {
-            let Item { no, kind, message } = match events.try_next().await {
+            let LoadedEvent { no, kind, message } = match events.try_next().await {
                 Ok(Some(next)) => next,
                 ended => break ended.map(drop),
             };
@@ -139,13 +139,13 @@ impl<P: Projection> Job<'_, P> {
             let message = match message.filter(|_| !skipped.contains(&no)).transpose() {
                 Ok(message) => message,
                 Err(error) => {
-                    care.failed = Some(Failure { no, kind, error });
+                    care.failed = Some(EventFailure { no, kind, error });
                     break Ok(());
                 }
             };
             match self.step(tx, &mut pending, message.as_ref(), no).await {
                 Err(error @ Error::ProjectionHandler(_)) => {
-                    care.failed = Some(Failure { no, kind, error });
+                    care.failed = Some(EventFailure { no, kind, error });
                     return Ok(pending.events == 0);
                 }
                 stepped => stepped?,
@@ -163,7 +163,7 @@ impl<P: Projection> Job<'_, P> {
     async fn step(
         &self,
         tx: &mut ProjectorTransaction<'_>,
-        pending: &mut Pending<P::State>,
+        pending: &mut UncommittedWork<P::State>,
         message: Option<&Message>,
         no: u64,
     ) -> Result<(), Error> {
@@ -171,7 +171,7 @@ impl<P: Projection> Job<'_, P> {
             return Err(Error::ProjectionFailedToLock);
         }
         tx.acquire_state().await?;
-        let Pending { state, effects, .. } = pending;
+        let UncommittedWork { state, effects, .. } = pending;
         if let Some(message) = message
             && handle(self.projection, self.registry, state, (message, no), effects).await?
         {
@@ -182,7 +182,7 @@ impl<P: Projection> Job<'_, P> {
         Ok(())
     }
 
-    fn is_full(&self, pending: &Pending<P::State>) -> bool {
+    fn is_full(&self, pending: &UncommittedWork<P::State>) -> bool {
         pending.events >= self.options.events_per_commit
             || self.options.lock_field && pending.calls > 0
             || pending.effects.statements.len() >= BATCH_OPERATIONS_MAX
@@ -194,10 +194,10 @@ impl<P: Projection> Job<'_, P> {
     async fn commit(
         &self,
         tx: &mut ProjectorTransaction<'_>,
-        pending: &mut Pending<P::State>,
-        care: &mut Care,
+        pending: &mut UncommittedWork<P::State>,
+        care: &mut RetryHints,
     ) -> Result<bool, Error> {
-        let Pending { position, scanned_to, events, calls, .. } = *pending;
+        let UncommittedWork { position, scanned_to, events, calls, .. } = *pending;
         if events == 0 {
             return Ok(true);
         }
@@ -213,7 +213,7 @@ impl<P: Projection> Job<'_, P> {
                 return Ok(false);
             }
             Err(error @ Error::ProjectionHandler(_)) => {
-                care.failed = Some(Failure { no: scanned_to, kind: pending.kind.clone(), error });
+                care.failed = Some(EventFailure { no: scanned_to, kind: pending.kind.clone(), error });
                 return Ok(false);
             }
             committed => committed?,
@@ -223,11 +223,11 @@ impl<P: Projection> Job<'_, P> {
     }
 }
 
-impl<S: ProjectionStateSerialization> Pending<S> {
-    fn after(tx: &ProjectorTransaction<'_>) -> Result<Pending<S>, Error> {
+impl<S: ProjectionStateSerialization> UncommittedWork<S> {
+    fn after(tx: &ProjectorTransaction<'_>) -> Result<UncommittedWork<S>, Error> {
         let ProjectionRawState { position, scanned_to, state } = &tx.stored;
         let state = state.as_deref().map(S::decode_state).transpose().map_err(Error::State)?;
-        Ok(Pending {
+        Ok(UncommittedWork {
             state: state.unwrap_or_else(S::init),
             effects: Effects::new(tx.generation),
             position: *position,

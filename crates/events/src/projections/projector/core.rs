@@ -10,15 +10,15 @@ use futures::{StreamExt as _, stream};
 use tokio::sync::{Mutex, Notify};
 use tokio_util::sync::CancellationToken;
 
-use super::batches::{Failure, Job};
-use super::load::{Source, Wanted};
+use super::batches::{EventFailure, Job};
+use super::load::{EventOrigin, EventRange};
 use super::options::{ProjectionErrorAction, ProjectorOptions};
 use super::storage::{ProjectionRawState, ProjectorStorage, ProjectorTransaction};
 use crate::backoff::Backoff;
 use crate::db::{DbError, Dialect, Statement};
 use crate::feed::SqlFeed;
 use crate::payload::Registry;
-use crate::poison::{self, Attempt, State};
+use crate::poison::{self, FailedAttempt, State};
 use crate::projections::error::{Error, outlast};
 use crate::projections::instances::{Presence, Types};
 use crate::projections::message::ProjectionNotification;
@@ -26,7 +26,7 @@ use crate::projections::notify::delay_or_default;
 use crate::projections::query::{
     Effects, Projection, ProjectionStateSerialization, check_handlers,
 };
-use crate::projections::registration::Registration;
+use crate::projections::registration::ProjectionRow;
 use crate::projections::store::SqlEventStore;
 
 /// Most attempts for one notification.
@@ -36,7 +36,7 @@ const ATTEMPTS_MAX: u32 = 32_767;
 const REMOVED_AT_ONCE: usize = 5000;
 
 /// Result of an attempt.
-pub(super) enum Outcome {
+pub(super) enum ProjectorOutcome {
     Done,
     /// The callback has chosen to ignore a handler's error.
     Ignored,
@@ -53,7 +53,7 @@ pub(super) struct Core<P> {
     pub(super) storage: ProjectorStorage,
     pub(super) options: ProjectorOptions,
     registry: Arc<Registry>,
-    source: Source,
+    source: EventOrigin,
     presence: Presence,
     /// Attempts after which an event is parked, or 0.
     pub(super) park_after: AtomicU32,
@@ -76,7 +76,7 @@ impl<P: Projection> Core<P> {
     ) -> Result<Arc<Core<P>>, Error> {
         let storage = ProjectorStorage::new(store.clone(), &projection, aggregate_type, &options)?;
         let (registry, stream) = (store.registry.clone(), projection.from_stream().to_owned());
-        Core::with(storage, registry, Source::Store(store, stream), projection, options)
+        Core::with(storage, registry, EventOrigin::Store(store, stream), projection, options)
     }
 
     pub(super) fn on(
@@ -88,13 +88,13 @@ impl<P: Projection> Core<P> {
     ) -> Result<Arc<Core<P>>, Error> {
         let storage = ProjectorStorage::on(feed.clone(), &projection, aggregate_type, &options)?;
         let types = projection.handled().iter().map(|name| (*name).to_owned()).collect();
-        Core::with(storage, Arc::new(registry), Source::Feed(feed, types), projection, options)
+        Core::with(storage, Arc::new(registry), EventOrigin::Feed(feed, types), projection, options)
     }
 
     fn with(
         storage: ProjectorStorage,
         registry: Arc<Registry>,
-        source: Source,
+        source: EventOrigin,
         projection: P,
         mut options: ProjectorOptions,
     ) -> Result<Arc<Core<P>>, Error> {
@@ -115,7 +115,7 @@ impl<P: Projection> Core<P> {
             presence,
             storage,
             registry,
-            source: options.loader.clone().map_or(source, Source::Loader),
+            source: options.loader.clone().map_or(source, EventOrigin::Loader),
             options,
             park_after: 0.into(),
             running,
@@ -179,13 +179,13 @@ impl<P: Projection> Core<P> {
         building: Option<u64>,
         notification: Option<&ProjectionNotification>,
         stop: &CancellationToken,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<ProjectorOutcome, Error> {
         match self.try_attempt(building, notification, stop).await {
-            Err(Error::NoProjectionRequired) => Ok(Outcome::Done),
-            Err(error @ Error::ProjectionPreviouslyLocked) => Ok(Outcome::Failed(error)),
+            Err(Error::NoProjectionRequired) => Ok(ProjectorOutcome::Done),
+            Err(error @ Error::ProjectionPreviouslyLocked) => Ok(ProjectorOutcome::Failed(error)),
             Err(error) if error.is_temporary() => {
                 tracing::debug!(%error, projection = self.storage.name, "a projector tries again");
-                Ok(Outcome::Later)
+                Ok(ProjectorOutcome::Later)
             }
             outcome => outcome,
         }
@@ -196,13 +196,13 @@ impl<P: Projection> Core<P> {
         building: Option<u64>,
         notification: Option<&ProjectionNotification>,
         stop: &CancellationToken,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<ProjectorOutcome, Error> {
         if stop.is_cancelled() {
-            return Ok(Outcome::Ignored);
+            return Ok(ProjectorOutcome::Ignored);
         }
         let current = self.storage.registered().await?;
         if building.is_some_and(|it| it != current.building) {
-            return Ok(Outcome::Ignored);
+            return Ok(ProjectorOutcome::Ignored);
         }
         let generation = building.unwrap_or_else(|| {
             self.attempted.store(current.active, Ordering::SeqCst);
@@ -213,14 +213,14 @@ impl<P: Projection> Core<P> {
         self.presence.look().await?;
         if self.presence.stands_back() {
             let is_current = self.storage.is_current(&current, generation, notification).await?;
-            return Ok(if is_current { Outcome::Done } else { Outcome::Later });
+            return Ok(if is_current { ProjectorOutcome::Done } else { ProjectorOutcome::Later });
         }
         let db = &**self.storage.db();
         let foreign = current.tallies(generation).join(db, &self.storage.types).await?;
 
         let mut tx = self.storage.acquire_in(generation, current, notification).await?;
         let outcome = self.work(&mut tx, notification, &foreign, stop).await;
-        if building.is_some() && matches!(outcome, Ok(Outcome::Ignored)) {
+        if building.is_some() && matches!(outcome, Ok(ProjectorOutcome::Ignored)) {
             self.is_interrupted.store(true, Ordering::SeqCst);
         }
         if let Err(error) = tx.close().await {
@@ -236,10 +236,10 @@ impl<P: Projection> Core<P> {
         notification: Option<&ProjectionNotification>,
         foreign: &Types,
         stop: &CancellationToken,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<ProjectorOutcome, Error> {
         let Core { projection, registry, source, options, storage, presence, .. } = self;
         let aggregate_type = storage.aggregate_type.as_deref();
-        let wanted = Wanted { notification, aggregate_type, after: 0, last: tx.projection.head };
+        let wanted = EventRange { notification, aggregate_type, after: 0, last: tx.projection.head };
         let mut orders = tx.poisons().orders(&**storage.db()).await?;
         // A parked event stays parked until a build that handles it comes back.
         orders.due.retain(|parked| !foreign.contains(&parked.kind));
@@ -247,7 +247,7 @@ impl<P: Projection> Core<P> {
             .run(tx, &orders)
             .await?
         {
-            None => Ok(Outcome::Done),
+            None => Ok(ProjectorOutcome::Done),
             Some(failure) => self.resolve(tx, failure, notification).await,
         }
     }
@@ -256,12 +256,12 @@ impl<P: Projection> Core<P> {
     async fn resolve(
         &self,
         tx: &mut ProjectorTransaction<'_>,
-        Failure { no, kind, error }: Failure,
+        EventFailure { no, kind, error }: EventFailure,
         notification: Option<&ProjectionNotification>,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<ProjectorOutcome, Error> {
         let (poisons, park_after) = (tx.poisons(), self.park_after.load(Ordering::Relaxed));
         let part = &tx.checkpoint.part;
-        let attempt = Attempt { part, position: no, kind: &kind, error: error.reason() };
+        let attempt = FailedAttempt { part, position: no, kind: &kind, error: error.reason() };
         let (poison, will_park) = poisons.judge(&**self.storage.db(), attempt, park_after).await?;
         let is_undecoded = !matches!(error, Error::ProjectionHandler(_));
         let action = match &error {
@@ -283,21 +283,21 @@ impl<P: Projection> Core<P> {
             );
             tx.fail(&poison.error, poisons.save(&poison, false)).await?;
         } else {
-            tx.note(poisons.save(&poison, is_due)).await?;
+            tx.write_fenced(poisons.save(&poison, is_due)).await?;
         }
         poison::report(&self.storage.name, &poison, is_undecoded);
         self.options.metrics.poison(&self.storage.name, &poison);
         match action {
-            Some(ProjectionErrorAction::Retry) => Ok(Outcome::Retry),
-            Some(ProjectionErrorAction::IgnoreError) => Ok(Outcome::Ignored),
-            Some(ProjectionErrorAction::Fail) => Ok(Outcome::Failed(error)),
+            Some(ProjectionErrorAction::Retry) => Ok(ProjectorOutcome::Retry),
+            Some(ProjectionErrorAction::IgnoreError) => Ok(ProjectorOutcome::Ignored),
+            Some(ProjectionErrorAction::Fail) => Ok(ProjectorOutcome::Failed(error)),
             None => Err(error),
         }
     }
 
     /// True for an error at which a projector on a feed waits for an operator.
     pub(super) fn waits_at(&self, error: &Error) -> bool {
-        matches!(self.source, Source::Feed(..))
+        matches!(self.source, EventOrigin::Feed(..))
             && matches!(error, Error::ProjectionHandler(_) | Error::Payload(_))
     }
 
@@ -307,15 +307,15 @@ impl<P: Projection> Core<P> {
         building: Option<u64>,
         notification: Option<&ProjectionNotification>,
         stop: &CancellationToken,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<ProjectorOutcome, Error> {
         let (mut retries, mut waits) = (0, 0_u32);
         while retries < ATTEMPTS_MAX {
             let pause = match self.attempt(building, notification, stop).await? {
-                Outcome::Retry => {
+                ProjectorOutcome::Retry => {
                     retries += 1;
                     self.options.retry_delay
                 }
-                Outcome::Later => {
+                ProjectorOutcome::Later => {
                     waits = waits.saturating_add(1);
                     Backoff::SHORT.pause(waits)
                 }
@@ -328,7 +328,7 @@ impl<P: Projection> Core<P> {
 
     /// Counts a listener's notification. Wakes [`Core::tend_when_asked`] if it may be an operator's
     /// request, or if an interrupted rebuild can continue.
-    pub(super) fn note(&self, notification: Option<&ProjectionNotification>) {
+    pub(super) fn record_notification(&self, notification: Option<&ProjectionNotification>) {
         self.options.metrics.received_notification(notification.is_some());
         if self.is_interrupted.swap(false, Ordering::SeqCst) || notification.is_none() {
             self.asked.notify_one();
@@ -380,7 +380,7 @@ impl<P: Projection> Core<P> {
         for _ in 0..2 {
             let projection = self.storage.registration().await?;
             let is_complete = match projection.aggregate_type {
-                None => matches!(self.repeat(Some(generation), None, stop).await?, Outcome::Done),
+                None => matches!(self.repeat(Some(generation), None, stop).await?, ProjectorOutcome::Done),
                 Some(_) => self.build_aggregates(&projection, generation, stop).await?,
             };
             if !is_complete || stop.is_cancelled() {
@@ -392,7 +392,7 @@ impl<P: Projection> Core<P> {
 
     async fn build_aggregates(
         &self,
-        projection: &Registration,
+        projection: &ProjectionRow,
         generation: u64,
         stop: &CancellationToken,
     ) -> Result<bool, Error> {
@@ -412,7 +412,7 @@ impl<P: Projection> Core<P> {
             let outcomes: Vec<_> =
                 stream::iter(attempts).buffer_unordered(self.options.workers).collect().await;
             for outcome in outcomes {
-                is_complete &= matches!(outcome?, Outcome::Done);
+                is_complete &= matches!(outcome?, ProjectorOutcome::Done);
             }
             if stop.is_cancelled() {
                 return Ok(false);
@@ -428,7 +428,7 @@ impl<P: Projection> Core<P> {
     /// there. `head` comes from [`ProjectorStorage::check_head`], before the search.
     pub(super) async fn settle(
         &self,
-        of: &Registration,
+        of: &ProjectionRow,
         generation: u64,
         no: u64,
         head: Statement,
@@ -461,7 +461,7 @@ impl<P: Projection> Core<P> {
     }
 
     /// Deletes the rows of an outdated generation.
-    async fn remove(&self, of: &Registration, generation: u64) -> Result<(), Error> {
+    async fn remove(&self, of: &ProjectionRow, generation: u64) -> Result<(), Error> {
         let (db, tallies) = (self.storage.db(), of.tallies(generation));
         for name in [of.checkpoint(generation, "").name, tallies.marks_name(), tallies.name()] {
             self.remove_rows(&name).await?;

@@ -19,16 +19,16 @@ use crate::projections::metadata::Matcher;
 use crate::projections::store::SqlEventStore;
 
 /// An event, or only a number up to which there is no further event to handle.
-pub(super) struct Item {
+pub(super) struct LoadedEvent {
     pub(super) no: u64,
     pub(super) kind: String,
     pub(super) message: Option<Result<Message, Error>>,
 }
 
-type Items = BoxStream<'static, Result<Item, Error>>;
+type LoadedEvents = BoxStream<'static, Result<LoadedEvent, Error>>;
 
 /// Source of a projector's events.
-pub(super) enum Source {
+pub(super) enum EventOrigin {
     /// Only the events of these types are read.
     Feed(SqlFeed, Vec<String>),
     /// Every event of a registered type is decoded, by the store's strategy.
@@ -38,41 +38,41 @@ pub(super) enum Source {
 
 /// The events after `after` up to `last`: of the notified aggregate, or else of the stream.
 #[derive(Clone, Copy)]
-pub(super) struct Wanted<'a> {
+pub(super) struct EventRange<'a> {
     pub(super) notification: Option<&'a ProjectionNotification>,
     pub(super) aggregate_type: Option<&'a str>,
     pub(super) after: u64,
     pub(super) last: u64,
 }
 
-impl Source {
+impl EventOrigin {
     pub(super) fn load<'a>(
         &'a self,
         registry: &'a Arc<Registry>,
-        wanted: Wanted<'a>,
-    ) -> BoxFuture<'a, Result<Items, Error>> {
-        let Wanted { notification, aggregate_type, after, last } = wanted;
+        wanted: EventRange<'a>,
+    ) -> BoxFuture<'a, Result<LoadedEvents, Error>> {
+        let EventRange { notification, aggregate_type, after, last } = wanted;
         let id = notification.map_or("", |it| &it.aggregate_id);
         Box::pin(async move {
             Ok(match self {
-                Source::Feed(feed, types) => {
+                EventOrigin::Feed(feed, types) => {
                     let source = aggregate_type.map(|kind| (kind.to_owned(), id.to_owned()));
                     let filter = Filter { types: types.clone(), source, ..Filter::default() };
                     of_feed(feed.clone(), registry.clone(), filter, after, last)
                 }
-                Source::Store(store, name) => {
+                EventOrigin::Store(store, name) => {
                     let matcher = aggregate_type.map(|kind| aggregate_matcher(kind, id));
                     let numbers = after.saturating_add(1)..=last;
                     let matcher: Matcher = matcher.unwrap_or_default();
                     let all = store.load_each(name, numbers, usize::MAX, &matcher).await?;
                     all.map_ok(|(no, kind, message)| of_store(no, kind, message)).boxed()
                 }
-                Source::Loader(loader) => {
+                EventOrigin::Loader(loader) => {
                     let registry = registry.clone();
                     let item = move |(message, no): (Message, u64)| {
                         let kind =
                             registry.name_of(&message.payload).unwrap_or_default().to_owned();
-                        Item { no, kind, message: Some(Ok(message)) }
+                        LoadedEvent { no, kind, message: Some(Ok(message)) }
                     };
                     let all = loader(notification, after).await?.map_ok(item);
                     all.try_take_while(move |item| future::ok(item.no <= last)).boxed()
@@ -84,12 +84,12 @@ impl Source {
 
 /// A newer program may have appended a type that this one does not know. The projection does not
 /// handle it, because each of its types is registered. If another build does, its tally counts.
-fn of_store(no: u64, kind: String, message: Result<Message, Error>) -> Item {
+fn of_store(no: u64, kind: String, message: Result<Message, Error>) -> LoadedEvent {
     let is_unknown = matches!(&message, Err(Error::UnknownPayload(name)) if *name == kind);
-    Item { no, kind, message: (!is_unknown).then_some(message) }
+    LoadedEvent { no, kind, message: (!is_unknown).then_some(message) }
 }
 
-fn of_feed(feed: SqlFeed, registry: Arc<Registry>, filter: Filter, after: u64, last: u64) -> Items {
+fn of_feed(feed: SqlFeed, registry: Arc<Registry>, filter: Filter, after: u64, last: u64) -> LoadedEvents {
     let next = move |(after, mut size): (Position, PageSize)| {
         let (feed, registry, any_of) = (feed.clone(), registry.clone(), [filter.clone()]);
         async move {
@@ -104,10 +104,10 @@ fn of_feed(feed: SqlFeed, registry: Arc<Registry>, filter: Filter, after: u64, l
                 }
                 page => page?,
             };
-            size.note(&page);
-            let end = Item { no: page.next.number().min(last), kind: String::new(), message: None };
+            size.adapt(&page);
+            let end = LoadedEvent { no: page.next.number().min(last), kind: String::new(), message: None };
             let events = page.events.into_iter().take_while(move |event| event.position <= last);
-            let items = events.map(move |event| Item {
+            let items = events.map(move |event| LoadedEvent {
                 no: event.position,
                 message: Some(Message::of_event(&registry, &event)),
                 kind: event.content.kind,

@@ -22,9 +22,9 @@ use crate::poison::{self, Poisons};
 use crate::projections::error::Error;
 use crate::projections::instances::Types;
 use crate::projections::message::ProjectionNotification;
-use crate::projections::passed::Step;
+use crate::projections::passed::CommitRange;
 use crate::projections::query::Projection;
-use crate::projections::registration::Registration;
+use crate::projections::registration::ProjectionRow;
 use crate::projections::store::SqlEventStore;
 
 /// Number of leases of an aggregate projection. All processes must use the same.
@@ -62,12 +62,12 @@ pub struct ProjectorStorage {
 /// The right to move one checkpoint. After a drop without `close`, its lease must expire first.
 pub struct ProjectorTransaction<'a> {
     storage: &'a ProjectorStorage,
-    pub(super) projection: Registration,
+    pub(super) projection: ProjectionRow,
     pub(super) generation: u64,
     pub(super) checkpoint: Checkpoint,
     lease: Lease,
     pub(super) stored: ProjectionRawState,
-    /// See [`Step::mark`].
+    /// See [`CommitRange::mark`].
     mark: u64,
     /// True if this transaction may have set the lock field.
     has_marked: bool,
@@ -120,7 +120,7 @@ impl ProjectorStorage {
     /// Registers the projection, unless it exists.
     pub async fn create_projection(&self) -> Result<(), Error> {
         crate::schema::check(&**self.db()).await?;
-        if let Some(existing) = Registration::find(&**self.db(), &self.name).await? {
+        if let Some(existing) = ProjectionRow::find(&**self.db(), &self.name).await? {
             existing.check_not_dropped()?;
         }
         let (stream, db) = (self.feed.find().await?, self.db());
@@ -184,14 +184,14 @@ impl ProjectorStorage {
         self.acquire_in(projection.active, projection, notification).await
     }
 
-    pub(super) async fn registration(&self) -> Result<Registration, Error> {
-        Registration::load(&**self.db(), &self.name).await
+    pub(super) async fn registration(&self) -> Result<ProjectionRow, Error> {
+        ProjectionRow::load(&**self.db(), &self.name).await
     }
 
     /// Like [`ProjectorStorage::registration`], but registers again after a restore has lost the
     /// row.
-    pub(super) async fn registered(&self) -> Result<Registration, Error> {
-        if let Some(found) = Registration::find(&**self.db(), &self.name).await? {
+    pub(super) async fn registered(&self) -> Result<ProjectionRow, Error> {
+        if let Some(found) = ProjectionRow::find(&**self.db(), &self.name).await? {
             found.check_not_dropped()?;
             return Ok(found);
         }
@@ -200,7 +200,7 @@ impl ProjectorStorage {
     }
 
     /// Returns a statement that is unmet after a restore has lost the projection's head.
-    pub(super) async fn check_head(&self, of: &Registration) -> Result<Statement, Error> {
+    pub(super) async fn check_head(&self, of: &ProjectionRow) -> Result<Statement, Error> {
         match self.feed.position(of.head).await {
             Err(crate::log::Error::BeyondHead { .. }) => Err(Error::ProjectionFailedToLock),
             head => Ok(self.feed.log().check_position(head?)),
@@ -210,7 +210,7 @@ impl ProjectorStorage {
     pub(super) async fn acquire_in(
         &self,
         generation: u64,
-        projection: Registration,
+        projection: ProjectionRow,
         notification: Option<&ProjectionNotification>,
     ) -> Result<ProjectorTransaction<'_>, Error> {
         let part = match (&self.aggregate_type, notification) {
@@ -262,7 +262,7 @@ impl ProjectorStorage {
     /// True when there is no event to look at, so that a projector which stands back is done.
     pub(super) async fn is_current(
         &self,
-        of: &Registration,
+        of: &ProjectionRow,
         generation: u64,
         notification: Option<&ProjectionNotification>,
     ) -> Result<bool, Error> {
@@ -279,7 +279,7 @@ impl ProjectorStorage {
     }
 
     /// Reports the lag of a stream's active generation. That of aggregates needs a long query.
-    fn report_lag(&self, projection: &Registration, generation: u64, scanned_to: u64) {
+    fn report_lag(&self, projection: &ProjectionRow, generation: u64, scanned_to: u64) {
         if self.aggregate_type.is_none() && generation == projection.active {
             let scanned_to = scanned_to.max(projection.last_dropped);
             self.options.metrics.lag(&self.name, projection.head.saturating_sub(scanned_to));
@@ -288,10 +288,10 @@ impl ProjectorStorage {
 
     async fn read(
         &self,
-        of: &Registration,
+        of: &ProjectionRow,
         generation: u64,
         part: &str,
-    ) -> Result<(ProjectionRawState, Marks), Error> {
+    ) -> Result<(ProjectionRawState, CheckpointStatus), Error> {
         let sql = "SELECT position, scanned_to, state, failed, locked, (SELECT head FROM ev_log \
                    WHERE id = (SELECT log_id FROM ev_projection WHERE name = ?3)), \
                    (SELECT MAX(scanned_to) FROM ev_checkpoint WHERE name = ?4 AND part IN ('', ?2)) \
@@ -302,7 +302,7 @@ impl ProjectorStorage {
         let (position, scanned_to, state) = (row.take(0)?, row.take(1)?, row.take(2)?);
         let has_failed = row.take::<Option<Bytes>>(3)?.is_some();
         let counted_to = row.take::<Option<u64>>(6)?.unwrap_or(scanned_to);
-        let marks = Marks {
+        let marks = CheckpointStatus {
             has_failed,
             is_locked: row.take::<i64>(4)? != 0,
             head: row.take(5)?,
@@ -314,7 +314,7 @@ impl ProjectorStorage {
     fn check(
         &self,
         stored: &ProjectionRawState,
-        marks: &Marks,
+        marks: &CheckpointStatus,
         notification: Option<&ProjectionNotification>,
     ) -> Result<(), Error> {
         let position = stored.position.max(stored.scanned_to);
@@ -332,12 +332,12 @@ impl ProjectorStorage {
 
 /// What a checkpoint says besides its progress.
 #[derive(Default)]
-struct Marks {
+struct CheckpointStatus {
     has_failed: bool,
     is_locked: bool,
     /// Head of the stream at the same moment.
     head: u64,
-    /// See [`Step::mark`].
+    /// See [`CommitRange::mark`].
     counted_to: u64,
 }
 
@@ -362,7 +362,7 @@ impl ProjectorTransaction<'_> {
         let update = self.update("position = ?4, scanned_to = ?5, state = ?6, failed = NULL");
         let update = update.bind(new.position).bind(new.scanned_to).bind(new.state.clone());
         let (part, from) = (&self.checkpoint.part, self.stored.scanned_to);
-        let step = Step { part, mark: self.mark, from, to: new.scanned_to };
+        let step = CommitRange { part, mark: self.mark, from, to: new.scanned_to };
         let tallies = self.projection.tallies(self.generation);
         let mut own = vec![update];
         own.extend(tallies.count(self.storage.db().dialect(), &self.storage.types, &step));
@@ -387,7 +387,7 @@ impl ProjectorTransaction<'_> {
     }
 
     /// Runs statements under the fence, and leaves the checkpoint as it is.
-    pub(super) async fn note(&self, statements: Vec<Statement>) -> Result<(), Error> {
+    pub(super) async fn write_fenced(&self, statements: Vec<Statement>) -> Result<(), Error> {
         self.write(vec![self.update("position = position")], statements).await
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use tokio_util::sync::CancellationToken;
 
-use super::core::{Core, Outcome};
+use super::core::{Core, ProjectorOutcome};
 use super::options::ProjectorOptions;
 use crate::feed::SqlFeed;
 use crate::payload::Registry;
@@ -81,10 +81,10 @@ impl<P: Projection> StreamProjector<P> {
     async fn listen(&self, listener: &dyn Listener, stop: &CancellationToken) -> Result<(), Error> {
         self.0.register_patiently(stop).await?;
         // Notifications that come during the work become one.
-        let (sender, mut due) = tokio::sync::watch::channel(Due::default());
+        let (sender, mut due) = tokio::sync::watch::channel(DueWork::default());
         let core = self.0.clone();
         let trigger: ProjectionTrigger = Arc::new(move |notification| {
-            core.note(notification.as_ref());
+            core.record_notification(notification.as_ref());
             sender.send_modify(|due| due.add(notification));
             Box::pin(async { Ok(()) })
         });
@@ -138,15 +138,15 @@ impl<P: Projection> StreamProjector<P> {
 
 /// What the listener has reported so far.
 #[derive(Clone, Default)]
-struct Due {
+struct DueWork {
     catch_ups: u64,
     newest: Option<ProjectionNotification>,
 }
 
-impl Due {
+impl DueWork {
     fn add(&mut self, notification: Option<ProjectionNotification>) {
         match notification {
-            None => *self = Due { catch_ups: self.catch_ups + 1, newest: None },
+            None => *self = DueWork { catch_ups: self.catch_ups + 1, newest: None },
             Some(new) if self.newest.as_ref().is_some_and(|it| it.no > new.no) => {}
             new => self.newest = new,
         }
@@ -159,7 +159,7 @@ async fn process<P: Projection>(
     stop: &CancellationToken,
 ) -> Result<(), Error> {
     match core.repeat(None, notification, stop).await? {
-        Outcome::Failed(error) => Err(error),
+        ProjectorOutcome::Failed(error) => Err(error),
         _ => Ok(()),
     }
 }

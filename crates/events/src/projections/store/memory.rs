@@ -14,10 +14,10 @@ use crate::projections::metadata::Matcher;
 
 /// Keeps its messages as they are, without encoding them.
 #[derive(Default)]
-pub struct MemoryEventStore(RwLock<BTreeMap<String, Kept>>);
+pub struct MemoryEventStore(RwLock<BTreeMap<String, MemoryStream>>);
 
 #[derive(Default)]
-struct Kept {
+struct MemoryStream {
     messages: Vec<Message>,
     ids: BTreeSet<Uuid>,
     /// Highest version of each aggregate.
@@ -55,7 +55,7 @@ impl EventStore for MemoryEventStore {
         if streams.contains_key(stream) {
             return Err(Error::StreamExists(stream.to_owned()));
         }
-        streams.insert(stream.to_owned(), Kept::default());
+        streams.insert(stream.to_owned(), MemoryStream::default());
         Ok(())
     }
 
@@ -64,7 +64,7 @@ impl EventStore for MemoryEventStore {
         let mut streams = self.0.write();
         let kept =
             streams.get_mut(stream).ok_or_else(|| Error::UnknownStream(stream.to_owned()))?;
-        let mut new = Kept::default();
+        let mut new = MemoryStream::default();
         for message in messages {
             let changed = message.check()?;
             if kept.ids.contains(&message.uuid) || !new.ids.insert(message.uuid) {

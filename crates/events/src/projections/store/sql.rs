@@ -34,7 +34,7 @@ pub struct SqlEventStore {
 }
 
 /// Number and type of a stored message, and the message or the reason why it cannot be decoded.
-type Stored = (u64, String, Result<Message, Error>);
+type StoredMessage = (u64, String, Result<Message, Error>);
 
 impl SqlEventStore {
     /// Makes a store that keeps its streams in the shared table, without views.
@@ -79,7 +79,7 @@ impl SqlEventStore {
         numbers: RangeInclusive<u64>,
         count: usize,
         matcher: &Matcher,
-    ) -> Result<BoxStream<'static, Result<Stored, Error>>, Error> {
+    ) -> Result<BoxStream<'static, Result<StoredMessage, Error>>, Error> {
         matcher.check()?;
         let last = self.last_number(name).await?.min(*numbers.end());
         let (store, stream, matcher) = (self.clone(), self.stream(name).await?, matcher.clone());
@@ -194,7 +194,7 @@ impl SqlEventStore {
         Statement { bytes_max: PAGE_BYTES_MAX, ..query }
     }
 
-    fn decode(&self, mut row: Row) -> Result<Stored, Error> {
+    fn decode(&self, mut row: Row) -> Result<StoredMessage, Error> {
         let (no, kind) = (row.take(0)?, row.take(1)?);
         row.0.drain(..2);
         Ok((no, kind, self.strategy.create_message(&self.registry, row)))
@@ -308,7 +308,7 @@ impl ReadOnlyEventStore for SqlEventStore {
     ) -> Result<EventStream, Error> {
         let all =
             self.load_each(name, from..=u64::MAX, count.unwrap_or(usize::MAX), matcher).await?;
-        let next = |mut all: BoxStream<'static, Result<Stored, Error>>| async move {
+        let next = |mut all: BoxStream<'static, Result<StoredMessage, Error>>| async move {
             let Some((no, _, message)) = all.try_next().await? else { return Ok(None) };
             Ok(Some(((message?, no), all)))
         };

@@ -9,9 +9,9 @@ use super::{Script, liquibase};
 use crate::as_written;
 use crate::error::{DatabaseError, Error};
 use crate::foreign_keys;
-use crate::placeholders::{self, Need};
+use crate::placeholders::{self, ValueNeed};
 use crate::schema::rebuild::Rebuilds;
-use crate::schema::refill::{self, Refill, Spared};
+use crate::schema::refill::{self, Refill, SparedChild};
 use crate::statement::{self, Use, is_listed, line_comments};
 use crate::tables;
 use quire_base::sql::counters::Counter;
@@ -48,7 +48,7 @@ impl Script<'_> {
     pub(super) fn check_text(&mut self, text: &str) -> Result<(), DatabaseError> {
         // `quire migrate` has filled them, and a value may look like a placeholder.
         if !self.is_migration
-            && let Some(found) = placeholders::find(text).iter().find(|it| it.need == Need::Always)
+            && let Some(found) = placeholders::find(text).iter().find(|it| it.need == ValueNeed::Always)
         {
             self.object(format!(
                 "the placeholder {} would stay as it is, because the gate has no value for it: \
@@ -219,7 +219,7 @@ impl Script<'_> {
 
     /// Records the rows that stay, because the statement `number` drops `table` without the ON
     /// DELETE actions. The rest of the file may expect those rows to be gone.
-    pub(super) async fn note_spared(
+    pub(super) async fn record_spared(
         &mut self,
         table: &str,
         number: usize,
@@ -230,7 +230,7 @@ impl Script<'_> {
                 && foreign_keys::has_rows(self.tx, &child).await?
             {
                 let duplicates_before = refill::count_duplicates(self.tx, &child).await?;
-                self.spared.push(Spared { child, due, duplicates_before });
+                self.spared.push(SparedChild { child, due, duplicates_before });
             }
         }
         Ok(())
@@ -284,8 +284,8 @@ impl Script<'_> {
             }
         }
 
-        let due: Vec<Spared> = self.spared.extract_if(.., |it| it.due == number).collect();
-        for Spared { child, duplicates_before, .. } in due {
+        let due: Vec<SparedChild> = self.spared.extract_if(.., |it| it.due == number).collect();
+        for SparedChild { child, duplicates_before, .. } in due {
             if refill::count_duplicates(self.tx, &child).await? > duplicates_before {
                 self.object(format!(
                     "a rebuild has kept the rows of {child}, and the file inserts some of them \

@@ -6,10 +6,10 @@ use parking_lot::Mutex;
 
 use super::{Model, entries, entry, id, ignore, open, wait};
 use crate::log::Log;
-use crate::log::entry::{Done, LogId, Vote, index_of};
+use crate::log::entry::{LogCallback, LogId, Vote, index_of};
 use quire_base::{Executor, Randomness, SplitMix};
 use quire_disk::Disk;
-use quire_fake_disk::{Cut, FakeDisk, Fault};
+use quire_fake_disk::{PowerCut, FakeDisk, DiskFault};
 
 /// Sequence of random calls to a log. `states` has the log's expected content after each record.
 struct Run {
@@ -23,7 +23,7 @@ struct Run {
     committed: Vec<Option<LogId>>,
 }
 
-type Planned = Box<dyn FnOnce(&Log, Done) + Send>;
+type Planned = Box<dyn FnOnce(&Log, LogCallback) + Send>;
 
 impl Run {
     fn new(disk: FakeDisk, seed: u64) -> Run {
@@ -233,7 +233,7 @@ fn a_failed_call_ends_the_log_and_loses_nothing_acknowledged() {
         run.disk.calls()
     };
     for n in 0..calls {
-        for fault in [Fault::Io, Fault::Full] {
+        for fault in [DiskFault::Io, DiskFault::Full] {
             for sticky in [false, true] {
                 let mut run = Run::new(FakeDisk::new(), 5);
                 if sticky {
@@ -253,7 +253,7 @@ fn a_failed_call_ends_the_log_and_loses_nothing_acknowledged() {
                 }
                 run.disk.heal();
                 let acknowledged = run.batches.last().map_or(0, |batch| batch.2);
-                for cut in [Cut::Lose, Cut::Keep, Cut::Random(n + 1)] {
+                for cut in [PowerCut::Lose, PowerCut::Keep, PowerCut::Random(n + 1)] {
                     // First reopens the log without a power cut, so unsynced data is still
                     // readable. All that the log then shows must survive a power cut.
                     let log = open(&run.disk);
@@ -273,7 +273,7 @@ fn a_failed_sync_is_never_tried_again() {
     let disk = FakeDisk::new();
     let log = open(&disk);
     wait(|done| log.append(entries(1, 0..3), done)).unwrap();
-    disk.fail_call(disk.calls() + 1, Fault::Io);
+    disk.fail_call(disk.calls() + 1, DiskFault::Io);
     assert!(wait(|done| log.append(entries(1, 3..4), done)).is_err());
     let calls = disk.calls();
     for _ in 0..3 {
@@ -283,7 +283,7 @@ fn a_failed_sync_is_never_tried_again() {
         assert!(wait(|done| log.save_vote(vote, done)).is_err());
     }
     assert_eq!(disk.calls(), calls, "no call to the disk any more");
-    assert_eq!(open(&disk.cut(Cut::Lose)).state().last, Some(id(1, 2)));
+    assert_eq!(open(&disk.cut(PowerCut::Lose)).state().last, Some(id(1, 2)));
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn a_log_opens_again_and_again_on_a_full_disk() {
         let log = log.unwrap_or_else(|error| panic!("start {start}: {error}"));
         assert_eq!(super::all(&log), entries(1, 0..20), "start {start}");
         assert_eq!(
-            super::all(&open(&disk.cut(Cut::Lose))),
+            super::all(&open(&disk.cut(PowerCut::Lose))),
             entries(1, 0..20),
             "start {start}, cut"
         );
@@ -343,12 +343,12 @@ fn the_committed_index_is_never_synced_by_itself() {
     let calls = disk.calls();
     log.save_committed(Some(id(1, 1)));
     assert_eq!(disk.calls(), calls);
-    assert_eq!(open(&disk.cut(Cut::Keep)).state().committed, None);
+    assert_eq!(open(&disk.cut(PowerCut::Keep)).state().committed, None);
     log.append(entries(1, 3..4), ignore());
-    assert_eq!(open(&disk.cut(Cut::Lose)).state().committed, Some(id(1, 1)));
+    assert_eq!(open(&disk.cut(PowerCut::Lose)).state().committed, Some(id(1, 1)));
     log.save_committed(Some(id(1, 2)));
     log.stop();
-    assert_eq!(open(&disk.cut(Cut::Lose)).state().committed, Some(id(1, 2)));
+    assert_eq!(open(&disk.cut(PowerCut::Lose)).state().committed, Some(id(1, 2)));
     assert!(disk.exists("log").unwrap());
 }
 
@@ -368,7 +368,7 @@ fn a_cut_under_a_threaded_log_loses_nothing_acknowledged() {
             );
             if index == at {
                 // Reads `acknowledged` before the cut, so that the cut disk must have that entry.
-                cut = Some((*now.lock(), disk.cut(Cut::Random(seed))));
+                cut = Some((*now.lock(), disk.cut(PowerCut::Random(seed))));
             }
         }
         log.stop();

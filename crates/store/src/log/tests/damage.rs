@@ -61,7 +61,7 @@ fn a_flipped_byte_in_the_segment_that_was_being_filled_is_damage_too() {
     }
     assert!(find(&disk, 0).0 == find(&disk, 5).0, "one segment");
     for index in 0..6 {
-        let disk = disk.cut(quire_fake_disk::Cut::Keep);
+        let disk = disk.cut(quire_fake_disk::PowerCut::Keep);
         let (path, at) = find(&disk, index);
         disk.flip(&path, at, &[1]).unwrap();
         match try_open(&disk) {
@@ -87,7 +87,7 @@ fn a_flipped_bit_in_the_very_last_group_is_restored() {
     assert_eq!(path, same_path);
     // Each byte of the last two records, with their headers.
     for at in first - 48..last - 48 + (last - first) {
-        let disk = disk.cut(quire_fake_disk::Cut::Keep);
+        let disk = disk.cut(quire_fake_disk::PowerCut::Keep);
         disk.flip(&path, at, &[1 << (at % 8)]).unwrap();
         for start in 1..=2 {
             assert_eq!(Model::of(&open(&disk)).entries, model.entries, "byte {at}, start {start}");
@@ -103,7 +103,7 @@ fn more_damage_in_the_very_last_group_is_a_lost_end() {
     let (path, at) = find(&whole, 47);
     // Damages one part of the record at a time: the payload, the magic, or the length field.
     for at in [at + 50, at - 24, at - 42] {
-        let disk = whole.cut(quire_fake_disk::Cut::Keep);
+        let disk = whole.cut(quire_fake_disk::PowerCut::Keep);
         disk.flip(&path, at, &[4, 4]).unwrap();
         assert!(matches!(try_open(&disk), Err(LogError::EndDamaged { .. })), "{at}");
         // A node calls `forget_end` after it has begun recovering, or when an operator accepts the
@@ -131,7 +131,7 @@ fn no_torn_write_counts_as_damage() {
         let (path, payload) = find(&disk, 1);
         let start = payload - 48;
         for lost in 1..8 {
-            let disk = disk.cut(quire_fake_disk::Cut::Keep);
+            let disk = disk.cut(quire_fake_disk::PowerCut::Keep);
             for sector in (0..3).filter(|sector| lost & (1 << sector) != 0) {
                 let end = (start / 512 + sector + 1) * 512;
                 let from = start.max(end - 512);
@@ -178,7 +178,7 @@ fn random_damage_is_detected_or_harmless() {
     for seed in 0..2000 {
         let random = SplitMix::new(seed);
         let below = |n: u64| random.next_u64() % n;
-        let disk = disk.cut(quire_fake_disk::Cut::Keep);
+        let disk = disk.cut(quire_fake_disk::PowerCut::Keep);
         let names = disk.list("log").unwrap();
         let name = &names[below(names.len() as u64) as usize];
         let path = format!("log/{name}");
@@ -225,7 +225,7 @@ fn a_missing_segment_is_damage() {
     let (disk, _) = ten_groups();
     let names = disk.list("log").unwrap();
     for name in &names[..names.len() - 2] {
-        let disk = disk.cut(quire_fake_disk::Cut::Keep);
+        let disk = disk.cut(quire_fake_disk::PowerCut::Keep);
         disk.remove(&format!("log/{name}")).unwrap();
         assert!(matches!(try_open(&disk), Err(LogError::Damaged { .. })), "{name}");
     }
@@ -240,7 +240,7 @@ fn what_the_checkpoint_covers_may_be_damaged() {
     for name in segments.iter().take_while(|name| !holds(name, 49)) {
         let last = (0..50).rev().find(|index| holds(name, *index)).unwrap();
         for hurt in 0..3 {
-            let disk = whole.cut(quire_fake_disk::Cut::Keep);
+            let disk = whole.cut(quire_fake_disk::PowerCut::Keep);
             let path = format!("log/{name}");
             match hurt {
                 0 => disk.flip(&path, 700, &[4]).unwrap(),
@@ -275,7 +275,7 @@ fn a_log_without_its_end_is_refused() {
     let (path, _) = &find(&disk, 49);
     let len = disk.bytes(path).unwrap().len() as u64;
     for left in [Some(len - 1), Some(2000), Some(600), Some(0), None] {
-        let disk = disk.cut(quire_fake_disk::Cut::Keep);
+        let disk = disk.cut(quire_fake_disk::PowerCut::Keep);
         match left {
             Some(left) => disk.truncate(path, left).unwrap(),
             None => disk.remove(path).unwrap(),
@@ -299,7 +299,7 @@ fn a_log_without_its_end_is_refused() {
 fn a_damaged_note_of_the_end_keeps_no_node_down() {
     let (disk, model) = ten_groups();
     for at in 0..20 {
-        let disk = disk.cut(quire_fake_disk::Cut::Keep);
+        let disk = disk.cut(quire_fake_disk::PowerCut::Keep);
         disk.flip("log.end", at, &[4]).unwrap();
         assert_eq!(Model::of(&try_open(&disk).unwrap()), model);
     }

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::{Model, entry, id, ignore, open, wait};
 use crate::log::entry::{LogId, Vote, index_of};
-use quire_fake_disk::{Cut, FakeDisk};
+use quire_fake_disk::{PowerCut, FakeDisk};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -99,7 +99,7 @@ proptest! {
                     log.set_purge_limit(Some(u64::MAX));
                 }
                 Step::CrashLosing => {
-                    disk = disk.cut(Cut::Lose);
+                    disk = disk.cut(PowerCut::Lose);
                     log = open(&disk);
                     log.set_purge_limit(Some(u64::MAX));
                 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::{Model, SMALL, all, entries, entry, id, open, wait};
 use crate::log::Log;
 use crate::log::entry::{Entry, EntryKind, LogError, Vote};
-use crate::log::repair::{Examined, KEPT_DIR, examine, newest_membership};
+use crate::log::repair::{RepairVerdict, KEPT_DIR, examine, newest_membership};
 use quire_base::Executor;
 use quire_disk::Disk;
-use quire_fake_disk::{Cut, FakeDisk};
+use quire_fake_disk::{PowerCut, FakeDisk};
 
 fn try_open(disk: &FakeDisk) -> Result<Log, LogError> {
     Log::open(Arc::new(disk.clone()), Executor::Inline, SMALL)
@@ -46,7 +46,7 @@ fn eventful() -> (FakeDisk, Model) {
     }
     let model = Model::of(&log);
     drop(log);
-    (disk.cut(Cut::Keep), model)
+    (disk.cut(PowerCut::Keep), model)
 }
 
 /// Entries that a peer with the same log sends.
@@ -62,11 +62,11 @@ fn open_repaired(disk: &FakeDisk, model: &Model) -> Option<Log> {
             Ok(log) => return Some(log),
             Err(LogError::Damaged { segment, offset, .. }) => {
                 match examine(disk, segment, offset).unwrap() {
-                    Examined::Done(restored) => assert!(disk.exists(&restored.kept).unwrap()),
-                    Examined::Needs(gap) => {
+                    RepairVerdict::Done(restored) => assert!(disk.exists(&restored.kept).unwrap()),
+                    RepairVerdict::Needs(gap) => {
                         gap.repair(disk, &peer(model, gap.needs())).unwrap()?;
                     }
-                    Examined::Unprovable => return None,
+                    RepairVerdict::Unprovable => return None,
                 }
             }
             Err(LogError::EndDamaged { .. }) => return None,
@@ -90,7 +90,7 @@ fn whichever_byte_changes_the_log_is_what_it_was() {
     for (name, bytes) in files(&disk) {
         let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
         for at in (0..end as u64).step_by(5).chain([bytes.len() as u64 - 1]) {
-            let disk = disk.cut(Cut::Keep);
+            let disk = disk.cut(PowerCut::Keep);
             disk.flip(&format!("log/{name}"), at, &[1 << (at % 8)]).unwrap();
             let Some(log) = open_repaired(&disk, &model) else {
                 refused.push((name.clone(), at));
@@ -112,7 +112,7 @@ fn a_lost_block_is_repaired_or_refused() {
     let (mut good, mut refused) = (0, 0);
     for (name, bytes) in files(&disk) {
         for block in 0..bytes.len() / 256 {
-            let disk = disk.cut(Cut::Keep);
+            let disk = disk.cut(PowerCut::Keep);
             disk.overwrite(&format!("log/{name}"), block as u64 * 256, &[0; 256]).unwrap();
             match open_repaired(&disk, &model) {
                 None => refused += 1,
@@ -143,7 +143,7 @@ fn what_does_not_fit_the_chain_is_not_taken() {
     let at = before.windows(600).position(|window| window == &entry(1, 2, 600).payload[..]);
     disk.flip(path, at.unwrap() as u64 + 77, &[1]).unwrap();
     let Err(LogError::Damaged { segment, offset, .. }) = try_open(&disk) else { panic!("opened") };
-    let Examined::Needs(gap) = examine(&disk, segment, offset).unwrap() else {
+    let RepairVerdict::Needs(gap) = examine(&disk, segment, offset).unwrap() else {
         panic!("not a gap")
     };
     assert_eq!(gap.needs(), 2..3);
@@ -180,7 +180,7 @@ fn a_power_cut_during_a_repair_loses_nothing() {
     let bytes = disk.bytes(path).unwrap();
     let at = bytes.windows(600).position(|window| window == &entry(1, 1, 600).payload[..]).unwrap();
     disk.flip(path, at as u64, &[8]).unwrap();
-    let disk = disk.cut(Cut::Keep);
+    let disk = disk.cut(PowerCut::Keep);
     drop(open_repaired(&disk, &model).unwrap());
     let calls = disk.calls();
     assert!(calls > 8);
@@ -208,19 +208,19 @@ fn a_copied_group_is_copied_again() {
     let path = &format!("log/{}", disk.list("log").unwrap().pop().unwrap());
     let before = disk.bytes(path).unwrap();
     for at in [520, 700, 960] {
-        let disk = disk.cut(Cut::Keep);
+        let disk = disk.cut(PowerCut::Keep);
         disk.flip(path, at, &[9; 8]).unwrap();
         let Err(LogError::Damaged { segment, offset, .. }) = try_open(&disk) else {
             panic!("the damaged record was taken for an unfinished write")
         };
-        assert!(matches!(examine(&disk, segment, offset).unwrap(), Examined::Done(_)));
+        assert!(matches!(examine(&disk, segment, offset).unwrap(), RepairVerdict::Done(_)));
         assert_eq!(disk.bytes(path).unwrap(), before);
         assert_eq!(all(&open(&disk)), entries(1, 0..9));
     }
     disk.flip(path, 960, &[9; 8]).unwrap();
     disk.flip("log/0000000000000001.seg", 512 + 8 * 152 + 60, &[1]).unwrap();
     let Err(LogError::Damaged { segment, offset, .. }) = try_open(&disk) else { panic!() };
-    assert!(matches!(examine(&disk, segment, offset).unwrap(), Examined::Unprovable));
+    assert!(matches!(examine(&disk, segment, offset).unwrap(), RepairVerdict::Unprovable));
 }
 
 /// The repair must not try to read the missing file, and report only "no such file or directory".
@@ -230,11 +230,11 @@ fn a_segment_that_is_gone_is_refused_as_damage() {
     let names = disk.list("log").unwrap();
     let mut refused = 0;
     for name in names {
-        let disk = disk.cut(Cut::Keep);
+        let disk = disk.cut(PowerCut::Keep);
         disk.remove(&format!("log/{name}")).unwrap();
         if let Err(LogError::Damaged { segment, offset, .. }) = try_open(&disk) {
             refused += 1;
-            assert!(matches!(examine(&disk, segment, offset), Ok(Examined::Unprovable)), "{name}");
+            assert!(matches!(examine(&disk, segment, offset), Ok(RepairVerdict::Unprovable)), "{name}");
         }
     }
     assert!(refused > 0);

@@ -28,7 +28,7 @@ use quire_disk::{Disk, DiskFile, SqliteLock, if_found, read_exact_at};
 use super::moves::remove;
 use crate::pages::base_file::{BaseFile, BaseRead};
 use crate::pages::page::{Image, PageNo, page_hash};
-use crate::pages::position::{DatabaseDescription, FOLDED_BYTES, Folded, Point, put_len};
+use crate::pages::position::{DatabaseDescription, POSITION_BYTES, DatabasePosition, Point, put_len};
 use crate::pages::{PagesError, Store};
 
 pub(crate) const MAGIC: &[u8; 8] = b"QUIRECK1";
@@ -38,7 +38,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 const BLOCKED_BEFORE_WARNING: u32 = 10;
 
 /// Bytes before the pages of a checkpoint file.
-const HEADER_BYTES: usize = MAGIC.len() + 8 + FOLDED_BYTES + 4 + 4;
+const HEADER_BYTES: usize = MAGIC.len() + 8 + POSITION_BYTES + 4 + 4;
 
 /// Bytes before each page of a checkpoint file: number and hash.
 const PAGE_HEADER_BYTES: usize = 4 + 16;
@@ -47,15 +47,15 @@ const PAGE_HEADER_BYTES: usize = 4 + 16;
 const REDO_PROGRESS_BYTES: u64 = 256 << 20;
 
 /// Checkpoint of one database. Pins its target until it is dropped.
-pub(crate) struct Target {
+pub(crate) struct DatabaseCheckpoint {
     store: Arc<Store>,
-    folded: Folded,
+    position: DatabasePosition,
 }
 
-impl Target {
+impl DatabaseCheckpoint {
     /// Carries out steps 1 to 4. Returns true if the base has reached the target.
-    pub(crate) fn fold(&self) -> Result<bool, PagesError> {
-        let base = self.store.fold(self).map_err(|error| match error {
+    pub(crate) fn run(&self) -> Result<bool, PagesError> {
+        let base = self.store.write_back(self).map_err(|error| match error {
             PagesError::Io(error) => {
                 let (name, stem) = (self.store.name(), self.store.stem());
                 let what = format!("database {name} (databases/{stem}.*): {error}");
@@ -64,12 +64,12 @@ impl Target {
             other => other,
         })?;
         self.store.blocked_checkpoints.store(0, Ordering::Relaxed);
-        Ok(base >= self.folded.point.version)
+        Ok(base >= self.position.point.version)
     }
 
     /// Counts a checkpoint that another program has blocked by reading the base file. Logs one
     /// warning after `BLOCKED_BEFORE_WARNING` blocked checkpoints in a row.
-    pub(crate) fn note_blocked(&self, error: &io::Error) {
+    pub(crate) fn count_blocked(&self, error: &io::Error) {
         if self.store.blocked_checkpoints.fetch_add(1, Ordering::Relaxed) + 1
             == BLOCKED_BEFORE_WARNING
         {
@@ -80,9 +80,9 @@ impl Target {
     }
 }
 
-impl Drop for Target {
+impl Drop for DatabaseCheckpoint {
     fn drop(&mut self) {
-        self.store.state.lock().unpin(self.folded.point.version);
+        self.store.state.lock().unpin(self.position.point.version);
     }
 }
 
@@ -96,20 +96,20 @@ pub(crate) fn temporary_path(name: &str) -> String {
 
 impl Store {
     /// Pins the applied version as the target of a checkpoint.
-    pub(crate) fn fold_target(self: &Arc<Store>) -> Target {
+    pub(crate) fn begin_checkpoint(self: &Arc<Store>) -> DatabaseCheckpoint {
         let mut state = self.state.lock();
         let point = if planted(Bug::FoldOfHead) { state.head } else { state.applied };
-        let folded = Folded { point, place: state.place };
-        state.pin(folded.point.version);
-        Target { store: self.clone(), folded }
+        let position = DatabasePosition { point, log_position: state.log_position };
+        state.pin(position.point.version);
+        DatabaseCheckpoint { store: self.clone(), position }
     }
 
     // ANCHOR: checkpoint
     /// Moves the base to `target`, unless the copy is damaged. Returns the base's version
     /// afterwards.
-    fn fold(&self, target: &Target) -> Result<u64, PagesError> {
-        let _one_at_a_time = self.folding.lock();
-        let point = target.folded.point;
+    fn write_back(&self, target: &DatabaseCheckpoint) -> Result<u64, PagesError> {
+        let _one_at_a_time = self.checkpointing.lock();
+        let point = target.position.point;
         let base_before = self.state.lock().base;
         if point.version <= base_before.version || self.damage().is_some() {
             // An idle database needs no work, and a damaged one stays at its version.
@@ -131,12 +131,12 @@ impl Store {
         base.allocate(point.page_count)?;
 
         // The pages become durable in `NAME.ckpt` before the first one is overwritten in the base.
-        if let Err(error) = self.write_ckpt(&target.folded, &pages) {
+        if let Err(error) = self.write_ckpt(&target.position, &pages) {
             // Frees the space, because the disk may be full.
             let _ = self.node.disk.remove(&temporary_path(self.stem().as_str()));
             return Err(error);
         }
-        let copied = self.copy_into_base(&base, &target.folded, base_before, &pages);
+        let copied = self.copy_into_base(&base, &target.position, base_before, &pages);
         base.lock(SqliteLock::Reserved)?;
         copied?;
         Ok(point.version)
@@ -154,11 +154,11 @@ impl Store {
         Ok(())
     }
 
-    fn write_ckpt(&self, folded: &Folded, pages: &[(PageNo, Image)]) -> Result<(), PagesError> {
+    fn write_ckpt(&self, position: &DatabasePosition, pages: &[(PageNo, Image)]) -> Result<(), PagesError> {
         let path = ckpt_path(self.stem().as_str());
         let temporary = temporary_path(self.stem().as_str());
         let file = self.node.disk.create(&temporary)?;
-        let mut chunk = encode_header(self.id(), folded, self.page_size(), pages.len());
+        let mut chunk = encode_header(self.id(), position, self.page_size(), pages.len());
         let (mut offset, mut crc) = (0, 0);
         let mut flush = |chunk: &mut Vec<u8>| -> io::Result<()> {
             crc = crc32c::crc32c_append(crc, chunk);
@@ -190,14 +190,14 @@ impl Store {
     fn copy_into_base(
         &self,
         base: &BaseFile,
-        folded: &Folded,
+        position: &DatabasePosition,
         base_before: Point,
         pages: &[(PageNo, Image)],
     ) -> Result<(), PagesError> {
-        let point = folded.point;
+        let point = position.point;
         self.preserve_for_readers(point, base_before, pages)?;
         base.lock(SqliteLock::Exclusive)?;
-        self.fold_count.fetch_add(1, Ordering::AcqRel);
+        self.write_back_count.fetch_add(1, Ordering::AcqRel);
         let mut buffer = vec![0; self.page_size()];
         self.half_copied.store(true, Ordering::Release);
         let mut copying = base.copying();
@@ -215,13 +215,13 @@ impl Store {
             let mut overlay = self.overlay.write();
             let mut state = self.state.lock();
             state.base = point;
-            state.base_place = folded.place;
-            let keep = state.keep();
+            state.base_log_position = position.log_position;
+            let keep = state.versions_in_use();
             drop(state);
-            overlay.folded(point.version, point.page_count, &keep);
+            overlay.advance_base(point.version, point.page_count, &keep);
             self.half_copied.store(false, Ordering::Release);
         }
-        self.fold_count.fetch_add(1, Ordering::AcqRel);
+        self.write_back_count.fetch_add(1, Ordering::AcqRel);
         Ok(written?)
     }
 
@@ -279,17 +279,17 @@ impl Store {
     }
 
     fn readers_below(&self, version: u64) -> Vec<u64> {
-        let mut keep = self.state.lock().keep();
+        let mut keep = self.state.lock().versions_in_use();
         keep.retain(|reader| *reader < version);
         keep
     }
 }
 
-fn encode_header(id: DatabaseId, folded: &Folded, page_size: usize, count: usize) -> Vec<u8> {
+fn encode_header(id: DatabaseId, position: &DatabasePosition, page_size: usize, count: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(CHUNK_BYTES + page_size + 64);
     out.extend_from_slice(MAGIC);
     out.extend_from_slice(&id.to_le_bytes());
-    folded.encode(&mut out);
+    position.encode(&mut out);
     put_len(&mut out, page_size);
     put_len(&mut out, count);
     out
@@ -306,7 +306,7 @@ pub(crate) fn redo(
     disk: &dyn Disk,
     recorded: &DatabaseDescription,
     stem: &DatabaseName,
-) -> Result<Option<Folded>, PagesError> {
+) -> Result<Option<DatabasePosition>, PagesError> {
     let (name, page_size) = (recorded.name.as_str(), recorded.page_size);
     let Some(file) = if_found(disk.open(&ckpt_path(stem.as_str())))? else { return Ok(None) };
     tracing::info!(database = name, bytes = file.len()?, "checking an interrupted checkpoint");
@@ -314,7 +314,7 @@ pub(crate) fn redo(
     let Some(written) = CheckpointFile::read(&*file, page_size, &base)? else {
         // The file was complete and synced before its rename, so it was damaged later.
         let what = "its checkpoint file is damaged";
-        let Point { page_count, digest, .. } = recorded.folded.point;
+        let Point { page_count, digest, .. } = recorded.position.point;
         if base.digest_of(1..=page_count)? == Some(digest) {
             tracing::warn!(database = name, "{what}; its base file is undamaged");
             return Ok(None);
@@ -322,22 +322,22 @@ pub(crate) fn redo(
         let what = format!("{what}, and its base file is incomplete");
         return Err(PagesError::Damaged { database: name.to_owned(), what });
     };
-    let folded = written.folded;
-    if written.of != recorded.id || folded.point.version < recorded.folded.point.version {
+    let position = written.position;
+    if written.database != recorded.id || position.point.version < recorded.position.point.version {
         return Ok(None);
     }
     base.lock(SqliteLock::Exclusive)?;
-    base.allocate(folded.point.page_count)?;
+    base.allocate(position.point.page_count)?;
     written.copy_into(&base, name)?;
     // A second attempt at this checkpoint may have left the file, and no further one may be due.
     remove(disk, &temporary_path(stem.as_str()))?;
-    Ok(Some(folded))
+    Ok(Some(position))
 }
 
 struct CheckpointFile<'a> {
     file: &'a dyn DiskFile,
-    of: DatabaseId,
-    folded: Folded,
+    database: DatabaseId,
+    position: DatabasePosition,
     count: u32,
     page_size: usize,
 }
@@ -353,9 +353,9 @@ impl<'a> CheckpointFile<'a> {
         if file.read_at(&mut head, 0)? < HEADER_BYTES {
             return Ok(None);
         }
-        let Ok((of, size, folded, count)) = decode_header(&head) else { return Ok(None) };
-        let written = CheckpointFile { file, of, folded, count, page_size };
-        let end = written.place(count);
+        let Ok((database, size, position, count)) = decode_header(&head) else { return Ok(None) };
+        let written = CheckpointFile { file, database, position, count, page_size };
+        let end = written.offset_of(count);
         if usize::try_from(size) != Ok(page_size) || file.len()? != end + 4 {
             return Ok(None);
         }
@@ -364,14 +364,14 @@ impl<'a> CheckpointFile<'a> {
     }
 
     /// Returns the offset in this file of a page's header. `before` is the number of earlier pages.
-    fn place(&self, before: u32) -> u64 {
+    fn offset_of(&self, before: u32) -> u64 {
         let bytes = (PAGE_HEADER_BYTES + self.page_size) as u64;
         HEADER_BYTES as u64 + u64::from(before) * bytes
     }
 
     fn page_header(&self, before: u32) -> io::Result<(PageNo, u128)> {
         let mut head = [0; PAGE_HEADER_BYTES];
-        read_exact_at(self.file, &mut head, self.place(before))?;
+        read_exact_at(self.file, &mut head, self.offset_of(before))?;
         let mut reader = Reader::new(&head);
         Ok((reader.u32()?, reader.u128()?))
     }
@@ -380,7 +380,7 @@ impl<'a> CheckpointFile<'a> {
     /// digest in the header. Then page numbers and hashes are intact, and any damage is in page
     /// contents.
     fn adds_up(&self, base: &BaseFile) -> io::Result<bool> {
-        let Point { page_count, digest, .. } = self.folded.point;
+        let Point { page_count, digest, .. } = self.position.point;
         let (mut next, mut sum) = (1, 0);
         for at in 0..self.count {
             let (page, hash) = self.page_header(at)?;
@@ -397,7 +397,7 @@ impl<'a> CheckpointFile<'a> {
     /// Writes the file's pages into the base. A damaged page is skipped if the base already has the
     /// right content. Otherwise it is written, and reads of it find the damage.
     fn copy_into(&self, base: &BaseFile, name: &str) -> io::Result<()> {
-        let page_count = self.folded.point.page_count;
+        let page_count = self.position.point.page_count;
         let mut copying = base.copying();
         let (mut content, mut there) = (vec![0; self.page_size], vec![0; self.page_size]);
         for at in 0..self.count {
@@ -414,7 +414,7 @@ impl<'a> CheckpointFile<'a> {
                 let what = "a checkpoint file names a page outside its database";
                 return Err(io::Error::new(io::ErrorKind::InvalidData, what));
             }
-            read_exact_at(self.file, &mut content, self.place(at) + PAGE_HEADER_BYTES as u64)?;
+            read_exact_at(self.file, &mut content, self.offset_of(at) + PAGE_HEADER_BYTES as u64)?;
             let is_whole = page_hash(page, &content) == hash;
             if is_whole || base.read(page, &mut there)? != BaseRead::Good(hash) {
                 copying.write(page, &content, hash)?;
@@ -439,20 +439,20 @@ pub(crate) fn matches_checksum(file: &dyn DiskFile, end: u64) -> io::Result<bool
     Ok(crc == u32::from_le_bytes(stored))
 }
 
-fn decode_header(bytes: &[u8]) -> Result<(DatabaseId, u32, Folded, u32), Malformed> {
+fn decode_header(bytes: &[u8]) -> Result<(DatabaseId, u32, DatabasePosition, u32), Malformed> {
     let mut reader = Reader::new(bytes);
     if reader.take(MAGIC.len())? != MAGIC {
         return Err(Malformed::expected("a known format"));
     }
-    let of = reader.u64()?;
-    let folded = Folded::decode(&mut reader)?;
-    Ok((of, reader.u32()?, folded, reader.u32()?))
+    let database = reader.u64()?;
+    let position = DatabasePosition::decode(&mut reader)?;
+    Ok((database, reader.u32()?, position, reader.u32()?))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pages::position::Place;
+    use crate::pages::position::LogPosition;
     use quire_base::DeltaId;
     use quire_disk::read_all;
 
@@ -465,8 +465,8 @@ mod tests {
             digest: 0x55 << 64 | 0x44,
             delta: DeltaId { term: 1, sequence: 6 },
         };
-        let folded = Folded { point, place: Place { index: 11, ordinal: 7 } };
-        let header = encode_header(8, &folded, 4096, 2);
+        let position = DatabasePosition { point, log_position: LogPosition { index: 11, ordinal: 7 } };
+        let header = encode_header(8, &position, 4096, 2);
         let word = |number: u64| number.to_le_bytes();
         let half = |number: u32| number.to_le_bytes();
         let expected = [
@@ -495,16 +495,16 @@ mod tests {
         let page = [7; 512];
         let hash = page_hash(1, &page);
         let point = Point { version: 1, page_count: 1, digest: hash, delta: DeltaId::NONE };
-        let folded = Folded { point, place: Place { index: 4, ordinal: 1 } };
-        let mut bytes = encode_header(8, &folded, 512, 1);
+        let position = DatabasePosition { point, log_position: LogPosition { index: 4, ordinal: 1 } };
+        let mut bytes = encode_header(8, &position, 512, 1);
         bytes.extend([&1_u32.to_le_bytes()[..], &hash.to_le_bytes(), &page].concat());
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         disk.create("databases/shop.ckpt").unwrap().write_at(&bytes, 0).unwrap();
-        let before = Folded { point: Point::default(), place: Place { index: 4, ordinal: 0 } };
+        let before = DatabasePosition { point: Point::default(), log_position: LogPosition { index: 4, ordinal: 0 } };
         let name = quire_base::DatabaseName::new("shop").unwrap();
         let recorded =
-            |id| DatabaseDescription { id, name: name.clone(), page_size: 512, folded: before };
-        assert_eq!(redo(&disk, &recorded(8), &name).unwrap(), Some(folded));
+            |id| DatabaseDescription { id, name: name.clone(), page_size: 512, position: before };
+        assert_eq!(redo(&disk, &recorded(8), &name).unwrap(), Some(position));
         assert_eq!(read_all(&disk, "databases/shop.db").unwrap(), page);
         assert_eq!(read_all(&disk, "databases/shop.sum").unwrap(), hash.to_le_bytes());
         assert_eq!(redo(&disk, &recorded(9), &name).unwrap(), None, "the file of another database");

@@ -22,7 +22,7 @@ use quire_base::DatabaseName;
 use quire_disk::{Disk, if_found};
 
 use super::fold::{ckpt_path, temporary_path};
-use super::record::Move;
+use super::record::FileMove;
 use crate::pages::base_file::{pages_path, sums_path};
 use crate::pages::store::Store;
 
@@ -35,14 +35,14 @@ pub(crate) struct StoreMove {
 }
 
 impl StoreMove {
-    pub(crate) fn recorded(&self) -> Move {
-        Move { from: self.store.stem(), to: self.to.clone() }
+    pub(crate) fn recorded(&self) -> FileMove {
+        FileMove { from: self.store.stem(), to: self.to.clone() }
     }
 
     /// Makes the move while the store may have readers. Can be repeated after an error.
     pub(crate) fn make(&self, disk: &dyn Disk) -> io::Result<()> {
         let store = &self.store;
-        let _no_other_use = store.folding.lock();
+        let _no_other_use = store.checkpointing.lock();
         match &self.to {
             Some(to) if store.stem() == *to => {}
             Some(to) => {
@@ -60,7 +60,7 @@ impl StoreMove {
     }
 }
 
-impl Move {
+impl FileMove {
     /// Renames or removes the files that are still at the old stem.
     pub(crate) fn make(&self, disk: &dyn Disk) -> io::Result<()> {
         for path in [pages_path, sums_path, ckpt_path, temporary_path] {

@@ -20,7 +20,7 @@ use quire_disk::{self, Disk};
 use crate::log::LogId;
 use crate::pages::error::PagesError;
 use crate::pages::page::read_page_size;
-use crate::pages::position::{Applied, DatabaseDescription, Folded};
+use crate::pages::position::{AppliedState, DatabaseDescription, DatabasePosition};
 use crate::pages::position::{put_bytes, put_len, put_name, read_name};
 
 const MAGIC_1: &[u8; 8] = b"QUIRECP1";
@@ -30,18 +30,18 @@ const COPY_PATH: &str = "checkpoint.copy";
 
 #[derive(Default, Debug, PartialEq, Eq)]
 pub(crate) struct CheckpointRecord {
-    pub(crate) applied: Applied,
+    pub(crate) applied: AppliedState,
     pub(crate) databases: Vec<DatabaseDescription>,
     /// Log entry of the last change of the catalog that `databases` includes.
     pub(crate) last_change: Option<LogId>,
     /// Stems of file names that differ from the database's name, after `moves` are made.
     pub(crate) stems: BTreeMap<DatabaseId, DatabaseName>,
-    pub(crate) moves: Vec<Move>,
+    pub(crate) moves: Vec<FileMove>,
 }
 
 /// Renaming or removal of all files with the stem `from`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Move {
+pub(crate) struct FileMove {
     pub(crate) from: DatabaseName,
     /// New stem. `None` removes the files.
     pub(crate) to: Option<DatabaseName>,
@@ -63,7 +63,7 @@ pub(crate) fn read_record(disk: &dyn Disk) -> Result<CheckpointRecord, PagesErro
     };
     let (record, copy) = (read(RECORD_PATH), read(COPY_PATH));
     let age = |record: &CheckpointRecord| {
-        let versions = record.databases.iter().map(|database| database.folded.point.version);
+        let versions = record.databases.iter().map(|database| database.position.point.version);
         (record.applied.last, record.last_change, versions.fold(0, u64::wrapping_add))
     };
     match (record, copy) {
@@ -113,7 +113,7 @@ pub(crate) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
         out.put_u64_le(entry.id);
         put_name(&mut out, &entry.name);
         put_len(&mut out, entry.page_size);
-        entry.folded.encode(&mut out);
+        entry.position.encode(&mut out);
     }
     if let Some(last_change) = record.last_change {
         encode_changes(record, last_change, &mut out);
@@ -132,7 +132,7 @@ fn encode_changes(record: &CheckpointRecord, last_change: LogId, out: &mut Vec<u
         put_name(out, stem);
     }
     put_len(out, record.moves.len());
-    for Move { from, to } in &record.moves {
+    for FileMove { from, to } in &record.moves {
         put_name(out, from);
         out.push(u8::from(to.is_some()));
         to.iter().for_each(|to| put_name(out, to));
@@ -150,7 +150,7 @@ fn decode_changes(
     for _ in 0..reader.u32()? {
         let from = read_name(reader)?;
         let to = if reader.u8()? != 0 { Some(read_name(reader)?) } else { None };
-        record.moves.push(Move { from, to });
+        record.moves.push(FileMove { from, to });
     }
     Ok(())
 }
@@ -181,10 +181,10 @@ fn decode_record_body(body: &[u8], has_changes: bool) -> Result<CheckpointRecord
         let id = reader.u64()?;
         let name = read_name(&mut reader)?;
         let page_size = read_page_size(&mut reader)?;
-        let folded = Folded::decode(&mut reader)?;
-        databases.push(DatabaseDescription { id, name, page_size, folded });
+        let position = DatabasePosition::decode(&mut reader)?;
+        databases.push(DatabaseDescription { id, name, page_size, position });
     }
-    let applied = Applied { last: present.then_some(id), membership };
+    let applied = AppliedState { last: present.then_some(id), membership };
     let mut record = CheckpointRecord { applied, databases, ..CheckpointRecord::default() };
     if has_changes {
         decode_changes(&mut reader, &mut record)?;
@@ -196,7 +196,7 @@ fn decode_record_body(body: &[u8], has_changes: bool) -> Result<CheckpointRecord
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pages::position::{Place, Point};
+    use crate::pages::position::{LogPosition, Point};
     use quire_base::DeltaId;
 
     /// Compares the layout with docs/format.md. The values have no meaning.
@@ -208,12 +208,12 @@ mod tests {
             digest: 0x55 << 64 | 0x44,
             delta: DeltaId { term: 1, sequence: 6 },
         };
-        let folded = Folded { point, place: Place { index: 11, ordinal: 7 } };
+        let position = DatabasePosition { point, log_position: LogPosition { index: 11, ordinal: 7 } };
         let name = DatabaseName::new("shop").unwrap();
         let last = Some(LogId { term: 1, index: 11 });
         let record = CheckpointRecord {
-            applied: Applied { last, membership: vec![0xee; 3] },
-            databases: vec![DatabaseDescription { id: 8, name, page_size: 4096, folded }],
+            applied: AppliedState { last, membership: vec![0xee; 3] },
+            databases: vec![DatabaseDescription { id: 8, name, page_size: 4096, position }],
             ..CheckpointRecord::default()
         };
         let word = |number: u64| number.to_le_bytes();
@@ -251,8 +251,8 @@ mod tests {
             last_change: Some(LogId { term: 1, index: 12 }),
             stems: [(8, name("_8"))].into(),
             moves: vec![
-                Move { from: name("a"), to: None },
-                Move { from: name("b"), to: Some(name("_8")) },
+                FileMove { from: name("a"), to: None },
+                FileMove { from: name("b"), to: Some(name("_8")) },
             ],
             ..record
         };

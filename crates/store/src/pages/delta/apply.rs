@@ -18,17 +18,17 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DeltaId, limits};
 use quire_disk::{OpenError as _, with_descriptor};
 
-use super::encoded::{Encoded, Parts};
+use super::encoded::{EncodedDelta, DeltaParts};
 use super::{ChangedPage, DeltaHeader};
 use crate::pages::page::{Image, PageNo, page_hash};
 use crate::pages::spill::Spill;
 use crate::pages::store::snapshot::ALWAYS_VALID;
 use crate::pages::store::{ApplyOutcome, PendingVersion, State, Store};
-use crate::pages::{Applied, PagesError, Place, Point};
+use crate::pages::{AppliedState, PagesError, LogPosition, Point};
 
 /// One part of a delta, as a log entry contains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Part<'a> {
+pub struct DeltaPart<'a> {
     pub database: DatabaseId,
     pub id: DeltaId,
     /// Number of the part, from 0.
@@ -46,19 +46,19 @@ pub(crate) struct Stage {
     next: u32,
     /// Applied state before the first part. To build the stage again, the log must be replayed from
     /// there.
-    before: Applied,
-    gathered: Gathered,
+    before: AppliedState,
+    gathered: StagedPages,
 }
 
-enum Gathered {
+enum StagedPages {
     /// This node made the delta, which is still pending.
-    Own(Arc<Parts>),
+    Own(Arc<DeltaParts>),
     /// New images, which no reader sees yet.
-    Foreign(Box<Patch>),
+    Foreign(Box<DeltaPatch>),
 }
 
 /// New images of a delta that is being patched.
-struct Patch {
+struct DeltaPatch {
     header: DeltaHeader,
     before: Point,
     digest: u128,
@@ -75,23 +75,23 @@ impl Store {
         &self,
         header: &DeltaHeader,
         bytes: &[u8],
-        place: Place,
+        position: LogPosition,
     ) -> Result<ApplyOutcome, PagesError> {
         if self.is_skipping() {
             return Ok(ApplyOutcome::Skipped);
         }
-        self.catch_up(header, bytes, place)
+        self.apply_committed(header, bytes, position)
     }
 
     // ANCHOR: apply
     /// Applies a committed delta, on the leader and on followers. Nearly all calls come from
     /// [`Store::apply`], which skips a damaged copy. Only a repair and a salvage call this
     /// directly: a repaired copy counts as damaged until it has replayed the log.
-    pub fn catch_up(
+    pub fn apply_committed(
         &self,
         header: &DeltaHeader,
         bytes: &[u8],
-        place: Place,
+        position: LogPosition,
     ) -> Result<ApplyOutcome, PagesError> {
         // A large delta whose parts have not all arrived was abandoned, because this one follows.
         *self.stage.lock() = None;
@@ -100,7 +100,7 @@ impl Store {
         }
 
         // The node that made the delta has its pages already, as the oldest pending version.
-        if self.advance_own(header.id, header.digest_after, place) {
+        if self.advance_own(header.id, header.digest_after, position) {
             return Ok(ApplyOutcome::Applied);
         }
 
@@ -109,7 +109,7 @@ impl Store {
         let patched = || -> Result<(), PagesError> {
             let mut patch = self.begin_patch(header, limits::TRANSACTION_HEAP_BYTES_MAX)?;
             self.patch(&mut patch, pages_of(0, bytes))?;
-            self.finish_patch(patch, place)
+            self.finish_patch(patch, position)
         };
         patched().map_err(|error| self.mark_apply_failure(error))?;
         Ok(ApplyOutcome::Applied)
@@ -127,14 +127,14 @@ impl Store {
         let Some(mut state) = self.state.try_lock() else { return false };
         let own = |(pending, delta): (&PendingVersion, &DeltaHeader)| {
             let Point { delta: id, digest, .. } = pending.point;
-            let whole = matches!(pending.encoded, Encoded::Whole(_));
+            let whole = matches!(pending.encoded, EncodedDelta::Whole(_));
             whole && id == delta.id && digest == delta.digest_after
         };
         if state.pending.len() < deltas.len() || !state.pending.iter().zip(deltas).all(own) {
             return false;
         }
         for (_, ordinal) in deltas.iter().zip(1..) {
-            state.advance(Place { index, ordinal });
+            state.advance(LogPosition { index, ordinal });
         }
         let resolved = state.take_resolved();
         drop(state);
@@ -161,29 +161,29 @@ impl Store {
     /// that contains the part.
     pub fn apply_part(
         &self,
-        part: &Part<'_>,
-        place: Place,
-        before: &Applied,
+        part: &DeltaPart<'_>,
+        position: LogPosition,
+        before: &AppliedState,
     ) -> Result<ApplyOutcome, PagesError> {
         if self.is_skipping() {
             return Ok(ApplyOutcome::Skipped);
         }
-        self.catch_up_part(part, place, before)
+        self.apply_committed_part(part, position, before)
     }
 
-    /// Applies a part even while [`Store::apply_part`] skips parts; see [`Store::catch_up`].
-    pub fn catch_up_part(
+    /// Applies a part even while [`Store::apply_part`] skips parts; see [`Store::apply_committed`].
+    pub fn apply_committed_part(
         &self,
-        part: &Part<'_>,
-        place: Place,
-        before: &Applied,
+        part: &DeltaPart<'_>,
+        position: LogPosition,
+        before: &AppliedState,
     ) -> Result<ApplyOutcome, PagesError> {
-        self.stage_part(part, place, before).map_err(|error| self.mark_apply_failure(error))
+        self.stage_part(part, position, before).map_err(|error| self.mark_apply_failure(error))
     }
 
     /// True when the copy is marked as damaged, so deltas are skipped. In that case also discards
     /// the stage. But a repaired copy that is catching up keeps its stage, because
-    /// [`Store::catch_up_part`] still needs it.
+    /// [`Store::apply_committed_part`] still needs it.
     fn is_skipping(&self) -> bool {
         let skips = self.damage().is_some();
         if skips && !self.awaits_catching_up() {
@@ -194,9 +194,9 @@ impl Store {
 
     fn stage_part(
         &self,
-        part: &Part<'_>,
-        place: Place,
-        before: &Applied,
+        part: &DeltaPart<'_>,
+        position: LogPosition,
+        before: &AppliedState,
     ) -> Result<ApplyOutcome, PagesError> {
         let taken = self.stage.lock().take();
         let stage = match taken {
@@ -210,19 +210,19 @@ impl Store {
         };
         stage.next += 1;
         self.gather(&mut stage, part)?;
-        self.note_progress();
+        self.count_progress();
         if !part.last {
             *self.stage.lock() = Some(stage);
             return Ok(ApplyOutcome::Staged);
         }
         match stage.gathered {
-            Gathered::Foreign(patch) if !self.fence(&patch.header) => {
+            StagedPages::Foreign(patch) if !self.fence(&patch.header) => {
                 return Ok(ApplyOutcome::Refused);
             }
-            Gathered::Foreign(patch) => self.finish_patch(*patch, place)?,
-            Gathered::Own(parts) => {
+            StagedPages::Foreign(patch) => self.finish_patch(*patch, position)?,
+            StagedPages::Own(parts) => {
                 let header = self.decode_header(parts.header())?;
-                let advanced = self.advance_own(header.id, header.digest_after, place);
+                let advanced = self.advance_own(header.id, header.digest_after, position);
                 // `gather` has just found the delta pending, and only this thread rewinds.
                 assert!(advanced, "a delta that was not patched is the oldest pending one");
             }
@@ -231,7 +231,7 @@ impl Store {
     }
 
     /// Returns the id of the delta in the stage, and the applied state before its first part.
-    pub fn stage(&self) -> Option<(DeltaId, Applied)> {
+    pub fn stage(&self) -> Option<(DeltaId, AppliedState)> {
         self.stage.lock().as_ref().map(|stage| (stage.id, stage.before.clone()))
     }
 
@@ -247,24 +247,24 @@ impl Store {
     }
 
     /// Begins a stage with the first part. Returns `None` if the fence refuses the delta.
-    fn begin_stage(&self, part: &Part<'_>, before: &Applied) -> Result<Option<Stage>, PagesError> {
+    fn begin_stage(&self, part: &DeltaPart<'_>, before: &AppliedState) -> Result<Option<Stage>, PagesError> {
         let header = self.decode_header(part.bytes)?;
         if header.id != part.id || !self.fence(&header) {
             return Ok(None);
         }
         let own = own_parts(&self.state.lock(), &header);
         let gathered = match own {
-            Some(parts) => Gathered::Own(parts),
+            Some(parts) => StagedPages::Own(parts),
             None => {
                 self.rewind();
-                Gathered::Foreign(Box::new(self.begin_patch(&header, 0)?))
+                StagedPages::Foreign(Box::new(self.begin_patch(&header, 0)?))
             }
         };
         Ok(Some(Stage { id: part.id, next: 0, before: before.clone(), gathered }))
     }
 
-    fn gather(&self, stage: &mut Stage, part: &Part<'_>) -> Result<(), PagesError> {
-        if let Gathered::Own(parts) = &stage.gathered {
+    fn gather(&self, stage: &mut Stage, part: &DeltaPart<'_>) -> Result<(), PagesError> {
+        if let StagedPages::Own(parts) = &stage.gathered {
             if is_front(&self.state.lock(), part.id) {
                 return Ok(());
             }
@@ -276,11 +276,11 @@ impl Store {
                 let bytes = parts.read(number)?;
                 self.patch(&mut patch, pages_of(number, &bytes))?;
             }
-            stage.gathered = Gathered::Foreign(Box::new(patch));
+            stage.gathered = StagedPages::Foreign(Box::new(patch));
         }
         match &mut stage.gathered {
-            Gathered::Own(_) => Ok(()),
-            Gathered::Foreign(patch) => self.patch(patch, pages_of(part.number, part.bytes)),
+            StagedPages::Own(_) => Ok(()),
+            StagedPages::Foreign(patch) => self.patch(patch, pages_of(part.number, part.bytes)),
         }
     }
 
@@ -301,14 +301,14 @@ impl Store {
         let is_next = header.base_version == applied.version && header.parent == applied.delta;
         let passes = (header.database == self.id() && is_next) || planted(Bug::AppliedTwice);
         if !passes {
-            self.note_doubt();
+            self.mark_maybe_diverged();
             self.rewind_refused(header.id);
         }
         passes
     }
     // ANCHOR_END: fence
 
-    fn begin_patch(&self, header: &DeltaHeader, heap_bytes: usize) -> Result<Patch, PagesError> {
+    fn begin_patch(&self, header: &DeltaHeader, heap_bytes: usize) -> Result<DeltaPatch, PagesError> {
         let before = self.applied();
         if header.digest_before != before.digest {
             return Err(self.set_damaged(format!(
@@ -317,7 +317,7 @@ impl Store {
             )));
         }
         let spill = Spill::new(self.spill(), heap_bytes);
-        Ok(Patch {
+        Ok(DeltaPatch {
             header: *header,
             before,
             digest: before.digest,
@@ -328,7 +328,7 @@ impl Store {
     }
 
     /// Makes new images of the changed pages in `bytes`.
-    fn patch(&self, patch: &mut Patch, bytes: &[u8]) -> Result<(), PagesError> {
+    fn patch(&self, patch: &mut DeltaPatch, bytes: &[u8]) -> Result<(), PagesError> {
         let malformed = |error| self.mark_malformed(error);
         let mut reader = Reader::new(bytes);
         let mut content = vec![0; self.page_size()];
@@ -363,8 +363,8 @@ impl Store {
     }
 
     /// Checks the new version and moves `applied` to it.
-    fn finish_patch(&self, patch: Patch, place: Place) -> Result<(), PagesError> {
-        let Patch { header, before, mut digest, images, .. } = patch;
+    fn finish_patch(&self, patch: DeltaPatch, position: LogPosition) -> Result<(), PagesError> {
+        let DeltaPatch { header, before, mut digest, images, .. } = patch;
         if u32::try_from(images.len()) != Ok(header.changed_count) {
             let found = images.len();
             return Err(self.set_damaged(format!("a committed delta has {found} pages")));
@@ -392,17 +392,17 @@ impl Store {
             digest,
             delta: header.id,
         };
-        self.link_applied(point, images, place);
+        self.link_applied(point, images, position);
         Ok(())
     }
 }
 
 /// Returns the parts of the oldest pending delta, if `header` is the header of that delta.
-fn own_parts(state: &State, header: &DeltaHeader) -> Option<Arc<Parts>> {
+fn own_parts(state: &State, header: &DeltaHeader) -> Option<Arc<DeltaParts>> {
     let front = state.pending.front()?;
     let own = front.point.delta == header.id && front.point.digest == header.digest_after;
     match &front.encoded {
-        Encoded::Parts(parts) if own => Some(parts.clone()),
+        EncodedDelta::Parts(parts) if own => Some(parts.clone()),
         _ => None,
     }
 }

@@ -25,29 +25,29 @@ const CHANGED_PAGE_BYTES_MAX: usize = 65_536 + 16;
 const PART_BYTES: usize = limits::PART_BYTES_MAX - CHANGED_PAGE_BYTES_MAX - DeltaHeader::BYTES;
 
 #[derive(Clone)]
-pub(crate) enum Encoded {
+pub(crate) enum EncodedDelta {
     /// Fits into one log entry.
     Whole(Bytes),
-    Parts(Arc<Parts>),
+    Parts(Arc<DeltaParts>),
 }
 
-impl Encoded {
+impl EncodedDelta {
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Encoded::Whole(bytes) => bytes.len(),
-            Encoded::Parts(parts) => usize::try_from(parts.file.bytes()).unwrap_or(usize::MAX),
+            EncodedDelta::Whole(bytes) => bytes.len(),
+            EncodedDelta::Parts(parts) => usize::try_from(parts.file.bytes()).unwrap_or(usize::MAX),
         }
     }
 }
 
-pub struct Parts {
+pub struct DeltaParts {
     header: Vec<u8>,
     file: Arc<SpillFile>,
     /// End of each part in the file. The file does not contain the header.
     ends: Vec<u64>,
 }
 
-impl Parts {
+impl DeltaParts {
     pub fn count(&self) -> u32 {
         u32::try_from(self.ends.len()).expect("a delta has no more parts than pages")
     }
@@ -152,16 +152,16 @@ pub(crate) enum WrittenPages {
 
 impl WrittenPages {
     /// Puts the header before the pages.
-    pub(crate) fn stamp(self, header: &DeltaHeader) -> Encoded {
+    pub(crate) fn stamp(self, header: &DeltaHeader) -> EncodedDelta {
         let mut encoded = Vec::with_capacity(DeltaHeader::BYTES);
         header.encode(&mut encoded);
         match self {
             WrittenPages::Whole(mut bytes) => {
                 bytes[..DeltaHeader::BYTES].copy_from_slice(&encoded);
-                Encoded::Whole(bytes.into())
+                EncodedDelta::Whole(bytes.into())
             }
             WrittenPages::Parts { file, ends } => {
-                Encoded::Parts(Arc::new(Parts { header: encoded, file, ends }))
+                EncodedDelta::Parts(Arc::new(DeltaParts { header: encoded, file, ends }))
             }
         }
     }

@@ -12,10 +12,10 @@ use std::sync::Arc;
 
 use quire_base::{DeltaId, limits};
 
-use super::encoded::{Encoded, PagesWriter, WrittenPages};
+use super::encoded::{EncodedDelta, PagesWriter, WrittenPages};
 use crate::pages::delta::{self, DeltaHeader};
 use crate::pages::overlay::PageMap;
-use crate::pages::page::{Body, Image, PageNo, page_hash};
+use crate::pages::page::{PageBody, Image, PageNo, page_hash};
 use crate::pages::spill::{HeapPage, Spill};
 use crate::pages::store::PublishPermit;
 use crate::pages::store::snapshot::{Snapshot, StillValid};
@@ -29,18 +29,18 @@ const ROOM_LOOK_BYTES: u64 = 1 << 20;
 const ROOM_FACTOR: u64 = 3;
 
 /// Pages that a transaction wrote, and the database's page count after the transaction.
-pub struct Freeze {
-    pages: PageMap<Body>,
+pub struct DirtyPages {
+    pages: PageMap<PageBody>,
     page_count: u32,
     spill: Spill,
     store: Arc<Store>,
     bytes: u64,
 }
 
-impl Freeze {
-    pub fn new(store: &Arc<Store>, page_count: u32) -> Freeze {
+impl DirtyPages {
+    pub fn new(store: &Arc<Store>, page_count: u32) -> DirtyPages {
         let spill = Spill::new(store.spill(), limits::TRANSACTION_HEAP_BYTES_MAX);
-        Freeze { pages: PageMap::default(), page_count, spill, store: store.clone(), bytes: 0 }
+        DirtyPages { pages: PageMap::default(), page_count, spill, store: store.clone(), bytes: 0 }
     }
 
     pub fn page_count(&self) -> u32 {
@@ -51,7 +51,7 @@ impl Freeze {
         self.bytes
     }
 
-    pub fn page(&self, page: PageNo) -> Option<&Body> {
+    pub fn page(&self, page: PageNo) -> Option<&PageBody> {
         self.pages.get(&page)
     }
 
@@ -60,8 +60,8 @@ impl Freeze {
         self.page_count = self.page_count.max(page);
         match self.pages.get_mut(&page) {
             // Overwriting in place is safe: before the freeze, only this transaction sees the page.
-            Some(Body::File { file, offset }) => return file.overwrite(content, *offset),
-            Some(Body::Heap(page)) => {
+            Some(PageBody::File { file, offset }) => return file.overwrite(content, *offset),
+            Some(PageBody::Heap(page)) => {
                 *page = HeapPage::new(self.store.spill(), content);
                 return Ok(());
             }
@@ -107,7 +107,7 @@ impl Freeze {
 }
 
 /// Content of a delta that has no id yet.
-struct Built {
+struct DeltaContent {
     page_count: u32,
     digest: u128,
     pages: WrittenPages,
@@ -120,12 +120,12 @@ impl Store {
     pub fn freeze(
         &self,
         snapshot: &Snapshot,
-        write: &Freeze,
-    ) -> Result<Option<Frozen>, PagesError> {
+        write: &DirtyPages,
+    ) -> Result<Option<FrozenDelta>, PagesError> {
         let _guard = EndOnPanic(self.node_end());
         self.check_damage()?;
         let before = snapshot.point();
-        let stands: StillValid<'_> = &|| snapshot.check();
+        let still_valid: StillValid<'_> = &|| snapshot.check();
         let page_count = write.page_count;
         let numbers = write.page_numbers(before.page_count);
 
@@ -134,12 +134,12 @@ impl Store {
         let mut digest = before.digest;
         let mut old = vec![0; self.page_size()];
         let mut new_buffer = Vec::new();
-        let mut zeros: Option<Body> = None;
+        let mut zeros: Option<PageBody> = None;
         for page in numbers {
             let body = match write.pages.get(&page) {
                 Some(body) => body,
                 None => zeros.get_or_insert_with(|| {
-                    Body::Heap(HeapPage::new(self.spill(), &vec![0; self.page_size()]))
+                    PageBody::Heap(HeapPage::new(self.spill(), &vec![0; self.page_size()]))
                 }),
             };
             if body.is_spilled() {
@@ -152,11 +152,11 @@ impl Store {
 
             // The digest loses the old page's hash, and gains the new one's.
             if page <= before.page_count {
-                digest ^= match self.read_page(page, before.version, stands, &mut old) {
+                digest ^= match self.read_page(page, before.version, still_valid, &mut old) {
                     // The old page is damaged. Storing the whole new page repairs it.
                     Err(PagesError::Damaged { .. }) if self.damage().is_none() => {
                         delta::encode_whole(page, new, out.page());
-                        self.hash_of(page, before.version, stands)?
+                        self.hash_of(page, before.version, still_valid)?
                     }
                     old_hash => {
                         let old_hash = old_hash?;
@@ -177,7 +177,7 @@ impl Store {
 
         // Pages that the transaction has cut off leave the digest.
         for page in page_count + 1..=before.page_count {
-            digest ^= self.hash_of(page, before.version, stands)?;
+            digest ^= self.hash_of(page, before.version, still_valid)?;
         }
         if images.is_empty() && page_count == before.page_count {
             return Ok(None);
@@ -187,7 +187,7 @@ impl Store {
         if matches!(pages, WrittenPages::Parts { .. }) {
             self.move_to_file(&mut images);
         }
-        self.stamp(snapshot, Built { page_count, digest, pages, images }).map(Some)
+        self.stamp(snapshot, DeltaContent { page_count, digest, pages, images }).map(Some)
     }
 
     /// Moves the page images of a large delta from memory to a temporary file, as a follower does.
@@ -195,7 +195,7 @@ impl Store {
     /// checkpoint several times as often as a follower.
     fn move_to_file(&self, images: &mut [(PageNo, Image)]) {
         for (_, image) in images {
-            if let Body::Heap(content) = &image.body {
+            if let PageBody::Heap(content) = &image.body {
                 image.body = self.spill().keep_waiting(content);
             }
         }
@@ -203,12 +203,12 @@ impl Store {
 
     /// Takes the publish permit and gives the delta its id. Fails if `snapshot` is no longer the
     /// head.
-    fn stamp(&self, snapshot: &Snapshot, built: Built) -> Result<Frozen, PagesError> {
-        let Built { page_count, digest, pages, images } = built;
+    fn stamp(&self, snapshot: &Snapshot, built: DeltaContent) -> Result<FrozenDelta, PagesError> {
+        let DeltaContent { page_count, digest, pages, images } = built;
         let changed_count = u32::try_from(images.len())
             .map_err(|_| PagesError::Refused("too many pages in one transaction"))?;
         let permit = PublishPermit::take(snapshot.store().clone());
-        let (term, sequence) = self.identify(snapshot)?;
+        let (term, sequence) = self.next_delta_id(snapshot)?;
         let id = DeltaId { term, sequence };
         let before = snapshot.point();
         let header = DeltaHeader {
@@ -222,7 +222,7 @@ impl Store {
             changed_count,
         };
         let point = Point { version: before.version + 1, page_count, digest, delta: id };
-        Ok(Frozen { permit, point, images, encoded: pages.stamp(&header) })
+        Ok(FrozenDelta { permit, point, images, encoded: pages.stamp(&header) })
     }
 
     fn check_first_page(&self, page: &[u8], page_count: u32) -> Result<(), PagesError> {
@@ -250,14 +250,14 @@ impl Store {
 }
 
 /// A delta that is ready to be published. Dropping it rolls the transaction back.
-pub struct Frozen {
+pub struct FrozenDelta {
     pub(crate) permit: PublishPermit<Arc<Store>>,
     pub(crate) point: Point,
     pub(crate) images: Vec<(PageNo, Image)>,
-    pub(crate) encoded: Encoded,
+    pub(crate) encoded: EncodedDelta,
 }
 
-impl Frozen {
+impl FrozenDelta {
     /// Returns the version that the delta will make.
     pub fn point(&self) -> Point {
         self.point

@@ -19,7 +19,7 @@ impl Store {
 
     /// True if this copy is in use, and needs no check or repair.
     pub(in crate::pages) fn is_sound(&self) -> bool {
-        self.check_damage().is_ok() && !self.is_partial() && !self.in_doubt.load(Ordering::Acquire)
+        self.check_damage().is_ok() && !self.is_partial() && !self.maybe_diverged.load(Ordering::Acquire)
     }
 
     /// Marks this copy as damaged. From then on it serves nothing and applies nothing.
@@ -35,20 +35,20 @@ impl Store {
         }
         self.damaged.store(true, Ordering::Release);
         drop(damage);
-        self.note_changed();
+        self.mark_changed();
         PagesError::Damaged { database: self.name().to_string(), what }
     }
 
     /// Records that this copy may have diverged from the others, because the fence refused a delta.
-    pub fn note_doubt(&self) {
-        self.in_doubt.store(true, Ordering::Release);
-        self.note_changed();
+    pub fn mark_maybe_diverged(&self) {
+        self.maybe_diverged.store(true, Ordering::Release);
+        self.mark_changed();
     }
 
-    /// Returns and clears the flag of [`Store::note_doubt`]. If it was set, the caller compares
+    /// Returns and clears the flag of [`Store::mark_maybe_diverged`]. If it was set, the caller compares
     /// this copy with the leader's.
-    pub fn take_doubt(&self) -> bool {
-        self.in_doubt.swap(false, Ordering::AcqRel)
+    pub fn take_maybe_diverged(&self) -> bool {
+        self.maybe_diverged.swap(false, Ordering::AcqRel)
     }
 
     /// Returns the error for a damaged page, and marks the whole copy as damaged. After
@@ -64,7 +64,7 @@ impl Store {
     /// For a copy that no other member can repair.
     pub fn serve_undamaged_pages(&self) {
         self.partial.store(true, Ordering::Release);
-        self.note_changed();
+        self.mark_changed();
     }
 
     /// True after [`Store::serve_undamaged_pages`].
@@ -79,7 +79,7 @@ impl Store {
         self.catching_up.store(true, Ordering::Release);
         *self.damage.lock() = Some(why.to_owned());
         self.damaged.store(true, Ordering::Release);
-        self.note_changed();
+        self.mark_changed();
     }
 
     /// True while a repaired copy has not yet applied the log entries that it missed.

@@ -38,7 +38,7 @@ impl Store {
     }
 
     /// Ends the database after a log entry has removed it from the catalog.
-    pub(in crate::pages) fn note_removed(&self, removal: Removal) {
+    pub(in crate::pages) fn mark_removed(&self, removal: Removal) {
         self.removal.set(removal).expect("a store leaves the catalog only once");
         if removal == Removal::Dropped {
             self.names_lost.fetch_add(1, Ordering::AcqRel);

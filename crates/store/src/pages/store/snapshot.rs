@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::pages::base_file::BaseRead;
-use crate::pages::page::{Body, PageNo, page_hash};
+use crate::pages::page::{PageBody, PageNo, page_hash};
 use crate::pages::read_ahead::ReadAhead;
 
 use super::Store;
@@ -64,14 +64,14 @@ impl Store {
     }
 
     /// True when this member remembers that the database had `digest` at `version`.
-    pub fn had(&self, version: u64, digest: u128) -> bool {
+    pub fn had_digest(&self, version: u64, digest: u128) -> bool {
         let state = self.state.lock();
         state.digests.had(&state.applied, version, digest)
     }
 
     /// True when it is certain that no rewind has dropped `version`. `epoch` is the epoch in which
     /// the caller got that version.
-    pub fn stands(&self, epoch: u64, version: u64) -> bool {
+    pub fn survives(&self, epoch: u64, version: u64) -> bool {
         epoch == self.epoch() || self.state.lock().survives(epoch, version)
     }
 
@@ -97,7 +97,7 @@ impl Store {
         out: &mut [u8],
     ) -> Result<u128, PagesError> {
         loop {
-            let before = self.fold_count.load(Ordering::Acquire);
+            let before = self.write_back_count.load(Ordering::Acquire);
             if let Some(found) = self.find_image(page, version, out) {
                 return found;
             }
@@ -108,7 +108,7 @@ impl Store {
                 _ => base.read_expecting(page, expected, out)?,
             };
             // A checkpoint may have run during this read. Then the page may be newer or torn.
-            if self.fold_count.load(Ordering::Acquire) != before {
+            if self.write_back_count.load(Ordering::Acquire) != before {
                 continue;
             }
             return match read {
@@ -141,7 +141,7 @@ impl Store {
             let crosses = PagesError::Refused("a read crosses the end of a page");
             part.map(|part| out.copy_from_slice(part)).ok_or(crosses)
         };
-        if let Some(Body::Heap(bytes)) = self.overlay.read().find(page, version).map(|it| &it.body)
+        if let Some(PageBody::Heap(bytes)) = self.overlay.read().find(page, version).map(|it| &it.body)
         {
             return copy(bytes);
         }
@@ -174,7 +174,7 @@ impl Store {
     ) -> Option<Result<u128, PagesError>> {
         let overlay = self.overlay.read();
         let image = overlay.find(page, version)?;
-        if let Body::Heap(bytes) = &image.body {
+        if let PageBody::Heap(bytes) = &image.body {
             out.copy_from_slice(bytes);
             return Some(Ok(image.hash));
         }
@@ -198,12 +198,12 @@ impl Store {
         still_valid: StillValid<'_>,
     ) -> Result<u128, PagesError> {
         loop {
-            let before = self.fold_count.load(Ordering::Acquire);
+            let before = self.write_back_count.load(Ordering::Acquire);
             if let Some(image) = self.overlay.read().find(page, version) {
                 return Ok(image.hash);
             }
             let hash = self.base()?.hash(page)?;
-            if self.fold_count.load(Ordering::Acquire) != before {
+            if self.write_back_count.load(Ordering::Acquire) != before {
                 continue;
             }
             if hash.is_none() {
@@ -308,7 +308,7 @@ impl Snapshot {
 
     /// Fails if a rewind dropped the version, or if its pages are no longer kept.
     pub fn check(&self) -> Result<(), PagesError> {
-        if !self.of_applied && !self.store.stands(self.epoch, self.point.version) {
+        if !self.of_applied && !self.store.survives(self.epoch, self.point.version) {
             return Err(PagesError::Rewound);
         }
         if self.point.version < self.store.oldest_readable.load(Ordering::Acquire) {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quire_base::DatabaseId;
-use quire_fake_disk::Cut;
+use quire_fake_disk::PowerCut;
 
 use super::*;
 
@@ -17,7 +17,7 @@ impl Script {
         self.leader.store(name).id()
     }
 
-    fn change(&mut self, change: Change) -> Changed {
+    fn change(&mut self, change: CatalogChange) -> CatalogOutcome {
         let changed = self.leader.change(self.entries.len() as u64 + 1, &change);
         self.entries.push(Event::Change(change));
         changed
@@ -25,8 +25,8 @@ impl Script {
 
     /// Creates a database with `fill` in its second page. Returns its name.
     fn add(&mut self, name: Option<&str>, fill: u8) -> String {
-        let create = Change::Create { name: name.map(named), page_size: PAGE };
-        assert_eq!(self.change(create), Changed::Done);
+        let create = CatalogChange::Create { name: name.map(named), page_size: PAGE };
+        assert_eq!(self.change(create), CatalogOutcome::Done);
         let name = self.leader.catalog.by_id(self.entries.len() as u64).unwrap().name().to_string();
         self.write(&name, &[(2, fill)], 2);
         name
@@ -34,8 +34,8 @@ impl Script {
 
     fn remove(&mut self, name: &str) {
         assert_eq!(
-            self.change(Change::Drop { id: self.id(name), name: named(name) }),
-            Changed::Done
+            self.change(CatalogChange::Drop { id: self.id(name), name: named(name) }),
+            CatalogOutcome::Done
         );
     }
 
@@ -43,8 +43,8 @@ impl Script {
     fn rename(&mut self, from: &str, to: &str) {
         let replaces = self.leader.catalog.by_name(&named(to)).map(|store| store.id());
         let rename =
-            Change::Rename { id: self.id(from), from: named(from), name: named(to), replaces };
-        assert_eq!(self.change(rename), Changed::Done);
+            CatalogChange::Rename { id: self.id(from), from: named(from), name: named(to), replaces };
+        assert_eq!(self.change(rename), CatalogOutcome::Done);
     }
 
     fn exchange(&mut self, one: &str, other: &str) {
@@ -78,23 +78,23 @@ impl Script {
         }
         assert!(files.is_empty(), "left over: {files:?}");
         assert_eq!(member.state(), expected);
-        assert_eq!(Member::new(member.disk.cut(Cut::from_seed(0))).state(), expected);
+        assert_eq!(Member::new(member.disk.cut(PowerCut::from_seed(0))).state(), expected);
     }
 
     /// Receives the leader's copy of one database, for a repair.
-    fn fetch(&self, member: &Member, id: DatabaseId) -> Ready {
+    fn fetch(&self, member: &Member, id: DatabaseId) -> ReadyTransfer {
         let view = self.leader.catalog.view(Some(id)).unwrap();
         let mut traffic = Traffic::default();
-        receive(&view, &member.catalog, Scope::Part, u64::MAX, &mut traffic).unwrap().unwrap()
+        receive(&view, &member.catalog, TransferScope::Part, u64::MAX, &mut traffic).unwrap().unwrap()
     }
 
     /// Receives all of the leader's databases. The replay then begins after `covered` entries. The
     /// snapshot of a leader with an unfinished large delta covers less than it contains.
-    fn snapshot(&self, member: &Member, covered: usize) -> Ready {
+    fn snapshot(&self, member: &Member, covered: usize) -> ReadyTransfer {
         let view = self.leader.catalog.view(None).unwrap();
         let last = Some(LogId { term: 1, index: covered as u64 });
-        let applied = Applied { last, membership: Vec::new() };
-        let scope = Scope::Whole { applied, last_change: view.last_change() };
+        let applied = AppliedState { last, membership: Vec::new() };
+        let scope = TransferScope::Whole { applied, last_change: view.last_change() };
         let mut traffic = Traffic::default();
         receive(&view, &member.catalog, scope, u64::MAX, &mut traffic).unwrap().unwrap()
     }
@@ -105,9 +105,9 @@ impl Script {
             for (event, index) in self.entries[..member.applied_count()].iter().zip(1..) {
                 let Event::Delta(bytes) = event else { continue };
                 let header = DeltaHeader::decode(&mut Reader::new(bytes)).unwrap();
-                let place = Place { index, ordinal: 1 };
-                if header.database == store.id() && place > store.place() {
-                    let outcome = store.catch_up(&header, bytes, place).unwrap();
+                let position = LogPosition { index, ordinal: 1 };
+                if header.database == store.id() && position > store.log_position() {
+                    let outcome = store.apply_committed(&header, bytes, position).unwrap();
                     assert_eq!(outcome, ApplyOutcome::Applied);
                 }
             }
@@ -178,7 +178,7 @@ fn a_drop_ends_the_readers_and_frees_the_files() {
     script.check(&follower);
     assert!(second_page(&reader).is_err());
     assert_eq!(follower.disk.open_files(), 0);
-    assert_eq!(script.change(Change::Drop { id: old.id(), name: old.name() }), Changed::Missing);
+    assert_eq!(script.change(CatalogChange::Drop { id: old.id(), name: old.name() }), CatalogOutcome::Missing);
 }
 
 #[test]
@@ -206,11 +206,11 @@ fn a_renamed_database_takes_its_files_along() {
     let reader = follower.store("a").snapshot_applied().unwrap();
     let (a, b) = (script.id("a"), script.id("b"));
     for replaces in [None, Some(99)] {
-        let onto_b = Change::Rename { id: a, from: named("a"), name: named("b"), replaces };
-        assert_eq!(script.change(onto_b), Changed::NameTaken(b));
+        let onto_b = CatalogChange::Rename { id: a, from: named("a"), name: named("b"), replaces };
+        assert_eq!(script.change(onto_b), CatalogOutcome::NameTaken(b));
     }
     // A drop that was proposed before a renaming must not remove the database under its new name.
-    assert_eq!(script.change(Change::Drop { id: a, name: named("b") }), Changed::Missing);
+    assert_eq!(script.change(CatalogChange::Drop { id: a, name: named("b") }), CatalogOutcome::Missing);
     script.rename("a", "c");
     script.check(&follower);
     follower.catalog.node.close_bases(0);
@@ -254,7 +254,7 @@ fn names_that_differ_in_case_move_in_different_rounds() {
     let moves = crate::pages::checkpoint::record::read_record(&follower.disk).unwrap().moves;
     assert_eq!(
         moves,
-        [crate::pages::checkpoint::record::Move { from: named("_4"), to: Some(named("a")) }]
+        [crate::pages::checkpoint::record::FileMove { from: named("_4"), to: Some(named("a")) }]
     );
 }
 
@@ -299,7 +299,7 @@ fn a_disk_error_at_every_call_of_a_checkpoint() {
     for skip in 0..follower.disk.calls() - first {
         println!("error at call {skip}");
         let (mut script, follower) = after_many_changes(FakeDisk::unrecorded());
-        follower.disk.fail_call(follower.disk.calls() + skip, Fault::Io);
+        follower.disk.fail_call(follower.disk.calls() + skip, DiskFault::Io);
         // Some calls are repeated after an error, so the checkpoint may succeed.
         let _ = follower.catalog.checkpoint();
         follower.catalog.node.close_bases(0);
@@ -308,12 +308,12 @@ fn a_disk_error_at_every_call_of_a_checkpoint() {
         script.check(&follower);
 
         let (script, follower) = after_many_changes(FakeDisk::unrecorded());
-        follower.disk.fail_call(follower.disk.calls() + skip, Fault::Io);
+        follower.disk.fail_call(follower.disk.calls() + skip, DiskFault::Io);
         let _ = follower.catalog.checkpoint();
         let disk = follower.disk.clone();
         drop(follower);
         drop(Member::new(disk.clone()));
-        script.check(&Member::new(disk.cut(Cut::from_seed(0))));
+        script.check(&Member::new(disk.cut(PowerCut::from_seed(0))));
     }
 }
 
@@ -330,7 +330,7 @@ fn either_record_may_be_lost_after_a_start() {
             drop(Member::new(disk.clone()));
             for lost in ["checkpoint", "checkpoint.copy"] {
                 println!("call {call}, {lost} is lost");
-                let disk = disk.cut(Cut::from_seed(1));
+                let disk = disk.cut(PowerCut::from_seed(1));
                 disk.flip(lost, 30, &[1]).unwrap();
                 script.check(&Member::new(disk));
             }
@@ -378,8 +378,8 @@ fn a_repair_meets_a_rename_or_a_drop() {
 #[test]
 fn a_drop_removes_the_pages_of_an_unfinished_repair() {
     let (mut script, follower) = cluster(&["a"], FakeDisk::unrecorded());
-    let described = script.leader.store("a").described();
-    drop(Incoming::begin(&follower.catalog, Scope::Part, vec![described]).unwrap());
+    let described = script.leader.store("a").description();
+    drop(IncomingTransfer::begin(&follower.catalog, TransferScope::Part, vec![described]).unwrap());
     script.remove("a");
     script.check(&follower);
     assert_eq!(follower.files("incoming"), BTreeSet::new());
@@ -392,13 +392,13 @@ fn changes_follow_a_disk_error_at_every_call_of_a_repair() {
         println!("error at call {skip}");
         let (mut script, follower) = cluster(&["a", "b"], FakeDisk::unrecorded());
         let ready = script.fetch(&follower, follower.damage("a"));
-        follower.disk.fail_call(follower.disk.calls() + skip, Fault::Io);
+        follower.disk.fail_call(follower.disk.calls() + skip, DiskFault::Io);
         let installed = follower.catalog.install(ready, |_| Ok(()));
         follower.disk.heal();
         script.rename("b", "a");
         script.feed(&follower);
         let covered = follower.catalog.checkpoint().unwrap();
-        let again = Member::new(follower.disk.cut(Cut::from_seed(1)));
+        let again = Member::new(follower.disk.cut(PowerCut::from_seed(1)));
         assert_eq!(again.catalog.recorded(), covered);
         script.check(&again);
         if installed.is_ok() {
@@ -441,12 +441,12 @@ impl Model {
             }
             (kind @ 4..=7, Some(store)) => {
                 let replaces = other.filter(|_| kind == 4);
-                Change::Rename { id: store.id(), from: store.name(), name: named(name), replaces }
+                CatalogChange::Rename { id: store.id(), from: store.name(), name: named(name), replaces }
             }
-            (8, Some(store)) => Change::Drop { id: store.id(), name: store.name() },
+            (8, Some(store)) => CatalogChange::Drop { id: store.id(), name: store.name() },
             (9, _) if other.is_none() => return self.script.create(name),
             (kind, _) => {
-                Change::Create { name: (kind != 10).then(|| named(name)), page_size: PAGE }
+                CatalogChange::Create { name: (kind != 10).then(|| named(name)), page_size: PAGE }
             }
         };
         self.script.change(change);
@@ -466,14 +466,14 @@ impl Model {
     fn arm(&mut self, calls: usize) {
         let at = self.member.disk.calls() + self.below(calls) as u64;
         match self.below(4) {
-            0 => self.member.disk.fail_call(at, Fault::Io),
-            1 => self.member.disk.fail_from(at, Fault::Io),
+            0 => self.member.disk.fail_call(at, DiskFault::Io),
+            1 => self.member.disk.fail_from(at, DiskFault::Io),
             _ => {}
         }
     }
 
     fn cut_power(&mut self) {
-        let cut = Cut::from_seed(self.below(6) as u64);
+        let cut = PowerCut::from_seed(self.below(6) as u64);
         self.member = Member::new(self.member.disk.cut(cut));
         if self.member.catalog.installed_at_start().is_some() {
             self.member.catalog.forget_install().unwrap();

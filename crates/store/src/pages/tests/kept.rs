@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn receive_all(view: &View, follower: &Member) -> Result<Ready, PagesError> {
+fn receive_all(view: &CatalogView, follower: &Member) -> Result<ReadyTransfer, PagesError> {
     receive(view, &follower.catalog, whole(view), u64::MAX, &mut Traffic::default())
         .map(Option::unwrap)
 }
@@ -78,7 +78,7 @@ fn a_copy_that_is_not_sound_is_not_kept() {
     let (script, _) = script();
     let suspicions: [fn(&Store); 3] = [
         |store| _ = store.set_damaged("for a test".to_owned()),
-        Store::note_doubt,
+        Store::mark_maybe_diverged,
         Store::serve_undamaged_pages,
     ];
     for suspect in suspicions {
@@ -91,9 +91,9 @@ fn a_copy_that_is_not_sound_is_not_kept() {
     }
 }
 
-fn rename(member: &Member, from: &str, to: &str) -> Change {
+fn rename(member: &Member, from: &str, to: &str) -> CatalogChange {
     let [from, name] = [from, to].map(|name| DatabaseName::new(name).unwrap());
-    Change::Rename { id: member.store(from.as_str()).id(), from, name, replaces: None }
+    CatalogChange::Rename { id: member.store(from.as_str()).id(), from, name, replaces: None }
 }
 
 fn rename_in(script: &mut Script, from: &str, to: &str) {
@@ -128,10 +128,10 @@ fn before_two_renames() -> (Script, Member, usize) {
 fn files_that_move_during_the_transfer_fail_it() {
     let (script, follower, known) = before_two_renames();
     let view = script.leader.catalog.view(None).unwrap();
-    let described = view.databases().iter().map(|viewed| viewed.described().clone()).collect();
-    let mut incoming = Incoming::begin(&follower.catalog, whole(&view), described).unwrap();
+    let described = view.databases().iter().map(|viewed| viewed.description().clone()).collect();
+    let mut incoming = IncomingTransfer::begin(&follower.catalog, whole(&view), described).unwrap();
     for viewed in view.databases() {
-        let DatabaseDescription { id, folded, .. } = viewed.described();
+        let DatabaseDescription { id, position: folded, .. } = viewed.description();
         let hashes = viewed.hashes(1, folded.point.page_count).unwrap();
         assert_eq!(incoming.missing(*id, 1, &hashes).unwrap(), [0; 0]);
     }

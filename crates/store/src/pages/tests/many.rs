@@ -57,7 +57,7 @@ fn waiting_images_of_all_databases_share_a_file() {
 fn transactions_in_one_file_do_not_see_each_other() {
     let script = script_of_many();
     let _full = fill_memory(&script.leader);
-    let mut freezes = ["a", "b"].map(|name| Freeze::new(&script.leader.store(name), 3));
+    let mut freezes = ["a", "b"].map(|name| DirtyPages::new(&script.leader.store(name), 3));
     // The second round overwrites the first one in place.
     for fill in [10, 20] {
         for (freeze, own) in freezes.iter_mut().zip(0..) {
@@ -174,7 +174,7 @@ fn one_failed_checkpoint_among_overlapping_ones_keeps_the_record_back() {
         let (script, follower) = before_overlapping_checkpoints();
         follower.disk.allow_syncs(threads);
         let recorded = follower.catalog.recorded();
-        follower.disk.fail_call(follower.disk.calls() + skip, Fault::Io);
+        follower.disk.fail_call(follower.disk.calls() + skip, DiskFault::Io);
         assert!(follower.catalog.checkpoint().is_err(), "call {skip}");
         assert_eq!(follower.catalog.recorded(), recorded);
         let cut = || follower.disk.after_cut(follower.disk.calls(), 0);

@@ -1,4 +1,4 @@
-//! Tests of copying databases between members: the sender's `View`, the transfer, the install, and
+//! Tests of copying databases between members: the sender's `CatalogView`, the transfer, the install, and
 //! power cuts at every disk call.
 
 mod changes;
@@ -12,16 +12,16 @@ use std::sync::Arc;
 use super::catalog::Catalog;
 use super::delta::DeltaHeader;
 use super::page::PageNo;
-use super::position::{Place, Point};
+use super::position::{LogPosition, Point};
 use super::store::{ApplyOutcome, Store};
-use super::transfer::incoming::{Incoming, Ready, Scope};
-use super::transfer::view::View;
+use super::transfer::incoming::{IncomingTransfer, ReadyTransfer, TransferScope};
+use super::transfer::view::CatalogView;
 use super::*;
 use crate::log::LogId;
 use quire_base::DatabaseName;
 use quire_base::codec::Reader;
 use quire_disk::Disk;
-use quire_fake_disk::{FakeDisk, Fault};
+use quire_fake_disk::{FakeDisk, DiskFault};
 
 const PAGE: usize = 512;
 
@@ -56,7 +56,7 @@ impl Member {
         applied.last = Some(entry);
     }
 
-    fn change(&self, index: u64, change: &Change) -> Changed {
+    fn change(&self, index: u64, change: &CatalogChange) -> CatalogOutcome {
         let mut applied = self.catalog.applied();
         let entry = LogId { term: 1, index };
         applied.last = Some(entry);
@@ -67,10 +67,10 @@ impl Member {
         let mut applied = self.catalog.applied();
         let header = DeltaHeader::decode(&mut Reader::new(bytes)).unwrap();
         if let Some(store) = self.catalog.by_id(header.database) {
-            let place = Place { index, ordinal: 1 };
-            if place > store.place() {
+            let position = LogPosition { index, ordinal: 1 };
+            if position > store.log_position() {
                 let skips = store.damage().is_some();
-                let outcome = store.apply(&header, bytes, place).unwrap();
+                let outcome = store.apply(&header, bytes, position).unwrap();
                 let expected = if skips { ApplyOutcome::Skipped } else { ApplyOutcome::Applied };
                 assert_eq!(outcome, expected);
             }
@@ -102,7 +102,7 @@ fn write(leader: &Member, name: &str, pages: &[(PageNo, u8)], page_count: u32) -
         store.open_slot(1);
     }
     let snapshot = store.snapshot_head().unwrap();
-    let mut freeze = Freeze::new(&store, snapshot.point().page_count);
+    let mut freeze = DirtyPages::new(&store, snapshot.point().page_count);
     freeze.write(1, &page(1, 0, page_count)).unwrap();
     for (number, fill) in pages {
         freeze.write(*number, &page(*number, *fill, page_count)).unwrap();
@@ -122,7 +122,7 @@ struct Script {
 enum Event {
     Create(&'static str),
     Delta(Vec<u8>),
-    Change(Change),
+    Change(CatalogChange),
 }
 
 impl Script {
@@ -159,16 +159,16 @@ struct Traffic {
 
 /// Receives `view` page by page. Returns `None` if the transfer was cut after `pages_max` pages.
 fn receive(
-    view: &View,
+    view: &CatalogView,
     to: &Catalog,
-    scope: Scope,
+    scope: TransferScope,
     pages_max: u64,
     traffic: &mut Traffic,
-) -> Result<Option<Ready>, PagesError> {
-    let described = view.databases().iter().map(|viewed| viewed.described().clone()).collect();
-    let mut incoming = Incoming::begin(to, scope, described)?;
+) -> Result<Option<ReadyTransfer>, PagesError> {
+    let described = view.databases().iter().map(|viewed| viewed.description().clone()).collect();
+    let mut incoming = IncomingTransfer::begin(to, scope, described)?;
     for viewed in view.databases() {
-        let (id, count) = (viewed.described().id, viewed.described().folded.point.page_count);
+        let (id, count) = (viewed.description().id, viewed.description().position.point.page_count);
         for first in (1..=count).step_by(5) {
             let hashes = viewed.hashes(first, (count + 1 - first).min(5))?;
             for page in incoming.missing(id, first, &hashes)? {
@@ -185,8 +185,8 @@ fn receive(
     incoming.finish().map(Some)
 }
 
-fn whole(view: &View) -> Scope {
-    Scope::Whole { applied: view.applied().clone(), last_change: view.last_change() }
+fn whole(view: &CatalogView) -> TransferScope {
+    TransferScope::Whole { applied: view.applied().clone(), last_change: view.last_change() }
 }
 
 /// Returns a script, and the number of its first entries that the tests apply on the follower.
@@ -211,7 +211,7 @@ fn follower_of(script: &Script, known: usize, disk: FakeDisk) -> Member {
     follower
 }
 
-fn install(follower: &Member, ready: Ready) {
+fn install(follower: &Member, ready: ReadyTransfer) {
     let mut covered = None;
     let done = follower.catalog.install(ready, |last| {
         covered = Some(last);
@@ -222,7 +222,7 @@ fn install(follower: &Member, ready: Ready) {
 }
 
 /// Returns a view without the databases `names`, as if the leader had dropped them.
-fn without(leader: &Member, names: &[&str]) -> View {
+fn without(leader: &Member, names: &[&str]) -> CatalogView {
     for name in names {
         let id = leader.store(name).id();
         leader.catalog.databases.write().by_id.remove(&id);
@@ -283,7 +283,7 @@ fn a_cut_transfer_goes_on_where_it_was() {
     let (script, _) = script();
     let view = script.leader.catalog.view(None).unwrap();
     let pages: u64 =
-        view.databases().iter().map(|v| u64::from(v.described().folded.point.page_count)).sum();
+        view.databases().iter().map(|v| u64::from(v.description().position.point.page_count)).sum();
     for cut in 0..pages {
         let follower = Member::new(FakeDisk::unrecorded());
         let mut traffic = Traffic::default();
@@ -308,7 +308,7 @@ fn pages_of_a_failed_transfer_are_durable_after_the_next_one() {
         let transfer =
             || receive(&view, &follower.catalog, whole(&view), u64::MAX, &mut Traffic::default());
         let failing = follower.disk.calls() + call;
-        follower.disk.fail_call(failing, Fault::Io);
+        follower.disk.fail_call(failing, DiskFault::Io);
         let ready = transfer().or_else(|_| transfer());
         if follower.disk.calls() <= failing {
             return assert!(call > 50);
@@ -327,10 +327,10 @@ fn what_is_wrong_is_not_taken() {
     let view = script.leader.catalog.view(None).unwrap();
     let follower = follower_of(&script, known, FakeDisk::unrecorded());
     let before = follower.state();
-    let described: Vec<_> = view.databases().iter().map(|v| v.described().clone()).collect();
-    let begin = || Incoming::begin(&follower.catalog, whole(&view), described.clone()).unwrap();
+    let described: Vec<_> = view.databases().iter().map(|v| v.description().clone()).collect();
+    let begin = || IncomingTransfer::begin(&follower.catalog, whole(&view), described.clone()).unwrap();
     let viewed = view.by_id(script.leader.store("changed").id()).unwrap();
-    let (id, hashes) = (viewed.described().id, viewed.hashes(1, 11).unwrap());
+    let (id, hashes) = (viewed.description().id, viewed.hashes(1, 11).unwrap());
 
     let mut incoming = begin();
     assert!(incoming.missing(id, 2, &hashes).is_err(), "not from the first page on");
@@ -347,7 +347,7 @@ fn what_is_wrong_is_not_taken() {
     // That is also checked for a database that is kept, of which no page is requested.
     let mut incoming = begin();
     for viewed in view.databases() {
-        let DatabaseDescription { id, name, folded, .. } = viewed.described();
+        let DatabaseDescription { id, name, position: folded, .. } = viewed.description();
         let is_kept = !["changed", "new"].contains(&name.as_str());
         for number in 1..=folded.point.page_count {
             let content = page(number, 77, folded.point.page_count);
@@ -366,18 +366,18 @@ fn the_newest_transfer_takes_over_and_a_complete_one_is_left_alone() {
     let (script, known) = script();
     let view = script.leader.catalog.view(None).unwrap();
     let follower = follower_of(&script, known, FakeDisk::unrecorded());
-    let described: Vec<_> = view.databases().iter().map(|v| v.described().clone()).collect();
+    let described: Vec<_> = view.databases().iter().map(|v| v.description().clone()).collect();
     let id = described[0].id;
-    let mut old = Incoming::begin(&follower.catalog, whole(&view), described.clone()).unwrap();
-    assert!(Incoming::begin(&follower.catalog, Scope::Part, described.clone()).is_err());
+    let mut old = IncomingTransfer::begin(&follower.catalog, whole(&view), described.clone()).unwrap();
+    assert!(IncomingTransfer::begin(&follower.catalog, TransferScope::Part, described.clone()).is_err());
     let mut traffic = Traffic::default();
     let ready = receive(&view, &follower.catalog, whole(&view), u64::MAX, &mut traffic);
     let ready = ready.unwrap().unwrap();
     assert!(old.missing(id, 1, &[0]).is_err());
     drop(old);
-    assert!(Incoming::begin(&follower.catalog, whole(&view), described.clone()).is_err());
+    assert!(IncomingTransfer::begin(&follower.catalog, whole(&view), described.clone()).is_err());
     install(&follower, ready);
-    assert!(Incoming::begin(&follower.catalog, whole(&view), described).is_ok());
+    assert!(IncomingTransfer::begin(&follower.catalog, whole(&view), described).is_ok());
 }
 
 /// A database has two files. A node that kept all of them open would fail to create the next
@@ -436,7 +436,7 @@ fn a_missing_file_is_damage_of_its_database_alone() {
         let id = follower.store("changed").id();
         let view = script.leader.catalog.view(Some(id)).unwrap();
         let mut traffic = Traffic::default();
-        let ready = receive(&view, &follower.catalog, Scope::Part, u64::MAX, &mut traffic);
+        let ready = receive(&view, &follower.catalog, TransferScope::Part, u64::MAX, &mut traffic);
         let repaired = follower.catalog.install(ready.unwrap().unwrap(), |_| Ok(())).unwrap();
         repaired[0].finish_catching_up();
         assert_eq!(follower.state(), script.leader.state());
@@ -498,7 +498,7 @@ fn leave_a_checkpoint_file(script: &Script, follower: &Member) {
     follower.apply(at + 1, &delta);
     let path = "databases/renamed.ckpt";
     for skip in 0.. {
-        follower.disk.fail_from(follower.disk.calls() + skip, Fault::Io);
+        follower.disk.fail_from(follower.disk.calls() + skip, DiskFault::Io);
         assert!(follower.catalog.checkpoint().is_err());
         follower.disk.heal();
         if follower.disk.exists(path).unwrap() {
@@ -521,7 +521,7 @@ fn a_changed_checkpoint_file_costs_one_page() {
         let follower = follower_of(&script, 8, disk.clone());
         leave_a_checkpoint_file(&script, &follower);
         // A second checkpoint fails after `skip` disk calls, so the base may be half written.
-        disk.fail_from(disk.calls() + skip, Fault::Io);
+        disk.fail_from(disk.calls() + skip, DiskFault::Io);
         let failed = follower.catalog.checkpoint().is_err();
         disk.heal();
         if !failed || !disk.exists(path).unwrap() {
@@ -636,7 +636,7 @@ fn a_single_node_serves_what_is_whole() {
     assert_eq!(again.store("changed").verify().unwrap(), store.applied());
 }
 
-/// One database is received and installed (`Scope::Part`). In each round, the disk begins to fail
+/// One database is received and installed (`TransferScope::Part`). In each round, the disk begins to fail
 /// one call later. The next checkpoint finishes an interrupted install, and the member has the
 /// leader's state after a restart.
 #[test]
@@ -649,9 +649,9 @@ fn a_part_survives_errors_of_the_disk() {
         let damaged = follower.store("changed");
         let _ = damaged.set_damaged("for a test".to_owned());
         let view = script.leader.catalog.view(Some(damaged.id())).unwrap();
-        follower.disk.fail_from(follower.disk.calls() + skip, Fault::Io);
+        follower.disk.fail_from(follower.disk.calls() + skip, DiskFault::Io);
         let mut traffic = Traffic::default();
-        let ready = receive(&view, &follower.catalog, Scope::Part, u64::MAX, &mut traffic)
+        let ready = receive(&view, &follower.catalog, TransferScope::Part, u64::MAX, &mut traffic)
             .map(Option::unwrap);
         let failed = match ready {
             Ok(ready) => follower.catalog.install(ready, |_| Ok(())).is_err(),
@@ -684,13 +684,13 @@ fn a_new_transfer_first_finishes_an_interrupted_install() {
         let _ = damaged.set_damaged("for a test".to_owned());
         let view = script.leader.catalog.view(Some(damaged.id())).unwrap();
         let ready =
-            receive(&view, &follower.catalog, Scope::Part, u64::MAX, &mut Traffic::default());
-        follower.disk.fail_from(follower.disk.calls() + skip, Fault::Io);
+            receive(&view, &follower.catalog, TransferScope::Part, u64::MAX, &mut Traffic::default());
+        follower.disk.fail_from(follower.disk.calls() + skip, DiskFault::Io);
         let installed = follower.catalog.install(ready.unwrap().unwrap(), |_| Ok(()));
         follower.disk.heal();
         let whole =
-            Scope::Whole { applied: script.leader.catalog.applied().clone(), last_change: None };
-        drop(Incoming::begin(&follower.catalog, whole, Vec::new()).unwrap());
+            TransferScope::Whole { applied: script.leader.catalog.applied().clone(), last_change: None };
+        drop(IncomingTransfer::begin(&follower.catalog, whole, Vec::new()).unwrap());
         let restarted = Member::new(follower.disk.clone());
         assert!(restarted.store("changed").verify().is_ok(), "error at call {skip}");
         if installed.is_ok() {
@@ -718,7 +718,7 @@ fn a_damaged_page_is_repaired_from_a_peer() {
 
     let view = script.leader.catalog.view(Some(store.id())).unwrap();
     let mut traffic = Traffic::default();
-    let ready = receive(&view, &follower.catalog, Scope::Part, u64::MAX, &mut traffic);
+    let ready = receive(&view, &follower.catalog, TransferScope::Part, u64::MAX, &mut traffic);
     let ready = ready.unwrap().unwrap();
     assert_eq!(traffic.pages, 1 + 5, "the damaged page, and those that changed since");
     let repaired = follower.catalog.install(ready, |_| panic!("the log is not concerned")).unwrap();

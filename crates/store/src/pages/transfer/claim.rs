@@ -13,9 +13,9 @@ use crate::pages::Catalog;
 
 /// Guard of `incoming/`. `state` is locked during file writes, so the other fields are apart.
 #[derive(Default)]
-pub(crate) struct Claims {
+pub(crate) struct TransferClaims {
     state: Mutex<ClaimState>,
-    pub(super) progress: Mutex<Option<Progress>>,
+    pub(super) progress: Mutex<Option<TransferProgress>>,
     /// True while a complete transfer relies on base files of this member: see `kept.rs`.
     pub(super) keeps_files: AtomicBool,
     /// Reason why the last snapshot failed, and the index that was applied then.
@@ -24,12 +24,12 @@ pub(crate) struct Claims {
 
 /// Progress of a transfer: the number of pages that this member has, and the total.
 #[derive(Clone, Copy, Debug)]
-pub struct Progress {
+pub struct TransferProgress {
     pub pages: u64,
     pub pages_total: u64,
 }
 
-impl Claims {
+impl TransferClaims {
     pub(crate) fn keeps_files(&self) -> bool {
         self.keeps_files.load(Ordering::Acquire)
     }
@@ -37,12 +37,12 @@ impl Claims {
 
 impl Catalog {
     /// Returns the progress of the transfer to this member, if one is running.
-    pub fn incoming_progress(&self) -> Option<Progress> {
+    pub fn incoming_progress(&self) -> Option<TransferProgress> {
         *self.claims().progress.lock()
     }
 
     /// Remembers why this member could not receive a snapshot. Blocks.
-    pub fn note_incoming_failure(&self, why: String) {
+    pub fn record_incoming_failure(&self, why: String) {
         let applied = self.applied().last.map(|last| last.index);
         *self.claims().failure.lock() = Some((why, applied));
     }
@@ -66,16 +66,16 @@ pub(super) struct ClaimState {
 }
 
 /// Right to write under `incoming/`, until a newer transfer takes it.
-pub(super) struct Claim {
-    pub(super) claims: Arc<Claims>,
+pub(super) struct TransferClaim {
+    pub(super) claims: Arc<TransferClaims>,
     number: u64,
 }
 
-impl Claim {
+impl TransferClaim {
     /// Takes the right to write. If `whole` (a transfer of all databases), cancels an incomplete
     /// transfer. Fails while a complete transfer waits for its install. Without `whole`, also fails
     /// while another transfer is running.
-    pub(super) fn take(claims: &Arc<Claims>, whole: bool) -> io::Result<Claim> {
+    pub(super) fn take(claims: &Arc<TransferClaims>, whole: bool) -> io::Result<TransferClaim> {
         let mut state = claims.state.lock();
         if state.ready || state.open && !whole {
             return Err(io::Error::new(
@@ -85,7 +85,7 @@ impl Claim {
         }
         state.newest += 1;
         state.open = true;
-        Ok(Claim { claims: claims.clone(), number: state.newest })
+        Ok(TransferClaim { claims: claims.clone(), number: state.newest })
     }
 
     /// Locks out all other transfers while the guard lives. Fails if a newer transfer has begun.
@@ -99,7 +99,7 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for TransferClaim {
     fn drop(&mut self) {
         let mut state = self.claims.state.lock();
         if state.newest == self.number {

@@ -11,7 +11,7 @@
 //! `databases/.ID.sum`. These names are free, because no database name begins with a dot. Then
 //! `install.rs` renames the files to `NAME.db` and `NAME.sum`.
 //!
-//! *Invariant*: a [`Ready`] transfer is complete, durable, and verified against page hashes and
+//! *Invariant*: a [`ReadyTransfer`] transfer is complete, durable, and verified against page hashes and
 //! digests.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,8 +22,8 @@ use quire_base::DatabaseId;
 use quire_base::planted::{Bug, planted};
 use quire_disk::Disk;
 
-use super::claim::{Claim, Progress};
-use super::kept::Kept;
+use super::claim::{TransferClaim, TransferProgress};
+use super::kept::KeptDatabases;
 use crate::log::LogId;
 use crate::pages::PagesError::Refused;
 use crate::pages::base::Base;
@@ -31,7 +31,7 @@ use crate::pages::base_file::{BaseRead, HASH_BYTES};
 use crate::pages::checkpoint::moves::remove;
 use crate::pages::overlap::overlap;
 use crate::pages::{
-    Applied, Catalog, DatabaseDescription, PageNo, PagesError, Store, is_page_size, page_hash,
+    AppliedState, Catalog, DatabaseDescription, PageNo, PagesError, Store, is_page_size, page_hash,
 };
 
 /// Directory of the databases that are being received.
@@ -50,8 +50,8 @@ fn incoming_paths(id: DatabaseId) -> [String; 2] {
     ["db", "sum"].map(|kind| incoming_path(id, kind))
 }
 
-struct Receiving {
-    described: DatabaseDescription,
+struct IncomingDatabase {
+    description: DatabaseDescription,
     /// The files in `incoming/`. `None` for a kept database.
     file: Option<Base>,
     /// This member's own copy, from which pages can be taken.
@@ -65,12 +65,12 @@ struct Receiving {
 }
 
 /// A transfer of databases to this member.
-pub struct Incoming {
-    claim: Claim,
+pub struct IncomingTransfer {
+    claim: TransferClaim,
     disk: Arc<dyn Disk>,
-    scope: Scope,
-    databases: BTreeMap<DatabaseId, Receiving>,
-    kept: Kept,
+    scope: TransferScope,
+    databases: BTreeMap<DatabaseId, IncomingDatabase>,
+    kept: KeptDatabases,
     count: PageCount,
 }
 
@@ -84,33 +84,33 @@ pub struct PageCount {
 
 /// Databases that a transfer replaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Scope {
+pub enum TransferScope {
     /// All databases of this member. Afterwards the member's applied state is `applied`.
     /// `last_change` is the log entry of the last change of the catalog that the databases include.
-    Whole { applied: Applied, last_change: Option<LogId> },
+    Whole { applied: AppliedState, last_change: Option<LogId> },
     /// Only the offered databases, for a repair. The member's applied state does not change.
     Part,
 }
 
 /// Received databases: complete, verified and durable. Dropping this value allows another transfer.
-pub struct Ready {
-    pub(crate) scope: Scope,
+pub struct ReadyTransfer {
+    pub(crate) scope: TransferScope,
     /// All offered databases, also the kept ones.
     pub(crate) databases: Vec<DatabaseDescription>,
-    pub(super) kept: Kept,
-    _claim: Claim,
+    pub(super) kept: KeptDatabases,
+    _claim: TransferClaim,
 }
 
-impl Incoming {
-    /// Begins to receive `databases`. [`Scope::Whole`] cancels an unfinished transfer.
-    /// [`Scope::Part`] is refused while there is another transfer.
+impl IncomingTransfer {
+    /// Begins to receive `databases`. [`TransferScope::Whole`] cancels an unfinished transfer.
+    /// [`TransferScope::Part`] is refused while there is another transfer.
     pub fn begin(
         catalog: &Catalog,
-        scope: Scope,
+        scope: TransferScope,
         databases: Vec<DatabaseDescription>,
-    ) -> Result<Incoming, PagesError> {
-        let whole = scope != Scope::Part;
-        let claim = Claim::take(catalog.claims(), whole)?;
+    ) -> Result<IncomingTransfer, PagesError> {
+        let whole = scope != TransferScope::Part;
+        let claim = TransferClaim::take(catalog.claims(), whole)?;
         let entered = claim.enter()?;
         // An install that stopped at a disk error must finish first. It still needs its install
         // record and its received files, and this transfer would remove or overwrite them.
@@ -124,26 +124,26 @@ impl Incoming {
         check_offer(catalog, &scope, &databases)?;
 
         // A repair replaces a copy that only seems to be the same.
-        let kept = Kept::choose(catalog, if whole { &databases } else { &[] });
+        let kept = KeptDatabases::choose(catalog, if whole { &databases } else { &[] });
         let differing: Vec<_> = databases.iter().filter(|it| !kept.contains(it.id)).collect();
         if whole {
             remove_others(&*disk, &differing)?;
         }
         check_room(&*disk, &differing)?;
 
-        let pages_total = databases.iter().map(|one| u64::from(one.folded.point.page_count)).sum();
-        *claim.claims.progress.lock() = Some(Progress { pages: 0, pages_total });
+        let pages_total = databases.iter().map(|one| u64::from(one.position.point.page_count)).sum();
+        *claim.claims.progress.lock() = Some(TransferProgress { pages: 0, pages_total });
         let mut receiving = BTreeMap::new();
-        for described in databases {
-            let id = described.id;
-            let file = (!kept.contains(id)).then(|| allocate(catalog, &described)).transpose()?;
-            let own = catalog.by_id(id).filter(|store| store.page_size() == described.page_size);
+        for description in databases {
+            let id = description.id;
+            let file = (!kept.contains(id)).then(|| allocate(catalog, &description)).transpose()?;
+            let own = catalog.by_id(id).filter(|store| store.page_size() == description.page_size);
             let awaited = BTreeMap::new();
-            receiving.insert(id, Receiving { described, file, own, next: 1, digest: 0, awaited });
+            receiving.insert(id, IncomingDatabase { description, file, own, next: 1, digest: 0, awaited });
         }
         drop(entered);
         let count = PageCount::default();
-        Ok(Incoming { claim, disk, scope, databases: receiving, kept, count })
+        Ok(IncomingTransfer { claim, disk, scope, databases: receiving, kept, count })
     }
 
     /// Returns the pages that this member lacks, in ascending order. `hashes` begin at page
@@ -163,9 +163,9 @@ impl Incoming {
             return Err(Refused("the page hashes arrived out of order"));
         }
         let mut missing = Vec::new();
-        let mut content = vec![0; receiving.described.page_size];
+        let mut content = vec![0; receiving.description.page_size];
         for (page, wanted) in (first..=PageNo::MAX).zip(hashes) {
-            if page > receiving.described.folded.point.page_count {
+            if page > receiving.description.position.point.page_count {
                 return Err(Refused("received the hash of a page beyond the end of the database"));
             }
             if receiving.find_locally(page, *wanted, &mut content)? {
@@ -196,14 +196,14 @@ impl Incoming {
             .get_mut(&database)
             .ok_or(Refused("received pages of a database that was not offered"))?;
         for (page, content) in
-            (first..=PageNo::MAX).zip(pages.chunks(receiving.described.page_size))
+            (first..=PageNo::MAX).zip(pages.chunks(receiving.description.page_size))
         {
             let wanted = receiving
                 .awaited
                 .get(&page)
                 .copied()
                 .ok_or(Refused("received a page that was not requested"))?;
-            let whole = content.len() == receiving.described.page_size;
+            let whole = content.len() == receiving.description.page_size;
             if !whole || page_hash(page, content) != wanted {
                 return Err(Refused("received a page that does not match its hash"));
             }
@@ -222,11 +222,11 @@ impl Incoming {
 
     /// Checks that all pages have arrived and makes them durable. Then moves the files to
     /// `databases/`, so that an install needs only renames within one directory.
-    pub fn finish(self) -> Result<Ready, PagesError> {
-        let Incoming { claim, disk, scope, databases, kept, .. } = self;
+    pub fn finish(self) -> Result<ReadyTransfer, PagesError> {
+        let IncomingTransfer { claim, disk, scope, databases, kept, .. } = self;
         let mut entered = claim.enter()?;
         for receiving in databases.values() {
-            let point = receiving.described.folded.point;
+            let point = receiving.description.position.point;
             if receiving.next != point.page_count + 1 || !receiving.awaited.is_empty() {
                 return Err(Refused("the transfer ended before all pages arrived"));
             }
@@ -235,12 +235,12 @@ impl Incoming {
             }
         }
 
-        let received: Vec<&Receiving> = databases.values().filter(|it| it.file.is_some()).collect();
+        let received: Vec<&IncomingDatabase> = databases.values().filter(|it| it.file.is_some()).collect();
         overlap(&*disk, &received, |it| it.sync()).into_iter().collect::<Result<(), _>>()?;
         disk.sync_dir(DIR)?;
 
         kept.hold(&claim)?;
-        for id in received.iter().map(|it| it.described.id) {
+        for id in received.iter().map(|it| it.description.id) {
             for kind in ["db", "sum"] {
                 disk.rename(&incoming_path(id, kind), &staged_path(id, kind))?;
             }
@@ -250,12 +250,12 @@ impl Incoming {
         disk.sync_dir(DIR)?;
         entered.ready = true;
         drop(entered);
-        let databases = databases.into_values().map(|receiving| receiving.described).collect();
-        Ok(Ready { scope, databases, kept, _claim: claim })
+        let databases = databases.into_values().map(|receiving| receiving.description).collect();
+        Ok(ReadyTransfer { scope, databases, kept, _claim: claim })
     }
 }
 
-impl Receiving {
+impl IncomingDatabase {
     /// Returns true if the file in `incoming/` or this member's own copy has the page with the hash
     /// `wanted`. Writes the page to the file in `incoming/` in both cases: after a failed sync, a
     /// page can be read although no later sync makes it durable.
@@ -282,39 +282,39 @@ impl Receiving {
 
     fn sync(&self) -> Result<(), PagesError> {
         if let Some(file) = &self.file {
-            file.open()?.finish(self.described.folded.point.page_count)?;
+            file.open()?.finish(self.description.position.point.page_count)?;
         }
         Ok(())
     }
 }
 
 /// Checks that the offered databases have valid sizes and different ids. Their names must differ
-/// too, because their files are named after them. With [`Scope::Part`], each offered database must
+/// too, because their files are named after them. With [`TransferScope::Part`], each offered database must
 /// also exist here with the same id. Its name may differ, because the sender may be before or after
 /// a renaming.
 fn check_offer(
     catalog: &Catalog,
-    scope: &Scope,
+    scope: &TransferScope,
     databases: &[DatabaseDescription],
 ) -> Result<(), PagesError> {
     let mut names = BTreeSet::new();
     let mut ids = BTreeSet::new();
-    for described in databases {
-        if !names.insert(&described.name) {
+    for description in databases {
+        if !names.insert(&description.name) {
             return Err(Refused("two databases with the same name were offered"));
         }
-        if !ids.insert(described.id) {
+        if !ids.insert(description.id) {
             return Err(Refused("the same database was offered twice"));
         }
-        if described.folded.point.page_count == PageNo::MAX {
+        if description.position.point.page_count == PageNo::MAX {
             return Err(Refused("the offered database has too many pages"));
         }
-        if !is_page_size(described.page_size) {
+        if !is_page_size(description.page_size) {
             return Err(Refused("the offered database has an invalid page size"));
         }
     }
-    let is_here = |described: &DatabaseDescription| catalog.by_id(described.id).is_some();
-    if *scope == Scope::Part && !databases.iter().all(is_here) {
+    let is_here = |description: &DatabaseDescription| catalog.by_id(description.id).is_some();
+    if *scope == TransferScope::Part && !databases.iter().all(is_here) {
         return Err(Refused("this node does not have the offered database"));
     }
     Ok(())
@@ -336,7 +336,7 @@ fn remove_others(disk: &dyn Disk, databases: &[&DatabaseDescription]) -> io::Res
 /// Fails if `databases` do not fit on the disk. A transfer that tried anyway would fill the disk.
 fn check_room(disk: &dyn Disk, databases: &[&DatabaseDescription]) -> io::Result<()> {
     let bytes_of = |it: &&DatabaseDescription| {
-        u64::from(it.folded.point.page_count) * (it.page_size as u64 + HASH_BYTES)
+        u64::from(it.position.point.page_count) * (it.page_size as u64 + HASH_BYTES)
     };
     let needed = databases.iter().map(bytes_of).fold(0, u64::saturating_add);
     let mut room = disk.available_bytes()?;
@@ -362,11 +362,11 @@ fn check_room(disk: &dyn Disk, databases: &[&DatabaseDescription]) -> io::Result
 }
 
 /// Creates the files of a database in `incoming/`, and reserves their space. Their names become
-/// durable in [`Incoming::finish`].
-fn allocate(catalog: &Catalog, described: &DatabaseDescription) -> Result<Base, PagesError> {
-    let paths = incoming_paths(described.id);
-    let file = Base::new(&catalog.node, None, paths, described.page_size, false);
-    file.open()?.allocate(described.folded.point.page_count)?;
+/// durable in [`IncomingTransfer::finish`].
+fn allocate(catalog: &Catalog, description: &DatabaseDescription) -> Result<Base, PagesError> {
+    let paths = incoming_paths(description.id);
+    let file = Base::new(&catalog.node, None, paths, description.page_size, false);
+    file.open()?.allocate(description.position.point.page_count)?;
     Ok(file)
 }
 

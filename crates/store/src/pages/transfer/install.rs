@@ -33,12 +33,12 @@ use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_disk::{self, Disk, if_found, with_descriptor};
 
-use super::incoming::{DIR, Ready, Scope, staged_path, take_back_staged};
+use super::incoming::{DIR, ReadyTransfer, TransferScope, staged_path, take_back_staged};
 use crate::pages::base_file::{pages_path, sums_path};
 use crate::pages::checkpoint::fold::{ckpt_path, temporary_path};
 use crate::pages::checkpoint::moves::{StoreMove, remove, stems_on};
 use crate::pages::checkpoint::record::{
-    CheckpointRecord, Move, decode_record, encode_record, write_record,
+    CheckpointRecord, FileMove, decode_record, encode_record, write_record,
 };
 use crate::pages::position::{put_bytes, put_len, put_name, read_name};
 use crate::pages::{Catalog, DatabaseDescription, EndOnPanic, PagesError, Store};
@@ -53,7 +53,7 @@ pub(crate) fn record_path() -> String {
 
 /// Changes that an install makes.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Plan {
+pub(crate) struct InstallPlan {
     /// True for a whole snapshot: all databases and the node's applied state are replaced.
     whole: bool,
     /// The received databases. The install renames their files into place. A whole snapshot keeps
@@ -64,7 +64,7 @@ pub(crate) struct Plan {
     record: CheckpointRecord,
 }
 
-impl Plan {
+impl InstallPlan {
     /// Carries out steps 2 to 4.
     fn carry_out(&self, disk: &dyn Disk) -> Result<(), PagesError> {
         let moved = || self.record.databases.iter().filter(|entry| self.moved.contains(&entry.id));
@@ -78,7 +78,7 @@ impl Plan {
             put_in_place(disk, &staged_path(entry.id, "sum"), &sums_path(stem.as_str()))?;
         }
         for stem in &self.dropped {
-            Move { from: stem.clone(), to: None }.make(disk)?;
+            FileMove { from: stem.clone(), to: None }.make(disk)?;
         }
         with_descriptor(|| disk.sync_dir("databases"))?;
         write_record(disk, &self.record)?;
@@ -113,7 +113,7 @@ impl Plan {
         out
     }
 
-    fn decode(bytes: &[u8]) -> Result<Plan, PagesError> {
+    fn decode(bytes: &[u8]) -> Result<InstallPlan, PagesError> {
         let damaged = |what: &str| PagesError::Directory(format!("the install record {what}"));
         let (body, crc) = bytes.split_last_chunk::<4>().ok_or(damaged("is too short"))?;
         if crc32c::crc32c(body) != u32::from_le_bytes(*crc) {
@@ -121,12 +121,12 @@ impl Plan {
         }
         let body = body.strip_prefix(MAGIC).ok_or(damaged("has an unknown format"))?;
         let (plan, record) =
-            Plan::decode_body(body).map_err(|error| damaged(&error.to_string()))?;
-        Ok(Plan { record: decode_record(record)?, ..plan })
+            InstallPlan::decode_body(body).map_err(|error| damaged(&error.to_string()))?;
+        Ok(InstallPlan { record: decode_record(record)?, ..plan })
     }
 
     /// Returns the plan with an empty checkpoint record, and the bytes of that record.
-    fn decode_body(body: &[u8]) -> Result<(Plan, &[u8]), Malformed> {
+    fn decode_body(body: &[u8]) -> Result<(InstallPlan, &[u8]), Malformed> {
         let mut reader = Reader::new(body);
         let whole = reader.u8()? != 0;
         let moved = (0..reader.u32()?).map(|_| reader.u64()).collect::<Result<_, _>>()?;
@@ -134,7 +134,7 @@ impl Plan {
             (0..reader.u32()?).map(|_| read_name(&mut reader)).collect::<Result<_, _>>()?;
         let record = reader.bytes_u32()?;
         reader.finish()?;
-        Ok((Plan { whole, moved, dropped, record: CheckpointRecord::default() }, record))
+        Ok((InstallPlan { whole, moved, dropped, record: CheckpointRecord::default() }, record))
     }
 }
 
@@ -160,7 +160,7 @@ pub(crate) fn recover(disk: &dyn Disk) -> Result<Option<LogId>, PagesError> {
         take_back_staged(disk)?;
         return Ok(None);
     };
-    let plan = Plan::decode(&bytes)?;
+    let plan = InstallPlan::decode(&bytes)?;
     tracing::info!(databases = plan.moved.len(), "finishing an interrupted install");
     plan.carry_out(disk)?;
     if plan.whole && plan.record.applied.last.is_some() {
@@ -175,10 +175,10 @@ impl Catalog {
     /// Puts received databases in place and returns their new stores. Blocks. The databases of a
     /// whole snapshot are served at once. For a whole snapshot, `covered` is called with the last
     /// log entry that the snapshot covers, and must purge the log up to that entry. The databases
-    /// of a [`Scope::Part`] are not served until [`Store::finish_catching_up`].
+    /// of a [`TransferScope::Part`] are not served until [`Store::finish_catching_up`].
     pub fn install(
         &self,
-        ready: Ready,
+        ready: ReadyTransfer,
         covered: impl FnOnce(LogId) -> io::Result<()>,
     ) -> Result<Vec<Arc<Store>>, PagesError> {
         let _guard = EndOnPanic(self.node_end());
@@ -188,9 +188,9 @@ impl Catalog {
         let stems = with_descriptor(|| stems_on(&**self.disk()))?;
         let Some(plan) = self.plan(&ready, stems).map(Arc::new) else {
             // The database is gone, so nothing will ever use the received files.
-            for (described, kind) in ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
+            for (description, kind) in ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
             {
-                remove(&**self.disk(), &staged_path(described.id, kind))?;
+                remove(&**self.disk(), &staged_path(description.id, kind))?;
             }
             return Err(PagesError::Refused(REMOVED));
         };
@@ -204,7 +204,7 @@ impl Catalog {
     /// Carries out steps 1 to 6.
     fn carry_out(
         &self,
-        plan: &Plan,
+        plan: &InstallPlan,
         covered: impl FnOnce(LogId) -> io::Result<()>,
     ) -> Result<Vec<Arc<Store>>, PagesError> {
         quire_disk::replace(&**self.disk(), &record_path(), &plan.encode())?;
@@ -226,7 +226,7 @@ impl Catalog {
         Ok(stores)
     }
 
-    /// Finishes the install of a [`Scope::Part`] that stopped at a disk error. Returns an error if
+    /// Finishes the install of a [`TransferScope::Part`] that stopped at a disk error. Returns an error if
     /// a whole snapshot is unfinished, because only a restart can finish that.
     ///
     /// Also finishes the moves of files that a checkpoint has left.
@@ -248,14 +248,14 @@ impl Catalog {
 
     /// Returns `None` if a repaired database was dropped or replaced meanwhile. `stems` are the
     /// stems of the files on the disk.
-    fn plan(&self, ready: &Ready, mut stems: BTreeSet<DatabaseName>) -> Option<Plan> {
-        let offered = ready.databases.iter().map(|described| described.id);
+    fn plan(&self, ready: &ReadyTransfer, mut stems: BTreeSet<DatabaseName>) -> Option<InstallPlan> {
+        let offered = ready.databases.iter().map(|description| description.id);
         let moved = offered.filter(|id| !ready.kept.contains(*id)).collect();
         let listing = {
             let _no_change = self.applied();
             self.listing()
         };
-        if let Scope::Whole { applied, last_change } = &ready.scope {
+        if let TransferScope::Whole { applied, last_change } = &ready.scope {
             let names: BTreeSet<_> = ready.databases.iter().map(|it| &it.name).collect();
             let stores = listing.listed.iter().map(|(store, _)| store).chain(&listing.removed);
             stems.extend(stores.map(|store| store.stem()));
@@ -266,23 +266,23 @@ impl Catalog {
                 last_change: *last_change,
                 ..CheckpointRecord::default()
             };
-            return Some(Plan { whole: true, moved, dropped, record });
+            return Some(InstallPlan { whole: true, moved, dropped, record });
         }
         // The record no longer lists the removed databases, so it must name their files.
         let removal = |store: &Arc<Store>| StoreMove { store: store.clone(), to: None };
         let removals: Vec<StoreMove> = listing.removed.iter().map(removal).collect();
         let mut record = listing.record(self.recorded(), &removals);
         for received in &ready.databases {
-            record.databases.iter_mut().find(|it| it.id == received.id)?.folded = received.folded;
+            record.databases.iter_mut().find(|it| it.id == received.id)?.position = received.position;
         }
-        Some(Plan { whole: false, moved, dropped: Vec::new(), record })
+        Some(InstallPlan { whole: false, moved, dropped: Vec::new(), record })
     }
 
-    fn open_installed(&self, plan: &Plan) -> Vec<Arc<Store>> {
+    fn open_installed(&self, plan: &InstallPlan) -> Vec<Arc<Store>> {
         let installed = plan.record.databases.iter().filter(|entry| plan.replaces(entry.id));
-        let open = |described: &DatabaseDescription| {
-            let store = Store::open(&self.node, described.clone(), plan.record.stem_of(described));
-            store.continue_ids_of(self.by_id(described.id).as_deref());
+        let open = |description: &DatabaseDescription| {
+            let store = Store::open(&self.node, description.clone(), plan.record.stem_of(description));
+            store.continue_ids_of(self.by_id(description.id).as_deref());
             if !plan.whole {
                 store.begin_catching_up("its repaired copy is catching up");
             }
@@ -292,7 +292,7 @@ impl Catalog {
     }
 
     /// Replaces the old stores in one step, under the lock of the applied state.
-    fn enter(&self, plan: &Plan, stores: &[Arc<Store>]) {
+    fn enter(&self, plan: &InstallPlan, stores: &[Arc<Store>]) {
         let mut applied = self.applied();
         let mut databases = self.databases.write();
         let mut old = Vec::new();
@@ -323,7 +323,7 @@ impl Catalog {
         if old.is_retired() {
             return Err(PagesError::Refused(REMOVED));
         }
-        let store = Store::open(&self.node, old.described(), old.stem());
+        let store = Store::open(&self.node, old.description(), old.stem());
         store.continue_ids_of(Some(old));
         store.begin_catching_up("it is catching up");
         old.leave_files();
@@ -352,13 +352,13 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::pages::position::Applied;
+    use crate::pages::position::AppliedState;
 
     /// Compares the bytes with docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let dropped = vec![DatabaseName::new("old").unwrap()];
-        let plan = Plan {
+        let plan = InstallPlan {
             whole: true,
             moved: [8, 9].into(),
             dropped,
@@ -375,36 +375,36 @@ mod tests {
         .concat();
         expected.extend(crc32c::crc32c(&expected).to_le_bytes());
         assert_eq!((record.len(), plan.encode()), (0x25, expected.clone()));
-        assert_eq!(Plan::decode(&expected).unwrap(), plan);
+        assert_eq!(InstallPlan::decode(&expected).unwrap(), plan);
     }
 
     #[test]
     fn an_install_record_comes_back() {
         let name = |name: &str| DatabaseName::new(name).unwrap();
         let applied =
-            Applied { last: Some(LogId { term: 3, index: 99 }), membership: vec![1, 2, 3] };
-        let folded =
-            crate::pages::position::Folded { point: Default::default(), place: Default::default() };
-        let entry = DatabaseDescription { id: 7, name: name("shop"), page_size: 4096, folded };
+            AppliedState { last: Some(LogId { term: 3, index: 99 }), membership: vec![1, 2, 3] };
+        let position =
+            crate::pages::position::DatabasePosition { point: Default::default(), log_position: Default::default() };
+        let entry = DatabaseDescription { id: 7, name: name("shop"), page_size: 4096, position };
         let record = CheckpointRecord { applied, databases: vec![entry], ..Default::default() };
-        let plan = Plan { whole: true, moved: [7].into(), dropped: vec![name("old")], record };
+        let plan = InstallPlan { whole: true, moved: [7].into(), dropped: vec![name("old")], record };
         let bytes = plan.encode();
-        assert_eq!(Plan::decode(&bytes).unwrap(), plan);
+        assert_eq!(InstallPlan::decode(&bytes).unwrap(), plan);
         for at in 0..bytes.len() {
             let mut bad = bytes.clone();
             bad[at] ^= 0x10;
-            assert!(Plan::decode(&bad).is_err());
+            assert!(InstallPlan::decode(&bad).is_err());
         }
     }
 
     proptest! {
         #[test]
         fn arbitrary_bytes_never_panic(mut bytes: Vec<u8>) {
-            let _ = Plan::decode(&bytes);
+            let _ = InstallPlan::decode(&bytes);
             bytes.splice(0..0, *MAGIC);
             let crc = crc32c::crc32c(&bytes);
             bytes.extend(crc.to_le_bytes());
-            let _ = Plan::decode(&bytes);
+            let _ = InstallPlan::decode(&bytes);
         }
     }
 }

@@ -16,25 +16,25 @@ use parking_lot::Mutex;
 use quire_base::DatabaseId;
 use quire_base::planted::{Bug, planted};
 
-use super::claim::Claim;
+use super::claim::TransferClaim;
 use crate::pages::{Catalog, DatabaseDescription, PagesError, Store};
 
-pub(super) struct Kept {
+pub(super) struct KeptDatabases {
     databases: BTreeMap<DatabaseId, (Arc<Store>, DatabaseDescription)>,
     /// The catalog's lock for checkpoints.
     checkpointing: Arc<Mutex<()>>,
 }
 
-impl Kept {
+impl KeptDatabases {
     /// Chooses those of the `offered` databases whose files can stay.
-    pub(super) fn choose(catalog: &Catalog, offered: &[DatabaseDescription]) -> Kept {
+    pub(super) fn choose(catalog: &Catalog, offered: &[DatabaseDescription]) -> KeptDatabases {
         let mut databases = BTreeMap::new();
         for offered in offered {
             if let Some(store) = catalog.by_id(offered.id).filter(|it| it.has_files_of(offered)) {
                 databases.insert(offered.id, (store, offered.clone()));
             }
         }
-        Kept { databases, checkpointing: catalog.checkpointing.clone() }
+        KeptDatabases { databases, checkpointing: catalog.checkpointing.clone() }
     }
 
     pub(super) fn contains(&self, id: DatabaseId) -> bool {
@@ -42,7 +42,7 @@ impl Kept {
     }
 
     /// Compares again, and prevents checkpoints until `claim` is dropped. Blocks.
-    pub(super) fn hold(&self, claim: &Claim) -> Result<(), PagesError> {
+    pub(super) fn hold(&self, claim: &TransferClaim) -> Result<(), PagesError> {
         if self.databases.is_empty() {
             return Ok(());
         }
@@ -71,14 +71,14 @@ const CHANGED: PagesError = PagesError::Refused("a database has changed during t
 impl Store {
     /// True if this copy is sound, and its files are those of `offered`.
     fn has_files_of(&self, offered: &DatabaseDescription) -> bool {
-        self.is_sound() && self.applied() == offered.folded.point && self.has_base_of(offered)
+        self.is_sound() && self.applied() == offered.position.point && self.has_base_of(offered)
     }
 
     /// True if the base file has the offered version and name. Versions in the overlay do not
     /// count: only the log could bring them back after a restart, and the install purges the log.
     fn has_base_of(&self, offered: &DatabaseDescription) -> bool {
-        let base = self.described();
-        (base.folded == offered.folded || planted(Bug::SnapshotKeepsOverlay))
+        let base = self.description();
+        (base.position == offered.position || planted(Bug::SnapshotKeepsOverlay))
             && base.page_size == offered.page_size
             && !self.half_copied.load(Ordering::Acquire)
             // The install removes and overwrites files by their names.

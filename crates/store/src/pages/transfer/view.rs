@@ -9,18 +9,18 @@ use quire_base::DatabaseId;
 use crate::log::LogId;
 use crate::pages::base_file::{BaseFile, BaseRead, pages_path};
 use crate::pages::{
-    Applied, Catalog, DatabaseDescription, Folded, PageNo, PagesError, Snapshot, Store, page_hash,
+    AppliedState, Catalog, DatabaseDescription, DatabasePosition, PageNo, PagesError, Snapshot, Store, page_hash,
 };
 
 /// One database of a view.
 pub struct ViewedDatabase {
     snapshot: Snapshot,
-    described: DatabaseDescription,
+    description: DatabaseDescription,
 }
 
 impl ViewedDatabase {
-    pub fn described(&self) -> &DatabaseDescription {
-        &self.described
+    pub fn description(&self) -> &DatabaseDescription {
+        &self.description
     }
 
     /// Returns the hashes of `count` pages, from `first` on.
@@ -34,7 +34,7 @@ impl ViewedDatabase {
 
     /// Appends the content of `count` pages to `out`, from `first` on.
     pub fn read(&self, first: PageNo, count: u32, out: &mut Vec<u8>) -> Result<(), PagesError> {
-        let page_size = self.described.page_size;
+        let page_size = self.description.page_size;
         for page in first..first + count {
             let start = out.len();
             out.resize(start + page_size, 0);
@@ -46,20 +46,20 @@ impl ViewedDatabase {
     }
 }
 
-pub struct View {
-    applied: Applied,
+pub struct CatalogView {
+    applied: AppliedState,
     last_change: Option<LogId>,
     /// Sorted by id.
     databases: Vec<ViewedDatabase>,
 }
 
-impl View {
+impl CatalogView {
     /// Returns the log entry after which the receiving member replays the log, and the membership
     /// at that entry. Usually this is the last applied entry. But a large delta takes several
     /// entries (*parts*). If such a delta is incomplete, a view of all databases returns the entry
     /// before its first part. During the replay, each database skips the entries that it already
     /// contains.
-    pub fn applied(&self) -> &Applied {
+    pub fn applied(&self) -> &AppliedState {
         &self.applied
     }
 
@@ -73,7 +73,7 @@ impl View {
     }
 
     pub fn by_id(&self, id: DatabaseId) -> Option<&ViewedDatabase> {
-        let at = self.databases.binary_search_by_key(&id, |viewed| viewed.described.id).ok()?;
+        let at = self.databases.binary_search_by_key(&id, |viewed| viewed.description.id).ok()?;
         self.databases.get(at)
     }
 }
@@ -81,7 +81,7 @@ impl View {
 impl Catalog {
     /// Returns a view of all databases, or of the database `only`, at the applied version. Fails if
     /// this member's copy of a requested database is damaged.
-    pub fn view(&self, only: Option<DatabaseId>) -> Result<View, PagesError> {
+    pub fn view(&self, only: Option<DatabaseId>) -> Result<CatalogView, PagesError> {
         // While this lock is held, no entry is half applied, and no database is created or removed.
         let applied = self.applied();
         let stores = match only {
@@ -90,11 +90,11 @@ impl Catalog {
         };
         let databases = stores.into_iter().map(|store| {
             let snapshot = store.snapshot_applied()?;
-            let folded = Folded { point: snapshot.point(), place: store.place() };
+            let position = DatabasePosition { point: snapshot.point(), log_position: store.log_position() };
             let (id, name, page_size) = (store.id(), store.name(), store.page_size());
             Ok(ViewedDatabase {
                 snapshot,
-                described: DatabaseDescription { id, name, page_size, folded },
+                description: DatabaseDescription { id, name, page_size, position },
             })
         });
         let databases = databases.collect::<Result<_, PagesError>>()?;
@@ -104,7 +104,7 @@ impl Catalog {
             None => self.replay_floor(&applied),
             Some(_) => applied.clone(),
         };
-        Ok(View { applied, last_change, databases })
+        Ok(CatalogView { applied, last_change, databases })
     }
 }
 
@@ -122,14 +122,14 @@ impl Store {
     /// them.
     pub fn remake_hashes(&self) -> Result<bool, PagesError> {
         // The lock keeps a checkpoint from renaming or removing the files meanwhile.
-        let _files_stay = self.folding.lock();
-        let (DatabaseDescription { page_size, folded, .. }, stem) = (self.described(), self.stem());
-        let has_pages = folded.point.page_count > 0 && !self.is_retired();
+        let _files_stay = self.checkpointing.lock();
+        let (DatabaseDescription { page_size, position, .. }, stem) = (self.description(), self.stem());
+        let has_pages = position.point.page_count > 0 && !self.is_retired();
         if !has_pages || !self.node.disk.exists(&pages_path(stem.as_str()))? {
             return Ok(false);
         }
         let base = BaseFile::open(&*self.node.disk, stem.as_str(), page_size)?;
-        Ok(base.remake_hashes(folded.point.page_count, folded.point.digest)?)
+        Ok(base.remake_hashes(position.point.page_count, position.point.digest)?)
     }
 
     /// Reads a page into `out` (one page long). Returns true if the content has the hash `wanted`.

@@ -8,13 +8,13 @@
 //! statements that its client could have sent itself.
 
 use crate::server::client::ClientError;
-use crate::server::hrana::messages::{Batch, Step, Stmt};
-use crate::server::hrana::run::{Run, put_counts, values_of};
+use crate::server::hrana::messages::{Batch, BatchStep, Stmt};
+use crate::server::hrana::run::{StreamRunner, put_counts, values_of};
 use crate::server::http::output::Output;
 use crate::server::http::problem::Problem;
 use crate::server::http::sink::RowForm;
 use crate::server::http::statement::changes;
-use crate::sqlite::Ran;
+use crate::sqlite::ExecSummary;
 use crate::sqlite::tokens::{tokens, unquote};
 use quire_base::sql::lexer::{self, is_any};
 use quire_base::sql::{self, Verb};
@@ -27,13 +27,13 @@ const BEGIN: &str = "BEGIN IMMEDIATE";
 const COMMIT: &str = "COMMIT";
 
 /// Beginning of the step after BEGIN. The SDK records in this table how far each device has pushed.
-const CREATE_NOTES: &str = "CREATE TABLE IF NOT EXISTS turso_sync_last_change_id ";
+const CREATE_PROGRESS: &str = "CREATE TABLE IF NOT EXISTS turso_sync_last_change_id ";
 
-/// Beginning of the step that writes this record. Its values are those of [`FIND_LATER_NOTE`].
-const WRITE_NOTE: &str =
+/// Beginning of the step that writes this record. Its values are those of [`FIND_LATER_PUSH`].
+const WRITE_PROGRESS: &str =
     "INSERT INTO turso_sync_last_change_id(client_id, pull_gen, change_id) VALUES (?, ?, ?)";
 
-const FIND_LATER_NOTE: &str = "SELECT 1 FROM main.turso_sync_last_change_id \
+const FIND_LATER_PUSH: &str = "SELECT 1 FROM main.turso_sync_last_change_id \
     WHERE client_id = ? AND (pull_gen, change_id) >= (?, ?)";
 
 const FIND_OBJECT: &str =
@@ -50,7 +50,7 @@ impl<'a> Push<'a> {
     pub(super) fn recognize(batch: &'a Batch) -> Option<Push<'a>> {
         let [begin, steps @ .., commit] = &batch.steps[..] else { return None };
         let has_frame = begin.stmt.sql.as_deref() == Some(BEGIN)
-            && steps.first()?.stmt.sql.as_deref()?.starts_with(CREATE_NOTES)
+            && steps.first()?.stmt.sql.as_deref()?.starts_with(CREATE_PROGRESS)
             && commit.stmt.sql.as_deref() == Some(COMMIT)
             && begin.condition.is_none()
             && needs_only_transaction(commit);
@@ -58,7 +58,7 @@ impl<'a> Push<'a> {
             return None;
         }
 
-        let change = |step: &'a Step| {
+        let change = |step: &'a BatchStep| {
             let sql = step.stmt.sql.as_deref()?;
             let fits = needs_only_transaction(step) && step.stmt.want_rows == Some(false);
             (fits && is_change(sql)).then_some((sql, &step.stmt))
@@ -69,10 +69,10 @@ impl<'a> Push<'a> {
     /// Runs the push, and writes the results of its steps. Returns the error of each step.
     pub(super) async fn run(
         &self,
-        run: &mut Run,
+        run: &mut StreamRunner,
         out: &mut Output,
     ) -> Result<Vec<Option<Problem>>, Problem> {
-        let mut attempt = Attempt { run, out, results: Vec::new(), suspends_keys: false };
+        let mut attempt = PushAttempt { run, out, results: Vec::new(), suspends_keys: false };
         let outcome = attempt.run_steps(self).await;
         if outcome.is_err() {
             attempt.undo().await?;
@@ -108,7 +108,7 @@ impl<'a> Push<'a> {
 }
 
 /// True when the only condition of `step` is that the transaction is still open.
-fn needs_only_transaction(step: &Step) -> bool {
+fn needs_only_transaction(step: &BatchStep) -> bool {
     step.condition.as_ref().is_some_and(|condition| {
         condition.looks_back_from(0) && condition.holds(&[], false) && !condition.holds(&[], true)
     })
@@ -158,31 +158,31 @@ fn created_if_missing(sql: &str) -> Option<(&str, String)> {
 }
 
 /// The transaction of a push.
-struct Attempt<'a> {
-    run: &'a mut Run,
+struct PushAttempt<'a> {
+    run: &'a mut StreamRunner,
     out: &'a Output,
     /// One for each step that has succeeded.
-    results: Vec<Ran>,
+    results: Vec<ExecSummary>,
     /// Set while the push has turned foreign keys off.
     suspends_keys: bool,
 }
 
-impl Attempt<'_> {
-    /// Runs all steps. After an error, [`Attempt::undo`] must follow.
+impl PushAttempt<'_> {
+    /// Runs all steps. After an error, [`PushAttempt::undo`] must follow.
     async fn run_steps(&mut self, push: &Push<'_>) -> Result<(), Problem> {
         if !push.changes_tables() {
-            match self.commit_with_keys(push).await {
+            match self.commit_with_foreign_keys(push).await {
                 Ok(true) => return Ok(()),
-                Err(problem) if !may_be_of_keys(&problem) => return Err(problem),
+                Err(problem) if !may_be_due_to_foreign_keys(&problem) => return Err(problem),
                 Ok(false) | Err(_) => self.undo().await?,
             }
         }
-        self.commit_without_keys(push).await
+        self.commit_without_foreign_keys(push).await
     }
 
     /// Runs the changes with foreign keys on. Returns false, and does not commit, if an action of a
     /// foreign key may have changed a row.
-    async fn commit_with_keys(&mut self, push: &Push<'_>) -> Result<bool, Problem> {
+    async fn commit_with_foreign_keys(&mut self, push: &Push<'_>) -> Result<bool, Problem> {
         self.begin().await?;
         self.apply(push).await?;
 
@@ -198,7 +198,7 @@ impl Attempt<'_> {
     }
 
     /// Runs the changes with foreign keys off. Fails if they leave a new broken reference.
-    async fn commit_without_keys(&mut self, push: &Push<'_>) -> Result<(), Problem> {
+    async fn commit_without_foreign_keys(&mut self, push: &Push<'_>) -> Result<(), Problem> {
         self.begin().await?;
         let before = BrokenReferences::find(&mut self.run.stream.session).await;
         let before = self.explain(before)?;
@@ -210,7 +210,7 @@ impl Attempt<'_> {
             self.explain(suspended)?;
         }
         self.apply(push).await?;
-        self.resume_keys().await?;
+        self.resume_foreign_keys().await?;
 
         let after = BrokenReferences::find(&mut self.run.stream.session).await;
         self.explain(after.and_then(|after| after.check_none_is_new(&before)))?;
@@ -244,22 +244,22 @@ impl Attempt<'_> {
     }
 
     /// Runs one change. Another device may have pushed the same object or column before.
-    async fn change(&mut self, sql: &str, stmt: &Stmt) -> Result<Ran, Problem> {
+    async fn change(&mut self, sql: &str, stmt: &Stmt) -> Result<ExecSummary, Problem> {
         // The statement would do nothing, but would still need the role `schema`.
         if let Some((kind, name)) = created_if_missing(sql) {
             let params = vec![kind.into(), name.into()];
             let found = self.run.stream.session.select::<(i64,)>(FIND_OBJECT, params).await;
             if !self.explain(found)?.is_empty() {
-                return Ok(Ran::default());
+                return Ok(ExecSummary::default());
             }
         }
 
-        if sql.starts_with(WRITE_NOTE) {
+        if sql.starts_with(WRITE_PROGRESS) {
             self.check_not_late(sql, stmt).await?;
         }
 
         let ran = match self.execute(sql, Some(stmt)).await {
-            Err(problem) if is_duplicate_column(sql, &problem) => return Ok(Ran::default()),
+            Err(problem) if is_duplicate_column(sql, &problem) => return Ok(ExecSummary::default()),
             ran => ran?,
         };
 
@@ -273,9 +273,9 @@ impl Attempt<'_> {
 
     /// Fails if the device has pushed these changes, or later ones, meanwhile. It may have given up
     /// on this push, which would now set newer rows back.
-    async fn check_not_late(&mut self, note: &str, stmt: &Stmt) -> Result<(), Problem> {
-        let params = values_of(stmt, note)?;
-        let found = self.run.stream.session.select::<(i64,)>(FIND_LATER_NOTE, params).await;
+    async fn check_not_late(&mut self, record: &str, stmt: &Stmt) -> Result<(), Problem> {
+        let params = values_of(stmt, record)?;
+        let found = self.run.stream.session.select::<(i64,)>(FIND_LATER_PUSH, params).await;
         if self.explain(found)?.is_empty() {
             return Ok(());
         }
@@ -283,7 +283,7 @@ impl Attempt<'_> {
         Err(Problem::bad("SQL_INPUT_ERROR", why))
     }
 
-    async fn execute(&mut self, sql: &str, stmt: Option<&Stmt>) -> Result<Ran, Problem> {
+    async fn execute(&mut self, sql: &str, stmt: Option<&Stmt>) -> Result<ExecSummary, Problem> {
         self.run.check_usable()?;
         let params = stmt.map(|stmt| values_of(stmt, sql)).transpose()?.unwrap_or_default();
         let answer = self.run.start(sql, params, RowForm::None, self.out).await?;
@@ -297,10 +297,10 @@ impl Attempt<'_> {
         if self.run.stream.session.session.client_has_transaction() {
             self.execute("ROLLBACK", None).await.map_err(|problem| self.run.fail(problem))?;
         }
-        self.resume_keys().await.map_err(|problem| self.run.fail(problem))
+        self.resume_foreign_keys().await.map_err(|problem| self.run.fail(problem))
     }
 
-    async fn resume_keys(&mut self) -> Result<(), Problem> {
+    async fn resume_foreign_keys(&mut self) -> Result<(), Problem> {
         if self.suspends_keys {
             let resumed = self.run.stream.session.run("PRAGMA foreign_keys = ON").await;
             self.explain(resumed)?;
@@ -316,7 +316,7 @@ impl Attempt<'_> {
 
 /// True when the step might succeed without foreign keys. An action can break any constraint, and
 /// the node refuses actions while another session may rely on foreign keys being off.
-fn may_be_of_keys(problem: &Problem) -> bool {
+fn may_be_due_to_foreign_keys(problem: &Problem) -> bool {
     problem.code.starts_with("SQLITE_CONSTRAINT") || problem.code == "SQLITE_ERROR"
 }
 

@@ -24,7 +24,7 @@ const FIND_ACTION: &str = "SELECT 1 \
     WHERE s.type = 'table' AND (k.on_delete <> 'NO ACTION' OR k.on_update <> 'NO ACTION') LIMIT 1";
 
 /// A row of [`COLUMNS`]: the child table, the key's id, the parent table, and the two columns.
-type Column = (String, i64, String, String, Option<String>);
+type KeyColumn = (String, i64, String, String, Option<String>);
 
 /// True when a foreign key of the database has an ON DELETE or ON UPDATE action.
 pub(super) async fn has_actions(session: &mut JsonSession) -> Result<bool, ClientError> {
@@ -45,7 +45,7 @@ pub(super) struct BrokenReferences(BTreeMap<Reference, u64>);
 impl BrokenReferences {
     /// Reads each table that has a foreign key.
     pub(super) async fn find(session: &mut JsonSession) -> Result<BrokenReferences, ClientError> {
-        let columns = session.select::<Column>(COLUMNS, Vec::new()).await?;
+        let columns = session.select::<KeyColumn>(COLUMNS, Vec::new()).await?;
         let mut broken = BTreeMap::new();
         for key in columns.chunk_by(|left, right| left.0 == right.0 && left.1 == right.1) {
             let Some((child, _, parent, ..)) = key.first() else { continue };
@@ -71,7 +71,7 @@ impl BrokenReferences {
 }
 
 /// Returns a query for the values of one foreign key that no parent has, and their numbers of rows.
-fn orphans_query(child: &str, parent: &str, key: &[Column]) -> String {
+fn orphans_query(child: &str, parent: &str, key: &[KeyColumn]) -> String {
     let key: Vec<_> = key.iter().map(|(.., from, to)| (from.as_str(), to.as_deref())).collect();
     let values: Vec<_> =
         key.iter().map(|(from, _)| format!("quote(child.{})", quoted(from))).collect();

@@ -15,18 +15,18 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::member::Failure;
-use crate::member::session::Answer;
-use crate::server::client::{ClientError, Once};
-use crate::server::http::once::Key;
-use crate::server::http::relay::repeat::Effect;
+use crate::member::session::QueryAnswer;
+use crate::server::client::{ClientError, ClientRequestId};
+use crate::server::http::once::RequestKey;
+use crate::server::http::relay::repeat::SqlEffect;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
-use crate::server::http::statement::{JsonSession, Slice, sql_error};
-use crate::sqlite::{Ran, Request, Value};
+use crate::server::http::statement::{JsonSession, NextRows, sql_error};
+use crate::sqlite::{ExecSummary, OnceRequest, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{Permission, limits};
 
-use super::{Attempt, RunningAttempt, Verdict};
+use super::{RelayAttempt, RunningAttempt, AttemptStatus};
 
 /// Largest outcome of a transaction. The rest of a stored result is for its head.
 const OUTCOME_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
@@ -54,7 +54,7 @@ fn hash_of(sql: &str) -> u32 {
 
 enum Stage {
     /// No statement has carried the id yet. `None` if the id is for another history.
-    Unused(Option<Once>),
+    Unused(Option<ClientRequestId>),
     /// The transaction runs. Has its answers as lines of JSON, or `None` if they cannot be stored.
     Recording(Option<Vec<u8>>),
     /// The transaction was committed before. Has the answers that are still due.
@@ -87,11 +87,11 @@ impl AttemptRunner {
     /// Returns a runner for the key of a client.
     pub(crate) fn of_key(
         call: &HttpRequest,
-        key: Key,
+        key: RequestKey,
         session: &JsonSession,
     ) -> Box<AttemptRunner> {
         Box::new(AttemptRunner {
-            running: RunningAttempt::new(Attempt { key, is_repeat: call.is_repeat() }),
+            running: RunningAttempt::new(RelayAttempt { key, is_repeat: call.is_repeat() }),
             stage: Stage::Unused(key.once(call, session.session.database_id()).ok()),
             finds_no_page: false,
             fingerprint: Some(call.fingerprint()),
@@ -100,7 +100,7 @@ impl AttemptRunner {
 
     /// True when the request's transaction has committed, now or before.
     pub(crate) fn has_committed(&self) -> bool {
-        *self.running.verdict.lock() == Verdict::Committed
+        *self.running.verdict.lock() == AttemptStatus::Committed
     }
 
     fn outcome_head(&self) -> &[u8] {
@@ -114,35 +114,35 @@ impl AttemptRunner {
         sql: &str,
         params: Vec<Value>,
         sink: JsonSink,
-    ) -> Slice {
-        let effect = Effect::of(sql);
+    ) -> NextRows {
+        let effect = SqlEffect::of(sql);
         if !session.session.client_has_transaction() && !matches!(self.stage, Stage::Unused(_)) {
             self.stage = Stage::Spent;
         }
 
         match (&mut self.stage, effect) {
-            (_, Effect::Setting | Effect::Rollback) => session.start_into(sql, params, sink).await,
-            (Stage::Unused(once), Effect::Write | Effect::Begin) => {
+            (_, SqlEffect::Setting | SqlEffect::Rollback) => session.start_into(sql, params, sink).await,
+            (Stage::Unused(once), SqlEffect::Write | SqlEffect::Begin) => {
                 // The id must not write the first page, because that page fixes `auto_vacuum`. The
                 // follower then sends the request without an id.
                 let once = once.filter(|_| !self.finds_no_page || writes_first_page(sql));
                 self.stage = Stage::Spent;
                 let answer = match once {
-                    Some(once) if effect == Effect::Begin => {
+                    Some(once) if effect == SqlEffect::Begin => {
                         self.begin(session, once, sql, sink).await
                     }
                     Some(once) => self.write(session, once, sql, params, sink).await,
                     None => Err(forgotten()),
                 };
                 if matches!(&answer, Err(ClientError::Failed(Failure::Sql(error)))
-                    if error.code == Request::FORGOTTEN)
+                    if error.code == OnceRequest::FORGOTTEN)
                 {
-                    *self.running.verdict.lock() = Verdict::Forgotten;
+                    *self.running.verdict.lock() = AttemptStatus::Forgotten;
                 }
                 answer
             }
 
-            (Stage::Recording(_) | Stage::Replaying(_), Effect::Commit) => {
+            (Stage::Recording(_) | Stage::Replaying(_), SqlEffect::Commit) => {
                 self.commit(session, sql, sink).await
             }
             (Stage::Recording(lines), _) => {
@@ -158,7 +158,7 @@ impl AttemptRunner {
                 answer
             }
 
-            (Stage::Unused(_) | Stage::Spent, Effect::Read | Effect::Commit) => {
+            (Stage::Unused(_) | Stage::Spent, SqlEffect::Read | SqlEffect::Commit) => {
                 session.start_into(sql, params, sink).await
             }
             // The follower has judged that the request has no such statement. If one ran without
@@ -173,26 +173,26 @@ impl AttemptRunner {
     async fn write(
         &self,
         session: &mut JsonSession,
-        once: Once,
+        once: ClientRequestId,
         sql: &str,
         params: Vec<Value>,
         mut sink: JsonSink,
-    ) -> Slice {
+    ) -> NextRows {
         // The client has not asked for an id, so the limit of stored results must not fail it.
         sink.needs_stored_rows = false;
         session.once = Some(once);
         let answer = session.start_into(sql, params, sink).await?;
-        *self.running.verdict.lock() = Verdict::Committed;
+        *self.running.verdict.lock() = AttemptStatus::Committed;
         Ok(answer)
     }
 
     async fn begin(
         &mut self,
         session: &mut JsonSession,
-        once: Once,
+        once: ClientRequestId,
         sql: &str,
         sink: JsonSink,
-    ) -> Slice {
+    ) -> NextRows {
         // With the write slot, no other attempt can commit between the lookup and the snapshot.
         let may_write = session.session.permission() > Permission::Read;
         let begin = if may_write { "BEGIN IMMEDIATE" } else { sql };
@@ -200,9 +200,9 @@ impl AttemptRunner {
         match session.start_into(begin, Vec::new(), sink).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 let lines = outcome.strip_prefix(self.outcome_head());
-                let lines = lines.ok_or_else(|| Failure::from(Request::reused()))?;
+                let lines = lines.ok_or_else(|| Failure::from(OnceRequest::reused()))?;
                 if lines.is_empty() {
-                    return Err(Failure::from(Request::unstored()).into());
+                    return Err(Failure::from(OnceRequest::unstored()).into());
                 }
                 let answers = serde_json::Deserializer::from_slice(lines).into_iter();
                 let answers: Result<Vec<StoredAnswer>, _> = answers.collect();
@@ -225,7 +225,7 @@ impl AttemptRunner {
         }
     }
 
-    async fn commit(&mut self, session: &mut JsonSession, sql: &str, sink: JsonSink) -> Slice {
+    async fn commit(&mut self, session: &mut JsonSession, sql: &str, sink: JsonSink) -> NextRows {
         match std::mem::replace(&mut self.stage, Stage::Spent) {
             // The node has rolled the transaction back, and COMMIT reports the reason.
             Stage::Recording(_) if !session.session.in_transaction() => {}
@@ -239,7 +239,7 @@ impl AttemptRunner {
             _ => return Err(forgotten()),
         }
         let answer = session.start_into(sql, Vec::new(), sink).await?;
-        *self.running.verdict.lock() = Verdict::Committed;
+        *self.running.verdict.lock() = AttemptStatus::Committed;
         Ok(answer)
     }
 }
@@ -255,13 +255,13 @@ fn writes_first_page(sql: &str) -> bool {
 }
 
 fn forgotten() -> ClientError {
-    Failure::from(Request::forgotten()).into()
+    Failure::from(OnceRequest::forgotten()).into()
 }
 
 /// Adds an answer to `lines`. Drops them all if it is an error, or if they get too large.
-fn record(lines: &mut Option<Vec<u8>>, sql: &str, answer: &Slice) {
+fn record(lines: &mut Option<Vec<u8>>, sql: &str, answer: &NextRows) {
     *lines = lines.take().and_then(|mut lines| {
-        let Ok(Answer::Done(ran, sink)) = answer else { return None };
+        let Ok(QueryAnswer::Done(ran, sink)) = answer else { return None };
         // The repeat of a shortened result would pass for a whole one.
         if sink.rows.len() > OUTCOME_BYTES_MAX || sink.rows_left_out > 0 {
             return None;
@@ -285,15 +285,15 @@ fn replay(
     session: &mut JsonSession,
     sql: &str,
     mut sink: JsonSink,
-) -> Slice {
+) -> NextRows {
     let stored = stored.filter(|it| it.text_hash == hash_of(sql)).ok_or_else(forgotten)?;
     sink.columns = stored.columns.into_bytes();
     sink.rows = stored.rows.into_bytes();
     let (last_insert_rowid, changes, total_changes) = stored.counts;
     let ran =
-        Ran { wrote: stored.wrote, last_insert_rowid, changes, total_changes, ..Ran::default() };
+        ExecSummary { wrote: stored.wrote, last_insert_rowid, changes, total_changes, ..ExecSummary::default() };
     if ran.wrote {
         session.session.count_stored(sql, ran);
     }
-    Ok(Answer::Done(ran, sink))
+    Ok(QueryAnswer::Done(ran, sink))
 }

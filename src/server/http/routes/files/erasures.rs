@@ -11,19 +11,19 @@ use anyhow::{Result, anyhow};
 
 use crate::backup::history;
 use crate::member::{Member, archives, naming, origins};
-use quire_backup::erasures::{Knowledge, Live, SavedState, is_damage, shows_key_table};
+use quire_backup::erasures::{ErasureCoverage, LiveDatabase, SavedState, is_damage, shows_key_table};
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseId, Freshness};
 use quire_client::Client;
 use quire_events::db::Cluster;
 use quire_events::erasure;
 
-use super::Imported;
+use super::ImportSummary;
 
 /// Time limit for the read that only decides about a warning.
 const PROBE_MAX: Duration = Duration::from_secs(10);
 
-pub(super) struct Erasures {
+pub(super) struct UploadErasures {
     client: Client,
     name: String,
     replaces: bool,
@@ -35,10 +35,10 @@ pub(super) struct Erasures {
     unread: Option<String>,
 }
 
-impl Erasures {
-    pub(super) fn new(client: Client, name: String, replaces: bool, state: SavedState) -> Erasures {
+impl UploadErasures {
+    pub(super) fn new(client: Client, name: String, replaces: bool, state: SavedState) -> UploadErasures {
         let (subjects, unread) = (Vec::new(), None);
-        Erasures { client, name, replaces, state, has_key_table: false, subjects, unread }
+        UploadErasures { client, name, replaces, state, has_key_table: false, subjects, unread }
     }
 
     pub(super) fn inspect(&mut self, pages: &[u8]) {
@@ -77,10 +77,10 @@ impl Erasures {
             let (name, id) = (store.name(), store.id());
             let is_imported = imports.get(&id).is_some_and(|it| !it.is_copy);
             let lineage = imports.get(&id).and_then(|it| it.lineage.as_deref());
-            let live = Live { name: name.as_str(), id, is_imported, lineage };
+            let live = LiveDatabase { name: name.as_str(), id, is_imported, lineage };
             let knowledge = self.state.known_to(&live, is_own);
             let is_replaced = self.replaces && live.name == self.name;
-            if !is_replaced && (knowledge == Knowledge::Nothing || !self.has_key_table) {
+            if !is_replaced && (knowledge == ErasureCoverage::Nothing || !self.has_key_table) {
                 continue;
             }
 
@@ -92,7 +92,7 @@ impl Erasures {
             };
             if damage.is_none() {
                 read.push(id);
-                is_complete |= knowledge == Knowledge::All;
+                is_complete |= knowledge == ErasureCoverage::All;
             }
             if is_replaced {
                 self.unread = damage;
@@ -115,7 +115,7 @@ impl Erasures {
     }
 
     /// Erases the subjects in the new content, and reports the result in `answer`.
-    pub(super) async fn repeat(self, answer: &mut Imported) {
+    pub(super) async fn repeat(self, answer: &mut ImportSummary) {
         let name = &self.name;
         if let Some(why) = &self.unread
             && self.may_have_keys().await

@@ -7,7 +7,7 @@ use hyper::http::header::{ACCEPT, CONTENT_TYPE};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
-use crate::server::http::once::{self, Key};
+use crate::server::http::once::{self, RequestKey};
 use crate::server::http::problem::Problem;
 use crate::server::http::request::{HttpRequest, as_text};
 use crate::server::http::sink::Excerpt;
@@ -16,8 +16,8 @@ use crate::sqlite::{Value, tokens};
 use quire_base::sql::lexer::is_any;
 use quire_base::sql::{self, Verb};
 
-use super::layout::{Layout, NDJSON};
-use super::{Expected, Query, Statement};
+use super::layout::{JsonLayout, NDJSON};
+use super::{ExpectedChanges, QueryRequest, BoundStatement};
 
 /// Content type that `curl -d` sends.
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -54,10 +54,10 @@ fn not_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<u64>, D::Error>
     u64::deserialize(json).map(Some)
 }
 
-pub(super) async fn read(call: &HttpRequest) -> Result<Query, Problem> {
-    let key = Key::of(call)?;
+pub(super) async fn read(call: &HttpRequest) -> Result<QueryRequest, Problem> {
+    let key = RequestKey::of(call)?;
     let bytes = call.read_body().await?;
-    let text = call.unmark(bytes).await?;
+    let text = call.decode_if_bom(bytes).await?;
     let body = if text.trim_ascii_start().starts_with(b"{") {
         call.parse(&text).await?
     } else {
@@ -69,13 +69,13 @@ pub(super) async fn read(call: &HttpRequest) -> Result<Query, Problem> {
     };
     let layout = layout_of(call, &body)?;
 
-    let mut statements = Statements::new(call, &STANDARD);
+    let mut statements = StatementCollector::new(call, &STANDARD);
     match (body.sql, body.statements) {
         (Some(script), None) => statements.add_script(&script, body.args)?,
         (None, Some(listed)) if body.args.is_null() => {
             for ListedStatement { sql, args, expect_changes, expect_total_changes } in listed {
                 let expected =
-                    Expected { changes: expect_changes, total_changes: expect_total_changes };
+                    ExpectedChanges { changes: expect_changes, total_changes: expect_total_changes };
                 statements.add_one(&sql, args, expected)?;
             }
         }
@@ -100,38 +100,38 @@ pub(super) async fn read(call: &HttpRequest) -> Result<Query, Problem> {
     }
 
     let fingerprint = key.as_ref().map(|_| once::hash(bytes)).unwrap_or_default();
-    Ok(Query { statements, key, layout, is_dry_run: body.dry_run, fingerprint })
+    Ok(QueryRequest { statements, key, layout, is_dry_run: body.dry_run, fingerprint })
 }
 
-fn layout_of(call: &HttpRequest, body: &QueryBody) -> Result<Layout, Problem> {
+fn layout_of(call: &HttpRequest, body: &QueryBody) -> Result<JsonLayout, Problem> {
     let wants_lines = call.header(ACCEPT).is_some_and(|accept| accept.contains(NDJSON));
     if !body.each {
         if body.row_limit.is_some() || body.value_limit.is_some() {
             return Err(Problem::bad_request("row_limit and value_limit need \"each\": true"));
         }
-        return Ok(if wants_lines { Layout::Lines } else { Layout::Last });
+        return Ok(if wants_lines { JsonLayout::Lines } else { JsonLayout::Last });
     }
     if wants_lines {
         return Err(Problem::bad_request("lines of JSON hold only one result: leave out each"));
     }
-    Ok(Layout::Each(Excerpt {
+    Ok(JsonLayout::Each(Excerpt {
         rows_max: body.row_limit.unwrap_or(u64::MAX),
         value_bytes_max: body.value_limit.unwrap_or(usize::MAX),
     }))
 }
 
 /// Collects the statements of a request, and charges their memory.
-pub(super) struct Statements<'a> {
+pub(super) struct StatementCollector<'a> {
     call: &'a HttpRequest,
     base64: &'a GeneralPurpose,
-    all: Vec<Statement>,
+    all: Vec<BoundStatement>,
     /// Number of statements and values.
     items: usize,
 }
 
-impl<'a> Statements<'a> {
-    pub(super) fn new(call: &'a HttpRequest, base64: &'a GeneralPurpose) -> Statements<'a> {
-        Statements { call, base64, all: Vec::new(), items: 0 }
+impl<'a> StatementCollector<'a> {
+    pub(super) fn new(call: &'a HttpRequest, base64: &'a GeneralPurpose) -> StatementCollector<'a> {
+        StatementCollector { call, base64, all: Vec::new(), items: 0 }
     }
 
     /// Adds any number of statements. They share `args`.
@@ -157,8 +157,8 @@ impl<'a> Statements<'a> {
         let named = named.iter().map(|(name, value)| (name.as_str(), value)).collect();
         let mut positional = positional.into_iter();
         let frame = transaction_frame(script);
-        for (place, piece) in sql::pieces(script).enumerate() {
-            if frame.is_some_and(|frame| frame.contains(&place)) {
+        for (index, piece) in sql::pieces(script).enumerate() {
+            if frame.is_some_and(|frame| frame.contains(&index)) {
                 continue;
             }
             if sql::control(piece.text).is_some() {
@@ -170,7 +170,7 @@ impl<'a> Statements<'a> {
             self.items += 1 + values.len();
             self.call.hold_items(self.items)?;
             let sql = piece.text.to_owned();
-            self.all.push(Statement { sql, values, expected: Expected::default() });
+            self.all.push(BoundStatement { sql, values, expected: ExpectedChanges::default() });
         }
         check_all_bound(positional)
     }
@@ -180,7 +180,7 @@ impl<'a> Statements<'a> {
         &mut self,
         sql: &str,
         args: Json,
-        expected: Expected,
+        expected: ExpectedChanges,
     ) -> Result<(), Problem> {
         let before = self.all.len();
         self.add_script(sql, args)?;
@@ -198,7 +198,7 @@ impl<'a> Statements<'a> {
         Ok(())
     }
 
-    pub(super) fn finish(self) -> Result<Vec<Statement>, Problem> {
+    pub(super) fn finish(self) -> Result<Vec<BoundStatement>, Problem> {
         if self.all.is_empty() {
             return Err(Problem::bad("SQL_NO_STATEMENT", "the body has no SQL"));
         }

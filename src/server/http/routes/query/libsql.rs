@@ -11,23 +11,23 @@ use hyper::http::header::CONTENT_LENGTH;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::server::hrana::BASE64;
-use crate::server::http::once::{self, Key};
+use crate::server::http::once::{self, RequestKey};
 use crate::server::http::output::PIECE_BYTES;
-use crate::server::http::problem::{Answer, Problem, typed};
+use crate::server::http::problem::{HttpResult, Problem, typed};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::routes::state::VERSION;
 use crate::sqlite::Value;
 
-use super::body::Statements;
-use super::layout::Layout;
-use super::{Expected, Query, answer};
+use super::body::StatementCollector;
+use super::layout::JsonLayout;
+use super::{ExpectedChanges, QueryRequest, answer};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Batch {
-    statements: Vec<Item>,
+struct LibsqlBody {
+    statements: Vec<LibsqlStatement>,
     /// The version that a replica of libSQL must have reached. The leader has all versions.
     #[serde(rename = "replication_index")]
     _replication_index: Option<u64>,
@@ -36,7 +36,7 @@ struct Batch {
 #[derive(Deserialize)]
 #[serde(untagged, deny_unknown_fields)]
 #[serde(expecting = "a statement is a string, or an object with q and params")]
-enum Item {
+enum LibsqlStatement {
     Plain(String),
     WithValues {
         q: String,
@@ -56,17 +56,17 @@ pub(in crate::server::http) async fn batch(call: Result<HttpRequest, Problem>) -
     if response.status().is_success() { response } else { add_error_field(response).await }
 }
 
-async fn read(call: &HttpRequest) -> Result<Query, Problem> {
-    let key = Key::of(call)?;
+async fn read(call: &HttpRequest) -> Result<QueryRequest, Problem> {
+    let key = RequestKey::of(call)?;
     let bytes = call.read_body().await?;
-    let batch: Batch = call.parse(&*call.unmark(bytes).await?).await?;
+    let batch: LibsqlBody = call.parse(&*call.decode_if_bom(bytes).await?).await?;
 
-    let mut statements = Statements::new(call, &BASE64);
+    let mut statements = StatementCollector::new(call, &BASE64);
     for item in batch.statements {
         match item {
-            Item::Plain(sql) => statements.add_one(&sql, Json::Null, Expected::default())?,
-            Item::WithValues { q, params } => {
-                statements.add_one(&q, params, Expected::default())?
+            LibsqlStatement::Plain(sql) => statements.add_one(&sql, Json::Null, ExpectedChanges::default())?,
+            LibsqlStatement::WithValues { q, params } => {
+                statements.add_one(&q, params, ExpectedChanges::default())?
             }
         }
     }
@@ -78,7 +78,7 @@ async fn read(call: &HttpRequest) -> Result<Query, Problem> {
     }
 
     let fingerprint = key.as_ref().map(|_| once::hash(bytes)).unwrap_or_default();
-    Ok(Query { statements, key, layout: Layout::Libsql, is_dry_run: false, fingerprint })
+    Ok(QueryRequest { statements, key, layout: JsonLayout::Libsql, is_dry_run: false, fingerprint })
 }
 
 /// For an array, a blob, a clob or a stream, the driver sends the object's `toString()`, such as
@@ -115,8 +115,8 @@ async fn add_error_field(response: Response) -> Response {
 
 /// Names the product. The driver asks without its token, and fails if it is refused. So an
 /// anonymous caller gets an answer too, but without the version.
-pub(in crate::server::http) async fn version(call: HttpRequest) -> Answer {
-    if !call.client.has(Need::AnyRole) {
+pub(in crate::server::http) async fn version(call: HttpRequest) -> HttpResult {
+    if !call.client.has(AccessNeed::AnyRole) {
         return Ok(typed("text/plain", "Quire\n"));
     }
     Ok(typed("text/plain", format!("Quire {VERSION} (SQLite {})\n", rusqlite::version())))

@@ -12,14 +12,14 @@ use hyper::http::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::server::http::generations::{Generation, Lack, Part};
+use crate::server::http::generations::{Generation, FrameGap, LogPart};
 use crate::server::http::output::respond;
-use crate::server::http::problem::{Answer, Problem, json};
+use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::DatabaseName;
 use quire_store::pages::{PAGE_SIZE, PageNo};
 
-use super::source::{Pages, Source, catch_up, role_for_pages};
+use super::source::{PageSelection, ReplicaSource, catch_up, role_for_pages};
 
 const BYTES: &str = "application/octet-stream";
 
@@ -28,13 +28,13 @@ const COOKIE: std::ops::Range<usize> = 40..44;
 
 /// The variables of `export`.
 #[derive(Clone, Copy, Deserialize)]
-pub(in crate::server::http) struct Exported {
+pub(in crate::server::http) struct ExportPath {
     generation: u32,
 }
 
 /// The variables of `sync`. The answer has whole transactions, so it ignores where the range ends.
 #[derive(Clone, Copy, Deserialize)]
-pub(in crate::server::http) struct Wanted {
+pub(in crate::server::http) struct SyncPath {
     generation: u32,
     from: u32,
     #[serde(rename = "to")]
@@ -51,10 +51,10 @@ async fn locate(
     call: &HttpRequest,
     name: &DatabaseName,
     number: Option<u32>,
-) -> Result<(Source, u32), Problem> {
+) -> Result<(ReplicaSource, u32), Problem> {
     let mut known = call.services().generations.lock(call.member(), name).await;
-    let source = Source::now(call, name)?;
-    let generation = Generation::current(&mut known, &source.present()).await?;
+    let source = ReplicaSource::now(call, name)?;
+    let generation = Generation::current(&mut known, &source.applied()).await?;
     if number.is_some_and(|number| !generation.has_issued(number)) {
         return Err(unknown());
     }
@@ -62,7 +62,7 @@ async fn locate(
 }
 
 /// Fails unless libSQL can store the pages.
-fn check_page_size(source: &Source) -> Result<(), Problem> {
+fn check_page_size(source: &ReplicaSource) -> Result<(), Problem> {
     let why = "libSQL's replicas need a database with pages of 4,096 bytes";
     let refusal = || Problem::new(StatusCode::CONFLICT, "REFUSED", why);
     (source.page_size == PAGE_SIZE).then_some(()).ok_or_else(refusal)
@@ -70,14 +70,14 @@ fn check_page_size(source: &Source) -> Result<(), Problem> {
 
 /// Adds the id of the database's history to the schema cookie. A replaced database may have the
 /// cookie of the one before, and an open connection would then keep the old schema.
-fn mark(page: PageNo, content: &mut [u8], history: u64) {
+fn shift_schema_cookie(page: PageNo, content: &mut [u8], history: u64) {
     if let (1, Ok(cookie)) = (page, <&mut [u8; 4]>::try_from(&mut content[COOKIE])) {
         *cookie = u32::from_be_bytes(*cookie).wrapping_add(history as u32 >> 2).to_be_bytes();
     }
 }
 
 /// Needs only the role `read`. After a 403, the client would try another protocol, and hide why.
-pub(in crate::server::http) async fn info(call: HttpRequest) -> Answer {
+pub(in crate::server::http) async fn info(call: HttpRequest) -> HttpResult {
     call.admit().await?;
     call.at_leader(|| async {
         let name = catch_up(&call).await?;
@@ -88,22 +88,22 @@ pub(in crate::server::http) async fn info(call: HttpRequest) -> Answer {
 }
 
 pub(in crate::server::http) async fn export(
-    path: Result<Path<Exported>, PathRejection>,
+    path: Result<Path<ExportPath>, PathRejection>,
     call: HttpRequest,
-) -> Answer {
+) -> HttpResult {
     call.admit().await?;
     let exported = path.ok().map(|Path(exported)| exported);
     call.at_leader(|| async {
         let name = catch_up(&call).await?;
         let role = role_for_pages(&call, &name).await?;
-        let Exported { generation } = exported.ok_or_else(unknown)?;
+        let ExportPath { generation } = exported.ok_or_else(unknown)?;
         let (source, _) = locate(&call, &name, Some(generation)).await?;
         check_page_size(&source)?;
-        let pages = Pages::All(source.page_count);
+        let pages = PageSelection::All(source.page_count);
         source.audit(&pages);
         respond(BYTES, |mut out| async move {
             let put = |page, content: &mut [u8], out: &mut Vec<u8>| {
-                mark(page, content, source.revision.history);
+                shift_schema_cookie(page, content, source.revision.history);
                 out.extend_from_slice(content);
             };
             source.send(role, pages.numbers(), &mut out, put).await.map(|()| out)
@@ -114,23 +114,23 @@ pub(in crate::server::http) async fn export(
 }
 
 pub(in crate::server::http) async fn sync(
-    path: Result<Path<Wanted>, PathRejection>,
+    path: Result<Path<SyncPath>, PathRejection>,
     call: HttpRequest,
-) -> Answer {
+) -> HttpResult {
     call.admit().await?;
     let wanted = path.ok().map(|Path(wanted)| wanted);
     call.at_leader(|| Box::pin(send_frames(call.clone(), wanted))).await
 }
 
 /// The answer to one request of a sync.
-enum Plan {
+enum SyncPlan {
     /// No frames: the replica goes on until it is in this generation.
     GoOn {
         current: u32,
     },
     Frames {
-        source: Source,
-        parts: Vec<Arc<Part>>,
+        source: ReplicaSource,
+        parts: Vec<Arc<LogPart>>,
         end: u32,
     },
 }
@@ -141,28 +141,28 @@ async fn plan(
     name: &DatabaseName,
     number: u32,
     has: u32,
-) -> Result<Plan, Problem> {
+) -> Result<SyncPlan, Problem> {
     let mut known = call.services().generations.lock(call.member(), name).await;
-    let source = Source::now(call, name)?;
+    let source = ReplicaSource::now(call, name)?;
     check_page_size(&source)?;
-    let now = source.present();
+    let now = source.applied();
     let generation = Generation::current(&mut known, &now).await?;
 
     let go_on = |generation: &mut Generation| {
         generation.send_on(number);
-        Plan::GoOn { current: generation.current }
+        SyncPlan::GoOn { current: generation.current }
     };
-    let round = match generation.lack(number, has, &now, call.client_connection()) {
-        Lack::Unknown => return Err(unknown()),
-        Lack::Nothing => return Ok(go_on(generation)),
-        Lack::Forgotten => return Ok(go_on(Generation::current(&mut known, &now).await?)),
-        Lack::Frames(round) => round,
+    let round = match generation.missing(number, has, &now, call.client_connection()) {
+        FrameGap::Unknown => return Err(unknown()),
+        FrameGap::Nothing => return Ok(go_on(generation)),
+        FrameGap::Forgotten => return Ok(go_on(Generation::current(&mut known, &now).await?)),
+        FrameGap::Frames(round) => round,
     };
 
     let log = generation.log(number).ok_or_else(unknown)?;
     let part = source.part_after(log.version()).await?;
     let (parts, end) = log.append(part, has, round);
-    Ok(Plan::Frames { source, parts, end })
+    Ok(SyncPlan::Frames { source, parts, end })
 }
 
 /// Returns the page number for the header of each frame, so that all frames are one transaction.
@@ -171,7 +171,7 @@ async fn plan(
 /// the file has gone ahead. A commit after each part would then mix versions. But SQLite stores a
 /// page only once in a transaction, and its frames would get other numbers than ours. So a frame
 /// that a later one overrides names a page beyond the end of the database, which SQLite ignores.
-fn page_numbers(parts: &[Arc<Part>], page_count: u32) -> Vec<PageNo> {
+fn page_numbers(parts: &[Arc<LogPart>], page_count: u32) -> Vec<PageNo> {
     let mut numbers: Vec<PageNo> = parts.iter().flat_map(|part| &part.pages).copied().collect();
     let mut is_taken = vec![false; page_count as usize + 1];
     let mut beyond = page_count;
@@ -187,15 +187,15 @@ fn page_numbers(parts: &[Arc<Part>], page_count: u32) -> Vec<PageNo> {
     numbers
 }
 
-async fn send_frames(call: HttpRequest, wanted: Option<Wanted>) -> Answer {
+async fn send_frames(call: HttpRequest, wanted: Option<SyncPath>) -> HttpResult {
     let name = catch_up(&call).await?;
     let role = role_for_pages(&call, &name).await?;
     let wanted = wanted.ok_or_else(unknown)?;
     let number = wanted.generation;
     let has = wanted.from.checked_sub(1).ok_or_else(unknown)?;
     let (source, parts, end) = match plan(&call, &name, number, has).await? {
-        Plan::Frames { source, parts, end } => (source, parts, end),
-        Plan::GoOn { current } => {
+        SyncPlan::Frames { source, parts, end } => (source, parts, end),
+        SyncPlan::GoOn { current } => {
             let mut response = json(&json!({ "generation": current }));
             *response.status_mut() = StatusCode::BAD_REQUEST;
             return Ok(response);
@@ -203,7 +203,7 @@ async fn send_frames(call: HttpRequest, wanted: Option<Wanted>) -> Answer {
     };
 
     if parts.iter().any(|part| part.is_whole) {
-        source.audit(&Pages::All(source.page_count));
+        source.audit(&PageSelection::All(source.page_count));
     }
 
     respond(BYTES, |mut out| async move {
@@ -211,7 +211,7 @@ async fn send_frames(call: HttpRequest, wanted: Option<Wanted>) -> Answer {
         let mut put = |page: PageNo, content: &mut [u8], out: &mut Vec<u8>| {
             let named = numbers.next().unwrap_or(page);
             let commits = if numbers.as_slice().is_empty() { source.page_count } else { 0 };
-            mark(page, content, source.revision.history);
+            shift_schema_cookie(page, content, source.revision.history);
             for field in [&named.to_be_bytes()[..], &commits.to_be_bytes(), &[0; 16], content] {
                 out.extend_from_slice(field);
             }
@@ -222,7 +222,7 @@ async fn send_frames(call: HttpRequest, wanted: Option<Wanted>) -> Answer {
 
         let mut known = call.services().generations.lock(call.member(), &name).await;
         if let Some(log) = known.as_mut().and_then(|generation| generation.log(number)) {
-            log.note_sent(end);
+            log.record_sent(end);
         }
         Ok(out)
     })
@@ -230,7 +230,7 @@ async fn send_frames(call: HttpRequest, wanted: Option<Wanted>) -> Answer {
 }
 
 /// Raw pages would bypass roles, constraints and recorded changes.
-pub(in crate::server::http) async fn push(call: HttpRequest) -> Answer {
+pub(in crate::server::http) async fn push(call: HttpRequest) -> HttpResult {
     call.admit().await?;
     let why = "Quire takes no offline writes of libSQL: open the replica without `offline`";
     Err(Problem::new(StatusCode::CONFLICT, "REFUSED", why))

@@ -10,19 +10,19 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::server::http::output::respond;
-use crate::server::http::problem::{Answer, NOT_LEADER, Problem};
+use crate::server::http::problem::{HttpResult, NOT_LEADER, Problem};
 use crate::server::http::request::HttpRequest;
 use quire_base::DatabaseName;
 use quire_client::wire::pull::{PullHeader, PullRequest, PulledPage, Revision};
 
-use super::source::{Pages, Source, catch_up, role_for_pages};
+use super::source::{PageSelection, ReplicaSource, catch_up, role_for_pages};
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// A waiting request looks this often whether its database was replaced.
-const LOOK: Duration = Duration::from_millis(500);
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-pub(in crate::server::http) async fn pull(call: HttpRequest) -> Answer {
+pub(in crate::server::http) async fn pull(call: HttpRequest) -> HttpResult {
     call.admit().await?;
     let request = PullRequest::decode(call.read_body().await?.clone());
     let request = request.map_err(Problem::bad_request)?;
@@ -39,21 +39,21 @@ pub(in crate::server::http) async fn pull(call: HttpRequest) -> Answer {
     }
 }
 
-async fn answer(call: &HttpRequest, known: Option<Revision>, deadline: Instant) -> Answer {
+async fn answer(call: &HttpRequest, known: Option<Revision>, deadline: Instant) -> HttpResult {
     let name = catch_up(call).await?;
-    let (mut source, mut role) = (Source::now(call, &name)?, role_for_pages(call, &name).await?);
+    let (mut source, mut role) = (ReplicaSource::now(call, &name)?, role_for_pages(call, &name).await?);
     if known == Some(source.revision) && Instant::now() < deadline {
         drop(source);
         call.unless_ended(wait_for_change(call, &name, known, deadline)).await??;
-        (source, role) = (Source::now(call, &name)?, role_for_pages(call, &name).await?);
+        (source, role) = (ReplicaSource::now(call, &name)?, role_for_pages(call, &name).await?);
     }
-    let version = source.present().version_of(known);
+    let version = source.applied().version_of(known);
     if known.is_some() && version.is_none() && call.member().leading_term().is_err() {
         // The leader may have run for longer, and know that revision.
         return Err(Problem::not_leader());
     }
     let pages = match known == Some(source.revision) {
-        true => Pages::Changed(Vec::new()),
+        true => PageSelection::Changed(Vec::new()),
         false => source.pages_after(version).await?,
     };
     source.audit(&pages);
@@ -79,14 +79,14 @@ async fn wait_for_change(
 ) -> Result<(), Problem> {
     while let Some(database) = call.member().find_database(name) {
         let next = database.next_version();
-        if known != Some(Source::now(call, name)?.revision) || Instant::now() >= deadline {
+        if known != Some(ReplicaSource::now(call, name)?.revision) || Instant::now() >= deadline {
             break;
         }
         tokio::select! {
             biased;
             () = call.stopped() => break,
             () = next => {}
-            () = tokio::time::sleep_until(deadline.min(Instant::now() + LOOK)) => {}
+            () = tokio::time::sleep_until(deadline.min(Instant::now() + CHECK_EVERY)) => {}
         }
     }
     Ok(())

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use hyper::http::StatusCode;
 use tokio::time::Instant;
 
-use crate::access::Need;
+use crate::access::AccessNeed;
 use crate::member::{Failure, replicas};
-use crate::server::admin::Operation;
-use crate::server::http::generations::{Content, Part, Present};
-use crate::server::http::once::Position;
+use crate::server::admin::AdminAction;
+use crate::server::http::generations::{PartContent, LogPart, AppliedRevision};
+use crate::server::http::once::TablePosition;
 use crate::server::http::output::Output;
 use crate::server::http::problem::Problem;
 use crate::server::http::request::HttpRequest;
@@ -45,7 +45,7 @@ pub(super) async fn role_for_pages(
     call: &HttpRequest,
     name: &DatabaseName,
 ) -> Result<Permission, Problem> {
-    if call.client.has(Need::On(name.as_str(), Permission::Admin)) {
+    if call.client.has(AccessNeed::On(name.as_str(), Permission::Admin)) {
         return Ok(Permission::Admin);
     }
     if replicas::admits_readers(call.member(), name).await? {
@@ -56,28 +56,28 @@ pub(super) async fn role_for_pages(
 }
 
 /// The pages of one answer, in ascending order.
-pub(super) enum Pages {
+pub(super) enum PageSelection {
     All(u32),
     Changed(Vec<PageNo>),
 }
 
-impl Pages {
+impl PageSelection {
     pub(super) fn count(&self) -> u32 {
         match self {
-            Pages::All(count) => *count,
-            Pages::Changed(pages) => pages.len().try_into().unwrap_or(u32::MAX),
+            PageSelection::All(count) => *count,
+            PageSelection::Changed(pages) => pages.len().try_into().unwrap_or(u32::MAX),
         }
     }
 
     pub(super) fn numbers(self) -> Box<dyn Iterator<Item = PageNo> + Send> {
         match self {
-            Pages::All(count) => Box::new(1..=count),
-            Pages::Changed(pages) => Box::new(pages.into_iter()),
+            PageSelection::All(count) => Box::new(1..=count),
+            PageSelection::Changed(pages) => Box::new(pages.into_iter()),
         }
     }
 }
 
-pub(super) struct Source {
+pub(super) struct ReplicaSource {
     call: HttpRequest,
     name: DatabaseName,
     snapshot: Arc<Snapshot>,
@@ -87,21 +87,21 @@ pub(super) struct Source {
     pub page_size: usize,
 }
 
-impl Source {
+impl ReplicaSource {
     /// Takes the applied version of this member.
-    pub(super) fn now(call: &HttpRequest, name: &DatabaseName) -> Result<Source, Problem> {
+    pub(super) fn now(call: &HttpRequest, name: &DatabaseName) -> Result<ReplicaSource, Problem> {
         let store = call.member().catalog().by_name(name);
         let store = store.ok_or_else(|| Failure::NoDatabase(name.clone()))?;
         let snapshot = Arc::new(store.snapshot_applied().map_err(Failure::from)?);
-        let (point, history) = (snapshot.point(), Position::new(call, store.id(), 0, 0).history);
+        let (point, history) = (snapshot.point(), TablePosition::new(call, store.id(), 0, 0).history);
         let revision = Revision { history, version: point.version, digest: point.digest };
         let page_size = if point.page_count == 0 { PAGE_SIZE } else { store.page_size() };
         let (call, page_count) = (call.clone(), point.page_count.max(1));
-        Ok(Source { call, name: name.clone(), snapshot, revision, page_count, page_size })
+        Ok(ReplicaSource { call, name: name.clone(), snapshot, revision, page_count, page_size })
     }
 
-    pub(super) fn present(&self) -> Present<'_> {
-        Present {
+    pub(super) fn applied(&self) -> AppliedRevision<'_> {
+        AppliedRevision {
             member: self.call.member(),
             name: &self.name,
             store: self.snapshot.store(),
@@ -111,40 +111,40 @@ impl Source {
     }
 
     /// Returns the pages that a replica with `version` lacks. Page 1 is always among them.
-    pub(super) async fn pages_after(&self, version: Option<u64>) -> Result<Pages, Problem> {
+    pub(super) async fn pages_after(&self, version: Option<u64>) -> Result<PageSelection, Problem> {
         let find = move |snapshot: &Snapshot| Ok(version.and_then(|at| snapshot.changed_since(at)));
         let changed = self.blocking(&self.snapshot, find);
         Ok(match changed.await? {
-            Some(pages) if pages.first() == Some(&1) => Pages::Changed(pages),
-            Some(pages) => Pages::Changed([1].into_iter().chain(pages).collect()),
-            None => Pages::All(self.page_count),
+            Some(pages) if pages.first() == Some(&1) => PageSelection::Changed(pages),
+            Some(pages) => PageSelection::Changed([1].into_iter().chain(pages).collect()),
+            None => PageSelection::All(self.page_count),
         })
     }
 
     /// Logs that the caller gets a whole copy.
-    pub(super) fn audit(&self, pages: &Pages) {
-        if let Pages::All(_) = pages {
-            self.call.client.audit(&Operation::copy_database(self.call.database_text()));
+    pub(super) fn audit(&self, pages: &PageSelection) {
+        if let PageSelection::All(_) = pages {
+            self.call.client.audit(&AdminAction::copy_database(self.call.database_text()));
         }
     }
 
     /// Returns the pages that changed after `version`, so that later commits do not change them.
-    pub(super) async fn part_after(&self, version: Option<u64>) -> Result<Part, Problem> {
+    pub(super) async fn part_after(&self, version: Option<u64>) -> Result<LogPart, Problem> {
         let pages = self.pages_after(version).await?;
         let is_small = pages.count() <= COPIED_PAGES_MAX;
         let generations = &self.call.services().generations;
         let room = if is_small { generations.room_for(pages.count()) } else { None };
 
-        let is_whole = matches!(pages, Pages::All(_));
+        let is_whole = matches!(pages, PageSelection::All(_));
         let pages: Vec<PageNo> = pages.numbers().collect();
         let content = match room {
             Some(room) => {
                 let bytes = self.read(&self.snapshot, pages.clone()).await?;
-                Content::Copied { bytes, _room: room }
+                PartContent::Copied { bytes, _room: room }
             }
-            None => Content::Snapshot(self.snapshot.clone()),
+            None => PartContent::Snapshot(self.snapshot.clone()),
         };
-        Ok(Part { pages, is_whole, content, version: self.revision.version, made: Instant::now() })
+        Ok(LogPart { pages, is_whole, content, version: self.revision.version, made: Instant::now() })
     }
 
     /// Gives each page to `put`, which writes it to the output. Leaves the last pages unsent.
@@ -158,17 +158,17 @@ impl Source {
         self.send_of(&self.snapshot, role, pages, out, put).await
     }
 
-    /// Like [`Source::send`], for pages that may be of an earlier version.
+    /// Like [`ReplicaSource::send`], for pages that may be of an earlier version.
     pub(super) async fn send_part(
         &self,
         role: Permission,
-        part: &Part,
+        part: &LogPart,
         out: &mut Output,
         mut put: impl FnMut(PageNo, &mut [u8], &mut Vec<u8>),
     ) -> Result<(), Problem> {
         let bytes = match &part.content {
-            Content::Copied { bytes, .. } => bytes,
-            Content::Snapshot(snapshot) => {
+            PartContent::Copied { bytes, .. } => bytes,
+            PartContent::Snapshot(snapshot) => {
                 return self.send_of(snapshot, role, part.pages.iter().copied(), out, put).await;
             }
         };
@@ -209,7 +209,7 @@ impl Source {
 
     /// Sends the output if it is large. Fails if the caller has lost its role.
     async fn make_room(&self, role: Permission, out: &mut Output) -> Result<(), Problem> {
-        self.call.client.check(Need::On(self.call.database_text(), role))?;
+        self.call.client.check(AccessNeed::On(self.call.database_text(), role))?;
         if out.is_full() {
             self.call.unless_ended(out.flush()).await??;
         }

@@ -26,7 +26,7 @@ async fn a_rebuild_keeps_the_children_on_each_transport() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_on_ends_the_off_unless_a_new_table_has_its_first_name() -> Result<()> {
+async fn a_one_shot_on_ends_the_off_unless_a_new_table_has_its_first_name() -> Result<()> {
     let (_cluster, mut http) = database("first-names", FAMILY).await?;
     let own_on = format!("{ON}; {DROP}");
     let own_off = format!("{OFF}; {CREATE}");

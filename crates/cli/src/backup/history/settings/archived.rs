@@ -10,7 +10,7 @@ use serde::Deserialize;
 use quire_backup::history::Timeline;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
-use crate::access::users::accounts::Accounts;
+use crate::access::users::accounts::AccountsBody;
 use crate::access::users::saved::SavedSchedule;
 
 /// A cluster has only the tables that it has used.
@@ -61,7 +61,7 @@ const READ: &str = "SELECT json_object(
 const READ_KEYS: &str = "SELECT coalesce((SELECT recipients FROM encryption), '')";
 
 #[derive(Deserialize)]
-pub(crate) struct Archived {
+pub(crate) struct ArchivedSettings {
     /// The public keys.
     #[serde(skip)]
     pub recipients: Vec<String>,
@@ -73,16 +73,16 @@ pub(crate) struct Archived {
     /// The tokens of the leaders. Those of Quire 0.15 have none.
     leaders: Vec<u64>,
     /// Ordered by id.
-    pub archives: Vec<Archive>,
+    pub archives: Vec<SavedArchive>,
     /// A set stands before each narrower one.
-    pub(super) rules: Vec<Rule>,
+    pub(super) rules: Vec<SavedRule>,
     exceptions: BTreeSet<String>,
     pub(super) schedules: Vec<SavedSchedule>,
-    pub(super) accounts: Accounts,
+    pub(super) accounts: AccountsBody,
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Archive {
+pub(crate) struct SavedArchive {
     pub id: DatabaseId,
     pub database: String,
     pub destination: String,
@@ -91,20 +91,20 @@ pub(crate) struct Archive {
 
 /// What `quire archive on` has set for a set, or with `--all`.
 #[derive(Deserialize)]
-pub(super) struct Rule {
+pub(super) struct SavedRule {
     pub set: String,
     pub destination: String,
     pub keep_seconds: u64,
 }
 
-impl Archived {
+impl ArchivedSettings {
     /// It changes the copy.
-    pub(crate) fn read(copy: &Path) -> Result<Archived> {
+    pub(crate) fn read(copy: &Path) -> Result<ArchivedSettings> {
         let connection = Connection::open(copy)?;
         connection.execute_batch(TABLES)?;
         let read = |sql| connection.query_row(sql, [], |row| row.get::<_, String>(0));
 
-        let mut archived: Archived = serde_json::from_str(&read(READ)?)?;
+        let mut archived: ArchivedSettings = serde_json::from_str(&read(READ)?)?;
         archived.recipients = read(READ_KEYS)?.split_whitespace().map(str::to_owned).collect();
         Ok(archived)
     }
@@ -137,7 +137,7 @@ impl Archived {
         patterns.any(|pattern| self.exceptions.contains(&pattern))
     }
 
-    pub(crate) fn archive_by_id(&self, id: DatabaseId) -> Option<&Archive> {
+    pub(crate) fn archive_by_id(&self, id: DatabaseId) -> Option<&SavedArchive> {
         self.archives.get(self.archives.binary_search_by_key(&id, |it| it.id).ok()?)
     }
 
@@ -149,14 +149,14 @@ impl Archived {
     }
 
     /// Returns the rule of the narrowest set that has the name, whether it makes an exception or not.
-    pub(super) fn rule_for(&self, name: &str) -> Option<&Rule> {
+    pub(super) fn rule_for(&self, name: &str) -> Option<&SavedRule> {
         DatabaseSet::patterns_of(name).find_map(|set| self.rules.iter().find(|it| it.set == set))
     }
 
     /// Returns what the rule of `set` must leave out when it is restored. It must not capture the
     /// databases that have a destination of their own, nor the narrower sets, whose rules follow.
     pub(super) fn exceptions_of(&self, set: &DatabaseSet) -> BTreeSet<&str> {
-        let has_own_destination = |archive: &&Archive| {
+        let has_own_destination = |archive: &&SavedArchive| {
             self.rule_for(&archive.database).is_some_and(|it| it.destination != archive.destination)
         };
         let names = self.archives.iter().filter(has_own_destination).map(|it| &it.database);
@@ -167,7 +167,7 @@ impl Archived {
 
     /// Returns the archive of a restored database. One that has just replaced another may still
     /// lack its own row.
-    pub(crate) fn archive_of(&self, name: &DatabaseName, id: DatabaseId) -> Option<&Archive> {
+    pub(crate) fn archive_of(&self, name: &DatabaseName, id: DatabaseId) -> Option<&SavedArchive> {
         let own = self.archive_by_id(id);
         own.or_else(|| self.archives.iter().rfind(|it| it.database == name.as_str()))
     }

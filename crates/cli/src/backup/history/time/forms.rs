@@ -33,7 +33,7 @@ const DAYS: [&str; 14] = [
 const CLOCKS: [&str; 7] = ["", "%R", "%T%.f", "%T %Y", "%I:%M %p", "%I:%M:%S %p", "%I:%M:%S %p %Y"];
 
 /// A time without its zone.
-struct Written {
+struct WrittenTime {
     /// The entry of [`DAYS`] that fits.
     day_form: &'static str,
     fields: BrokenDownTime,
@@ -79,8 +79,8 @@ pub(super) fn parse(text: &str, now: Timestamp, local: &LocalZone) -> Result<Tim
 }
 
 /// Returns the time, and the word for its zone. That is the last word, or stands before the year.
-fn split_zone(text: &str) -> Option<(Written, Option<&str>)> {
-    if let Some(written) = Written::parse(text) {
+fn split_zone(text: &str) -> Option<(WrittenTime, Option<&str>)> {
+    if let Some(written) = WrittenTime::parse(text) {
         return Some((written, None));
     }
     let words: Vec<&str> = text.split(' ').collect();
@@ -90,7 +90,7 @@ fn split_zone(text: &str) -> Option<(Written, Option<&str>)> {
         if zone.starts_with(|c: char| c.is_ascii_digit()) {
             return None;
         }
-        Some((Written::parse(&others.join(" "))?, Some(zone)))
+        Some((WrittenTime::parse(&others.join(" "))?, Some(zone)))
     })
 }
 
@@ -98,8 +98,8 @@ fn calendar_date(fields: &BrokenDownTime) -> Result<Date> {
     fields.to_date().map_err(|error| anyhow!("there is no such day: {error}"))
 }
 
-impl Written {
-    fn parse(text: &str) -> Option<Written> {
+impl WrittenTime {
+    fn parse(text: &str) -> Option<WrittenTime> {
         let text = text.to_lowercase().replace("noon", "12:00").replace("midnight", "00:00");
         for day_form in DAYS {
             for clock_form in CLOCKS {
@@ -107,7 +107,7 @@ impl Written {
                 let Ok(fields) = BrokenDownTime::parse(&form, &text) else { continue };
                 // jiff takes 26 for the year 26.
                 if !text.is_empty() && fields.year().is_none_or(|year| year >= 1000) {
-                    return Some(Written { day_form, fields });
+                    return Some(WrittenTime { day_form, fields });
                 }
             }
         }

@@ -14,28 +14,28 @@ use serde_json::Value as Json;
 use tempfile::NamedTempFile;
 
 use quire_backup::erasures::{SavedState, destination_of_backup};
-use quire_backup::history::Rebuilt;
+use quire_backup::history::RebuiltFile;
 use quire_backup::{BackupReader, Header};
 use quire_client::side_files::check_none_beside;
 use quire_client::wire::code;
 use quire_client::{DriverError, ImportTarget};
 use quire_disk::directory_of;
 
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::source::{Files, Saved};
-use super::Applier;
-use crate::api::answers::{RestoredGrants, Settings};
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::source::{SavedFiles, SavedVersion};
+use super::RestoreApplier;
+use crate::api::answers::{RestoredGrants, SettingsInfo};
 use crate::backup::history::past::{self, describe};
 use crate::backup::keys::persist;
-use crate::data::upload::{Restored, is_interruption, upload};
-use crate::events::erasures::{Erasures, Found, unreadable};
+use crate::data::upload::{RestoreUpload, is_interruption, upload};
+use crate::events::erasures::{PendingErasures, LocatedState, unreadable};
 use crate::process::unless_interrupted;
 use crate::scratch;
 
 /// Bytes that are sent at a time. Each page size divides it.
 const PIECE_BYTES: u64 = 4 << 20;
 
-pub(super) struct Outcome {
+pub(super) struct RestoreOutcome {
     /// Says what was done.
     pub summary: String,
     pub time_ms: u64,
@@ -43,16 +43,16 @@ pub(super) struct Outcome {
 }
 
 /// The pages of the saved version.
-enum Content {
+enum SavedPages {
     Backup(Box<BackupReader>),
-    Rebuilt(Rebuilt, File),
+    Rebuilt(RebuiltFile, File),
 }
 
-impl Content {
+impl SavedPages {
     async fn next(&mut self) -> Result<Option<Bytes>> {
         match self {
-            Content::Backup(reader) => reader.next().await,
-            Content::Rebuilt(_, file) => {
+            SavedPages::Backup(reader) => reader.next().await,
+            SavedPages::Rebuilt(_, file) => {
                 let mut pages = Vec::new();
                 Ok((file.take(PIECE_BYTES).read_to_end(&mut pages)? > 0).then(|| pages.into()))
             }
@@ -62,28 +62,28 @@ impl Content {
     /// Returns the size of a page, their number, and their digest.
     fn shape(&self) -> (u32, u32, u128) {
         match self {
-            Content::Backup(reader) => {
+            SavedPages::Backup(reader) => {
                 let Header { page_size, pages, digest, .. } = *reader.header();
                 (page_size, pages, digest)
             }
-            Content::Rebuilt(it, _) => (it.page_size, it.pages, it.digest),
+            SavedPages::Rebuilt(it, _) => (it.page_size, it.pages, it.digest),
         }
     }
 
     fn describe(&self) -> String {
         match self {
-            Content::Backup(reader) => {
+            SavedPages::Backup(reader) => {
                 let Header { version, taken, digest, .. } = reader.header();
                 format!("version {version} of {taken}, digest {digest:032x}")
             }
-            Content::Rebuilt(rebuilt, _) => describe(rebuilt),
+            SavedPages::Rebuilt(rebuilt, _) => describe(rebuilt),
         }
     }
 }
 
-impl Applier<'_> {
+impl RestoreApplier<'_> {
     /// Returns `None` if the restore has ended before this database began.
-    pub(super) async fn restore_database(&self, saved: &Saved) -> Result<Option<Outcome>> {
+    pub(super) async fn restore_database(&self, saved: &SavedVersion) -> Result<Option<RestoreOutcome>> {
         let args = self.request.args;
         let _room = self.room.wait_for(saved.bytes()).await?;
         if self.is_over.get() {
@@ -114,51 +114,51 @@ impl Applier<'_> {
         Ok(Some(outcome))
     }
 
-    async fn open(&self, saved: &Saved) -> Result<(Content, Outcome)> {
+    async fn open(&self, saved: &SavedVersion) -> Result<(SavedPages, RestoreOutcome)> {
         let outcome =
-            |time_ms, diagnostics| Outcome { summary: String::new(), time_ms, diagnostics };
+            |time_ms, diagnostics| RestoreOutcome { summary: String::new(), time_ms, diagnostics };
         match &saved.files {
-            Files::Backup { file, taken_ms, .. } => {
+            SavedFiles::Backup { file, taken_ms, .. } => {
                 let reader = BackupReader::open(file, self.keys).await?;
-                Ok((Content::Backup(Box::new(reader)), outcome(*taken_ms, Vec::new())))
+                Ok((SavedPages::Backup(Box::new(reader)), outcome(*taken_ms, Vec::new())))
             }
-            Files::Timeline { timeline, earlier } => {
+            SavedFiles::Timeline { timeline, earlier } => {
                 let temporary = scratch::directory();
                 let directory = self.request.args.file.as_deref().map_or(&*temporary, directory_of);
                 let rebuilt = past::rebuild(timeline, saved.version, self.keys, directory).await;
                 let rebuilt = rebuilt.map_err(|it| past::offer_earlier(it, earlier.as_deref()))?;
 
                 let diagnostics =
-                    past::faults(&rebuilt).map(|it| Diagnostic::new(Kind::Damaged, it));
+                    past::faults(&rebuilt).map(|it| Diagnostic::new(DiagnosticKind::Damaged, it));
                 let outcome = outcome(rebuilt.time_ms, diagnostics.collect());
                 let file = rebuilt.file.reopen()?;
-                Ok((Content::Rebuilt(rebuilt, file), outcome))
+                Ok((SavedPages::Rebuilt(rebuilt, file), outcome))
             }
         }
     }
 
     /// Returns what leads to the erasures that came after the saved version.
-    fn found(saved: &Saved, content: &Content) -> Found {
+    fn found(saved: &SavedVersion, content: &SavedPages) -> LocatedState {
         match (&saved.files, content) {
-            (Files::Timeline { timeline, .. }, _) => Found {
+            (SavedFiles::Timeline { timeline, .. }, _) => LocatedState {
                 state: SavedState::of_timeline(timeline, saved.version),
-                place: timeline.destination(),
+                destination: timeline.destination(),
             },
-            (Files::Backup { file, .. }, Content::Backup(reader)) => Found {
+            (SavedFiles::Backup { file, .. }, SavedPages::Backup(reader)) => LocatedState {
                 state: SavedState::of_backup(reader.header()),
-                place: destination_of_backup(file),
+                destination: destination_of_backup(file),
             },
-            (Files::Backup { .. }, Content::Rebuilt(..)) => unreachable!("a backup is not rebuilt"),
+            (SavedFiles::Backup { .. }, SavedPages::Rebuilt(..)) => unreachable!("a backup is not rebuilt"),
         }
     }
 
     /// Returns a temporary file beside `path`, in which the later erasures are repeated.
-    async fn file_of(&self, saved: &Saved, content: Content, path: &Path) -> Result<NamedTempFile> {
+    async fn file_of(&self, saved: &SavedVersion, content: SavedPages, path: &Path) -> Result<NamedTempFile> {
         let found = Self::found(saved, &content);
         let cannot_write = || format!("cannot write {}", path.display());
         let file = match content {
-            Content::Rebuilt(rebuilt, _) => rebuilt.file,
-            Content::Backup(mut reader) => {
+            SavedPages::Rebuilt(rebuilt, _) => rebuilt.file,
+            SavedPages::Backup(mut reader) => {
                 let mut file =
                     crate::scratch::file_in(directory_of(path)).with_context(cannot_write)?;
                 while let Some(pages) = reader.next().await? {
@@ -175,12 +175,12 @@ impl Applier<'_> {
     }
 
     /// For a dry run: checks all that the import would read, and says what it would do.
-    async fn preview(&self, saved: &Saved, mut content: Content) -> Result<String> {
+    async fn preview(&self, saved: &SavedVersion, mut content: SavedPages) -> Result<String> {
         let args = self.request.args;
         let (_, pages, _) = content.shape();
         let from = match &saved.files {
-            Files::Backup { file, .. } => file.to_string(),
-            Files::Timeline { timeline, .. } => {
+            SavedFiles::Backup { file, .. } => file.to_string(),
+            SavedFiles::Timeline { timeline, .. } => {
                 format!("timeline {} ({})", timeline.name, timeline.describe())
             }
         };
@@ -191,7 +191,7 @@ impl Applier<'_> {
         }
 
         let name = saved.name.as_str();
-        let mut erasures = Erasures::new(&args.cluster, name, &args.repeat, args.replace)?;
+        let mut erasures = PendingErasures::new(&args.cluster, name, &args.repeat, args.replace)?;
         let found = Self::found(saved, &content);
         while let Some(pages) = content.next().await? {
             erasures.follow(Some(&pages), &self.erasures, &found).await?;
@@ -208,12 +208,12 @@ impl Applier<'_> {
     }
 
     /// Returns what else there is to say of the database.
-    async fn import(&self, saved: &Saved, mut content: Content) -> Result<Vec<Diagnostic>> {
+    async fn import(&self, saved: &SavedVersion, mut content: SavedPages) -> Result<Vec<Diagnostic>> {
         let args = self.request.args;
         let name = saved.name.as_str();
         let settings_before = self.read_replaced_settings(name).await;
         // Also where nothing is replaced, the restored state may precede an erasure.
-        let mut erasures = Erasures::new(&args.cluster, name, &args.repeat, true)?;
+        let mut erasures = PendingErasures::new(&args.cluster, name, &args.repeat, true)?;
         let found = Self::found(saved, &content);
 
         let (page_size, pages, digest) = content.shape();
@@ -221,7 +221,7 @@ impl Applier<'_> {
         let target =
             ImportTarget { name: name.into(), page_size, pages, replace: args.replace, check };
         let mark = Self::mark_of(saved);
-        let restored = Restored { digest, mark: &mark, shows_progress: self.request.is_one() };
+        let restored = RestoreUpload { digest, name_suffix: &mark, shows_progress: self.request.is_one() };
         // The check comes after the last page, just before the database is replaced.
         let next = async || {
             let pages = content.next().await?;
@@ -240,7 +240,7 @@ impl Applier<'_> {
                 return Err(error);
             }
             let about = format!("the erasures of {name}");
-            diagnostics.push(Diagnostic::about(about, Kind::Lacking, format!("{error:#}")));
+            diagnostics.push(Diagnostic::about(about, DiagnosticKind::Lacking, format!("{error:#}")));
         }
         if args.with_tokens {
             diagnostics.extend(self.bring_grants_back(name).await);
@@ -252,7 +252,7 @@ impl Applier<'_> {
     }
 
     /// Returns what tells the leader which database the import continues.
-    fn mark_of(saved: &Saved) -> String {
+    fn mark_of(saved: &SavedVersion) -> String {
         format!("?restore={},{}", saved.mark, saved.lineage.as_deref().unwrap_or_default())
     }
 
@@ -282,31 +282,31 @@ impl Applier<'_> {
         let path = format!("/db/{name}/dropped-grants");
         match unless_interrupted(self.api.call_as(Method::POST, &path, Json::Null)).await {
             Ok(RestoredGrants { count: 0 }) if self.request.is_one() => Some(Diagnostic::new(
-                Kind::Surprise,
+                DiagnosticKind::Surprise,
                 format!("this cluster has kept no roles or tokens from a drop of {name}"),
             )),
             Ok(_) => None,
             Err(error) => {
                 let about = format!("the tokens and roles of {name}");
-                Some(Diagnostic::about(about, Kind::Lacking, format!("{error:#}")))
+                Some(Diagnostic::about(about, DiagnosticKind::Lacking, format!("{error:#}")))
             }
         }
     }
 
     /// The result only goes into notes, so a cluster that does not tell is no failure.
-    async fn read_replaced_settings(&self, name: &str) -> Option<Settings> {
+    async fn read_replaced_settings(&self, name: &str) -> Option<SettingsInfo> {
         self.running.databases.get(name)?;
-        unless_interrupted(Settings::read(&self.api, name)).await.ok()
+        unless_interrupted(SettingsInfo::read(&self.api, name)).await.ok()
     }
 
-    async fn name_changed_settings(&self, name: &str, before: &Settings) -> Vec<Diagnostic> {
+    async fn name_changed_settings(&self, name: &str, before: &SettingsInfo) -> Vec<Diagnostic> {
         let Some(now) = self.read_replaced_settings(name).await else { return Vec::new() };
         let describe = |(setting, old, new)| {
             let text = format!(
                 "the restore has changed the setting `{setting}` of {name} to {new}: \
                  `quire {setting} {old} {name}` sets it back"
             );
-            Diagnostic::new(Kind::SettingChanged(setting), text)
+            Diagnostic::new(DiagnosticKind::SettingChanged(setting), text)
         };
         now.changes_since(before).into_iter().map(describe).collect()
     }

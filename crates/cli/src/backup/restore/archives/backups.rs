@@ -10,10 +10,10 @@ use anyhow::Result;
 
 use quire_base::{DatabaseId, DatabaseName};
 
-use super::super::backups::{self, Candidate, Candidates, Lists};
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::source::{End, Files, Saved, Source, Unsaved};
-use super::Several;
+use super::super::backups::{self, BackupCandidate, BackupCandidates, Inventories};
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::source::{TimelineEnd, SavedFiles, SavedVersion, RestoreSource, UnsavedDatabase};
+use super::ClusterSurvey;
 
 /// The name of a database at one position of the log. It is `None` after a drop.
 struct Sighting {
@@ -26,10 +26,10 @@ impl Sighting {
     fn follow(
         mut self,
         (cluster, id): (&str, DatabaseId),
-        backup: Option<&Candidate>,
-        lists: &Lists,
+        backup: Option<&BackupCandidate>,
+        lists: &Inventories,
     ) -> Sighting {
-        if let Some(Candidate { header, .. }) = backup
+        if let Some(BackupCandidate { header, .. }) = backup
             && let Some(log_index) = header.log_index.filter(|it| *it > self.log_index)
         {
             self = Sighting { name: Some(header.database.clone()), log_index };
@@ -46,10 +46,10 @@ impl Sighting {
     }
 }
 
-impl Several<'_> {
+impl ClusterSurvey<'_> {
     /// Returns the names that have passed to another database than the archives know.
-    pub(super) async fn add_backups(&self, source: &mut Source) -> Result<BTreeSet<String>> {
-        let lists = Lists::read(&self.destination).await.unwrap_or_default();
+    pub(super) async fn add_backups(&self, source: &mut RestoreSource) -> Result<BTreeSet<String>> {
+        let lists = Inventories::read(&self.destination).await.unwrap_or_default();
         let (found, _) =
             backups::find_all(self.request, &self.destination).await.unwrap_or_default();
         self.diagnose_successors(source, &found);
@@ -68,12 +68,12 @@ impl Several<'_> {
             let backup = newest.remove(&id).map(|(_, backup)| backup);
             let log_index = match saved.end {
                 // The operator has asked for it.
-                Some(End::Dropped) => u64::MAX,
+                Some(TimelineEnd::Dropped) => u64::MAX,
                 _ => timeline.end_index().unwrap_or(0).max(listed_index),
             };
             let seen = Sighting { name: Some(saved.name.to_string()), log_index };
             let saved = match backup.filter(|it| timeline.is_continued_by(&it.header)) {
-                Some(later) => Saved::of_listed(saved.name, &later.backup, &later.header),
+                Some(later) => SavedVersion::of_listed(saved.name, &later.backup, &later.header),
                 None => saved,
             };
             all.push((saved, seen.follow((cluster, id), backup, &lists)));
@@ -82,7 +82,7 @@ impl Several<'_> {
         // The remaining backups are of databases for which the archives gave no version.
         let planned = self.plan.ids();
         for (id, (candidates, backup)) in newest {
-            let Candidate { header, .. } = backup;
+            let BackupCandidate { header, .. } = backup;
             let seen = match manifest.and_then(|manifest| manifest.database(id)) {
                 Some(known) => {
                     let name = known.until_ms.is_none().then(|| known.name.clone());
@@ -92,7 +92,7 @@ impl Several<'_> {
                 None => Sighting { name: Some(header.database.clone()), log_index: id },
             };
             let seen = seen.follow((cluster, id), Some(backup), &lists);
-            let is_for = |it: &Unsaved| match it.id {
+            let is_for = |it: &UnsavedDatabase| match it.id {
                 Some(own) => own == id,
                 None => seen.name.as_ref() == Some(&it.diagnostic.about),
             };
@@ -101,7 +101,7 @@ impl Several<'_> {
                 continue;
             }
 
-            let mut saved = Saved::of_listed(candidates.name.clone(), &backup.backup, header);
+            let mut saved = SavedVersion::of_listed(candidates.name.clone(), &backup.backup, header);
             if let Some(error) = candidates.damage_after(backup) {
                 saved.diagnostics.push(Diagnostic::of_error(&candidates.name, error));
             }
@@ -130,7 +130,7 @@ impl Several<'_> {
                     );
                     saved.diagnostics.push(Diagnostic::about(
                         &candidates.name,
-                        Kind::Outdated,
+                        DiagnosticKind::Outdated,
                         text,
                     ));
                 }
@@ -145,9 +145,9 @@ impl Several<'_> {
             let is_known = manifest.is_some_and(|it| it.database(listed.id).is_some());
             is_known || list.inventory.log_index <= listed_index || !self.wants(&listed.name)
         });
-        let is_replacement = |saved: &Saved| {
+        let is_replacement = |saved: &SavedVersion| {
             let is_import =
-                matches!(&saved.files, Files::Backup { header, .. } if header.is_imported);
+                matches!(&saved.files, SavedFiles::Backup { header, .. } if header.is_imported);
             is_import || archived.get(saved.name.as_str()) == Some(&saved.id)
         };
         // An import keeps the tokens of the database that it replaces.
@@ -161,12 +161,12 @@ impl Several<'_> {
     /// of the archives' list has lost since.
     fn assign_names(
         &self,
-        source: &mut Source,
-        mut all: Vec<(Saved, Sighting)>,
+        source: &mut RestoreSource,
+        mut all: Vec<(SavedVersion, Sighting)>,
     ) -> Result<BTreeSet<String>> {
         let manifest = self.survey.manifests.get(&self.plan.cluster);
         let mut lost = BTreeSet::new();
-        let mut holders: BTreeMap<String, Saved> = BTreeMap::new();
+        let mut holders: BTreeMap<String, SavedVersion> = BTreeMap::new();
         all.sort_by_key(|(_, seen)| seen.log_index);
         for (mut saved, Sighting { name, .. }) in all {
             let known = manifest.zip(saved.id).and_then(|(manifest, id)| manifest.database(id));
@@ -175,7 +175,7 @@ impl Several<'_> {
 
             let Some(name) = name else {
                 let text = format!("{} is left out, because that database {GONE}", saved.name);
-                source.diagnostics.push(Diagnostic::new(Kind::LeftOut, text));
+                source.diagnostics.push(Diagnostic::new(DiagnosticKind::LeftOut, text));
                 continue;
             };
             if !self.wants(&name) {
@@ -191,7 +191,7 @@ impl Several<'_> {
 
         // An operator must first settle what becomes of the other database of that name.
         let failing = source.unsaved.iter().filter(|it| it.version_min.is_none());
-        for Unsaved { diagnostic, .. } in failing {
+        for UnsavedDatabase { diagnostic, .. } in failing {
             holders
                 .extract_if(.., |name, it| *name == diagnostic.about && it.timeline().is_none())
                 .count();
@@ -201,15 +201,15 @@ impl Several<'_> {
     }
 
     /// A cluster that was restored from this one may have gone on with backups, and no archive.
-    fn diagnose_successors(&self, source: &mut Source, found: &[Candidates]) {
+    fn diagnose_successors(&self, source: &mut RestoreSource, found: &[BackupCandidates]) {
         if source.is_completed || self.request.accepts_stale() {
             return;
         }
         for candidates in found.iter().filter(|it| self.wants(it.name.as_str())) {
             let Some(choice) = self.plan.targets.get(candidates.name.as_str()) else { continue };
             let is_later =
-                |it: &&Candidate| backups::may_succeed(&it.backup, &it.header, choice.timeline);
-            if let Some(Candidate { backup, header }) = candidates.all.iter().rfind(is_later) {
+                |it: &&BackupCandidate| backups::may_succeed(&it.backup, &it.header, choice.timeline);
+            if let Some(BackupCandidate { backup, header }) = candidates.all.iter().rfind(is_later) {
                 let text = format!(
                     "another cluster has made the later backup {}: restore with --from-cluster {} \
                      and without --as-of, or give --allow-stale",
@@ -217,7 +217,7 @@ impl Several<'_> {
                     header.cluster_or_unnamed()
                 );
                 let about = format!("the last commits of {}", candidates.name);
-                source.diagnostics.push(Diagnostic::about(about, Kind::LaterBackup, text));
+                source.diagnostics.push(Diagnostic::about(about, DiagnosticKind::LaterBackup, text));
             }
         }
     }
@@ -226,16 +226,16 @@ impl Several<'_> {
 const GONE: &str = "was dropped or replaced";
 
 /// Any client can create a dropped database again, and the operator may want the dropped one.
-fn diagnose_namesake(name: &str, earlier: &Saved, later: &Saved) -> Diagnostic {
+fn diagnose_namesake(name: &str, earlier: &SavedVersion, later: &SavedVersion) -> Diagnostic {
     match &later.files {
-        Files::Backup { header, file, .. } if !header.is_imported && later.id > earlier.id => {
+        SavedFiles::Backup { header, file, .. } if !header.is_imported && later.id > earlier.id => {
             let text = format!(
                 "two databases have had this name, and the earlier one may have been dropped by \
                  mistake: restore it alone, with --as-of {} or from the file {file}",
                 earlier.version
             );
-            Diagnostic::about(name, Kind::Lacking, text)
+            Diagnostic::about(name, DiagnosticKind::Lacking, text)
         }
-        _ => Diagnostic::new(Kind::PassedTimeline, format!("an earlier {name} {GONE}")),
+        _ => Diagnostic::new(DiagnosticKind::PassedTimeline, format!("an earlier {name} {GONE}")),
     }
 }

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use quire_base::millis;
 
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::source::Source;
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::source::RestoreSource;
 
 /// A change of this age may still be on its way to the destination.
 const AGE_MAX: Duration = Duration::from_secs(60);
@@ -28,8 +28,8 @@ pub(super) fn is_fresh(time_ms: u64) -> bool {
 }
 
 /// Repeats `survey` until the files have arrived that the first one awaited.
-pub(super) async fn await_files(survey: impl AsyncFn() -> Result<Source>) -> Result<Source> {
-    let awaited = |source: &Source| {
+pub(super) async fn await_files(survey: impl AsyncFn() -> Result<RestoreSource>) -> Result<RestoreSource> {
+    let awaited = |source: &RestoreSource| {
         BTreeSet::from_iter(source.unsaved.iter().filter(|it| it.is_awaited).map(|it| it.id))
     };
     let mut source = survey().await?;
@@ -42,7 +42,7 @@ pub(super) async fn await_files(survey: impl AsyncFn() -> Result<Source>) -> Res
 
     for later in source.unsaved.iter_mut().filter(|it| it.is_awaited && !first.contains(&it.id)) {
         let text = "it is not restored, because it was made or dropped during this restore";
-        later.diagnostic = Diagnostic::about(&later.diagnostic.about, Kind::NotKept, text);
+        later.diagnostic = Diagnostic::about(&later.diagnostic.about, DiagnosticKind::NotKept, text);
     }
     Ok(source)
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use quire_backup::history::{AsOf, Choice, Lack, Manifest, Missing};
+use quire_backup::history::{AsOf, VersionChoice, MissingCause, Manifest, MissingDatabase};
 use quire_base::{DatabaseId, DatabaseName};
 
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::source::{Source, Unsaved};
-use super::Several;
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::source::{RestoreSource, UnsavedDatabase};
+use super::ClusterSurvey;
 use super::fresh::is_fresh;
-use crate::backup::history::settings::{Archived, is_among};
+use crate::backup::history::settings::{ArchivedSettings, is_among};
 use crate::backup::statuses::SYSTEM;
 use crate::process::shell_word;
 
@@ -21,14 +21,14 @@ const LIST_IS_LOST: &str = "its file `_archive/*-facts.json` is missing, so data
 const NO_FILE: &str = "this destination has no file of it";
 
 /// A database without a version.
-struct Absent<'a> {
+struct AbsentDatabase<'a> {
     id: DatabaseId,
     name: &'a str,
     why: &'a str,
-    lack: &'a Lack,
+    lack: &'a MissingCause,
 }
 
-impl Several<'_> {
+impl ClusterSurvey<'_> {
     /// Returns the list of databases, unless a later leader has kept none.
     fn current_manifest(&self) -> Option<&Manifest> {
         self.survey
@@ -42,8 +42,8 @@ impl Several<'_> {
     pub(super) fn diagnose_if_off(
         &self,
         name: &DatabaseName,
-        choice: &Choice<'_>,
-        archived: Option<&Archived>,
+        choice: &VersionChoice<'_>,
+        archived: Option<&ArchivedSettings>,
     ) -> Option<Diagnostic> {
         let id = choice.timeline.id();
         let is_in_manifest = self.current_manifest().is_some_and(|it| it.database(id).is_some());
@@ -52,14 +52,14 @@ impl Several<'_> {
             && !is_in_manifest
             && archived?.archive_of(name, id).is_none();
         let text = "its archive was off (--allow-stale restores its last version)";
-        was_off.then(|| Diagnostic::about(name, Kind::Outdated, text))
+        was_off.then(|| Diagnostic::about(name, DiagnosticKind::Outdated, text))
     }
 
-    pub(super) async fn add_missing(&self, source: &mut Source, archived: Option<&Archived>) {
+    pub(super) async fn add_missing(&self, source: &mut RestoreSource, archived: Option<&ArchivedSettings>) {
         source.diagnostics.extend(self.check_list(archived));
         let mut elsewhere = BTreeSet::new();
         let given = [self.request.destination.unwrap_or_default().to_owned()];
-        let destinations = archived.map(Archived::archive_destinations).unwrap_or_default();
+        let destinations = archived.map(ArchivedSettings::archive_destinations).unwrap_or_default();
         for destination in destinations {
             if !is_among(destination, &given).await {
                 elsewhere.insert(destination);
@@ -69,9 +69,9 @@ impl Several<'_> {
         for absent in self.find_absent(archived) {
             if self.may_be_wanted(&absent) {
                 let unsaved = self.explain(&absent, archived, &elsewhere);
-                let is_awaited = unsaved.diagnostic.kind != Kind::NotKept
+                let is_awaited = unsaved.diagnostic.kind != DiagnosticKind::NotKept
                     && self.is_awaited(&absent, archived, &elsewhere);
-                source.unsaved.push(Unsaved { is_awaited, ..unsaved });
+                source.unsaved.push(UnsavedDatabase { is_awaited, ..unsaved });
             }
         }
 
@@ -81,10 +81,10 @@ impl Several<'_> {
         if let Some(set) = self.request.set()
             && source.saved.is_empty()
             && source.unsaved.is_empty()
-            && !self.survey.lines.iter().any(|it| stays(it.database()))
+            && !self.survey.timelines.iter().any(|it| stays(it.database()))
         {
             let text = "this destination has no database that had such a name at that time";
-            source.diagnostics.push(Diagnostic::about(set, Kind::Lacking, text));
+            source.diagnostics.push(Diagnostic::about(set, DiagnosticKind::Lacking, text));
         }
     }
 
@@ -98,37 +98,37 @@ impl Several<'_> {
                 "the archived cluster was restored without it. Restore it there with \
                  --from-cluster {predecessor}, or give it up with --allow-unarchived"
             );
-            Diagnostic::about(name, Kind::Unarchived, text)
+            Diagnostic::about(name, DiagnosticKind::Unarchived, text)
         };
         left.into_iter().map(diagnostic).collect()
     }
 
-    fn check_list(&self, archived: Option<&Archived>) -> Vec<Diagnostic> {
+    fn check_list(&self, archived: Option<&ArchivedSettings>) -> Vec<Diagnostic> {
         let cluster = &self.plan.cluster;
         let mut diagnostics = Vec::new();
         // The file that cannot be read may be the newest, or that of another copy of the cluster.
         if let Some(error) = self.survey.unread_manifests.get(cluster) {
-            diagnostics.push(Diagnostic::about(LIST, Kind::Lacking, format!("{error:#}")));
+            diagnostics.push(Diagnostic::about(LIST, DiagnosticKind::Lacking, format!("{error:#}")));
         } else if self.current_manifest().is_none() {
             let text = "the destination has no list of this cluster's databases from its last \
                         leader, so those without an archive cannot be named";
-            diagnostics.push(Diagnostic::new(Kind::Surprise, text));
+            diagnostics.push(Diagnostic::new(DiagnosticKind::Surprise, text));
         }
 
         if let Some((archived, system)) = archived.zip(self.plan.targets.get(SYSTEM))
             && archived.implies_manifest(system.timeline)
             && !self.survey.has_manifest_file(cluster)
         {
-            diagnostics.push(Diagnostic::about(LIST, Kind::NoList, LIST_IS_LOST));
+            diagnostics.push(Diagnostic::about(LIST, DiagnosticKind::NoList, LIST_IS_LOST));
         }
         diagnostics
     }
 
-    fn find_absent<'a>(&'a self, archived: Option<&'a Archived>) -> Vec<Absent<'a>> {
+    fn find_absent<'a>(&'a self, archived: Option<&'a ArchivedSettings>) -> Vec<AbsentDatabase<'a>> {
         let plan = self.plan;
         let mut all = Vec::new();
-        for Missing { id, database, why, lack, .. } in &plan.missing {
-            all.push(Absent { id: *id, name: database, why, lack });
+        for MissingDatabase { id, database, why, lack, .. } in &plan.missing {
+            all.push(AbsentDatabase { id: *id, name: database, why, lack });
         }
 
         // The list of databases may be missing, or older than the settings, as in a copy of a
@@ -140,14 +140,14 @@ impl Several<'_> {
                 self.current_manifest().is_some_and(|manifest| manifest.database(id).is_some());
             let name = archive.database.as_str();
             if !is_listed && !planned.contains(&id) && !plan.targets.contains_key(name) {
-                all.push(Absent { id, name, why: NO_FILE, lack: &Lack::Files });
+                all.push(AbsentDatabase { id, name, why: NO_FILE, lack: &MissingCause::Files });
             }
         }
         all
     }
 
     /// It may have had one of its other names at the wanted time.
-    fn may_be_wanted(&self, absent: &Absent<'_>) -> bool {
+    fn may_be_wanted(&self, absent: &AbsentDatabase<'_>) -> bool {
         let manifest = self.survey.manifests.get(&self.plan.cluster);
         let known = manifest.and_then(|manifest| manifest.database(absent.id));
         let earlier = known.into_iter().flat_map(|it| &it.earlier_names).map(String::as_str);
@@ -159,26 +159,26 @@ impl Several<'_> {
     /// True if the database was just made or dropped, and its cluster has yet to write the rest.
     fn is_awaited(
         &self,
-        absent: &Absent<'_>,
-        archived: Option<&Archived>,
+        absent: &AbsentDatabase<'_>,
+        archived: Option<&ArchivedSettings>,
         elsewhere: &BTreeSet<&str>,
     ) -> bool {
         let Some(manifest) = self.current_manifest().filter(|_| self.as_of == AsOf::Latest) else {
             return false;
         };
         match absent.lack {
-            Lack::Files => {
+            MissingCause::Files => {
                 let destination = archived.and_then(|it| it.destination_for(absent.name));
                 let is_new = manifest.database(absent.id).is_none_or(|it| is_fresh(it.since_ms));
                 is_new
                     && destination.is_some_and(|it| !elsewhere.contains(it))
                     && manifest.archived.get(&absent.id).is_none_or(|version| *version == 0)
             }
-            Lack::Version => {
+            MissingCause::Version => {
                 let last = self.timelines_of(absent.id).last();
                 last.is_some_and(|timeline| timeline.is_dropped() && is_fresh(timeline.end_ms()))
             }
-            Lack::Off | Lack::Choice(_) => false,
+            MissingCause::Off | MissingCause::Choice(_) => false,
         }
     }
 
@@ -192,45 +192,45 @@ impl Several<'_> {
     /// `elsewhere` has the archived cluster's other destinations.
     fn explain(
         &self,
-        absent: &Absent<'_>,
-        archived: Option<&Archived>,
+        absent: &AbsentDatabase<'_>,
+        archived: Option<&ArchivedSettings>,
         elsewhere: &BTreeSet<&str>,
-    ) -> Unsaved {
-        let Absent { id, name, why, lack } = *absent;
+    ) -> UnsavedDatabase {
+        let AbsentDatabase { id, name, why, lack } = *absent;
         let version_min = Some(self.last_known_version(id));
-        let unsaved = |diagnostic| Unsaved { id: Some(id), version_min, ..Unsaved::of(diagnostic) };
+        let unsaved = |diagnostic| UnsavedDatabase { id: Some(id), version_min, ..UnsavedDatabase::of(diagnostic) };
         let not_kept = |why: &str| {
             let text = format!("it is not restored, because {why}");
-            Unsaved { id: None, ..unsaved(Diagnostic::about(name, Kind::NotKept, text)) }
+            UnsavedDatabase { id: None, ..unsaved(Diagnostic::about(name, DiagnosticKind::NotKept, text)) }
         };
-        let lacking = || unsaved(Diagnostic::about(name, Kind::Lacking, why));
+        let lacking = || unsaved(Diagnostic::about(name, DiagnosticKind::Lacking, why));
 
         let known = self.current_manifest().and_then(|manifest| manifest.database(id));
-        if matches!(lack, Lack::Files) && known.is_some_and(|it| it.is_empty) {
+        if matches!(lack, MissingCause::Files) && known.is_some_and(|it| it.is_empty) {
             return not_kept("it was never written");
         }
-        if let Lack::Choice(options) = lack {
+        if let MissingCause::Choice(options) = lack {
             let diagnostic = Diagnostic { options: options.clone(), ..lacking().diagnostic };
-            return Unsaved { version_min: None, ..unsaved(diagnostic) };
+            return UnsavedDatabase { version_min: None, ..unsaved(diagnostic) };
         }
         let Some(archived) = archived else { return lacking() };
 
         let has_several_destinations = archived.archive_destinations().len() > 1;
         match (archived.archive_by_id(id), lack) {
-            (None, Lack::Files | Lack::Off) if archived.is_left_out(name) => {
+            (None, MissingCause::Files | MissingCause::Off) if archived.is_left_out(name) => {
                 not_kept("it was left without an archive")
             }
-            (None, Lack::Files) => {
+            (None, MissingCause::Files) => {
                 let text =
                     format!("{why}, because it had no archive (--allow-unarchived accepts that)");
-                unsaved(Diagnostic::about(name, Kind::Unarchived, text))
+                unsaved(Diagnostic::about(name, DiagnosticKind::Unarchived, text))
             }
-            (Some(archive), Lack::Files | Lack::Off)
+            (Some(archive), MissingCause::Files | MissingCause::Off)
                 if elsewhere.contains(archive.destination.as_str())
-                    && (has_several_destinations || matches!(lack, Lack::Files)) =>
+                    && (has_several_destinations || matches!(lack, MissingCause::Files)) =>
             {
                 let destination = shell_word(&archive.destination);
-                let why = if matches!(lack, Lack::Files) { "it has no archive here" } else { why };
+                let why = if matches!(lack, MissingCause::Files) { "it has no archive here" } else { why };
                 let text = format!(
                     "{why}. It was archived to {destination}: see `quire history {name} \
                      {destination}`, unless you have restored it from there"
@@ -238,10 +238,10 @@ impl Several<'_> {
                 // A cluster with several destinations needs a restore from each.
                 let may_stay = has_several_destinations && !self.request.args.replace;
                 let version_min = version_min.filter(|_| self.request.args.allow_stale);
-                Unsaved {
+                UnsavedDatabase {
                     may_stay,
                     version_min,
-                    ..unsaved(Diagnostic::about(name, Kind::Lacking, text))
+                    ..unsaved(Diagnostic::about(name, DiagnosticKind::Lacking, text))
                 }
             }
             _ => lacking(),

@@ -4,25 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, anyhow};
 
-use quire_backup::history::{AsOf, Choice, Lack, Origin, Timeline};
+use quire_backup::history::{AsOf, VersionChoice, MissingCause, DatabaseOrigin, Timeline};
 use quire_base::DatabaseId;
 
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::source::{SETTINGS, Settings, Source};
-use super::Several;
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::source::{SETTINGS, SavedSettings, RestoreSource};
+use super::ClusterSurvey;
 use crate::backup::history::past;
-use crate::backup::history::settings::{Archived, Keys, is_among};
+use crate::backup::history::settings::{ArchivedSettings, ArchivedKeys, is_among};
 use crate::backup::statuses::SYSTEM;
 use crate::scratch;
 
-impl Several<'_> {
-    async fn read_version(&self, timeline: &Timeline, version: u64) -> Result<Archived> {
+impl ClusterSurvey<'_> {
+    async fn read_version(&self, timeline: &Timeline, version: u64) -> Result<ArchivedSettings> {
         let rebuilt = past::rebuild(timeline, version, self.keys, &scratch::directory()).await?;
-        Archived::read(rebuilt.file.path())
+        ArchivedSettings::read(rebuilt.file.path())
     }
 
     /// Adds a diagnostic if they cannot be read.
-    pub(super) async fn read_settings(&self, source: &mut Source) -> Option<Archived> {
+    pub(super) async fn read_settings(&self, source: &mut RestoreSource) -> Option<ArchivedSettings> {
         let missing = self.plan.missing.iter().find(|it| it.database == SYSTEM);
         let read = match (self.plan.targets.get(SYSTEM), missing) {
             (Some(choice), _) => self.read_version(choice.timeline, choice.version).await,
@@ -43,25 +43,25 @@ impl Several<'_> {
     /// `passed_on` has the names that other databases have got since the end of the archives.
     pub(super) async fn add_settings(
         &self,
-        source: &mut Source,
-        archived: Archived,
+        source: &mut RestoreSource,
+        archived: ArchivedSettings,
         passed_on: BTreeSet<String>,
     ) {
         let Some(system) = self.plan.targets.get(SYSTEM) else { return };
         if self.request.args.past.as_of.is_none() {
-            if let Keys::Known(keys) = self.newest_keys(system, &archived).await {
+            if let ArchivedKeys::Known(keys) = self.newest_keys(system, &archived).await {
                 source.keys = keys;
             }
             let text = format!("`--as-of latest` would bring back {SETTINGS} too");
-            return source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
+            return source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
         }
 
         source.diagnostics.extend(self.check_write_to(&archived).await);
         if let Some(why) = system.timeline.why_stale().filter(|_| system.is_open_end()) {
             let text = format!("{SETTINGS} may be outdated, because {why}");
-            source.diagnostics.push(Diagnostic::new(Kind::Surprise, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Surprise, text));
         }
-        source.settings = Some(Settings {
+        source.settings = Some(SavedSettings {
             keys: self.newest_keys(system, &archived).await,
             is_open_end: system.is_open_end(),
             ambiguous_names: &self.ambiguous_names(&archived) | &passed_on,
@@ -70,7 +70,7 @@ impl Several<'_> {
     }
 
     /// Finds a destination of `--write-to` that no setting has, as after a typing error.
-    async fn check_write_to(&self, archived: &Archived) -> Option<Diagnostic> {
+    async fn check_write_to(&self, archived: &ArchivedSettings) -> Option<Diagnostic> {
         for given in &self.request.args.write_to {
             let mut is_known = false;
             for destination in archived.destinations() {
@@ -80,14 +80,14 @@ impl Several<'_> {
                 let known = Vec::from_iter(archived.destinations()).join(", ");
                 let text =
                     format!("--write-to {given}: the archived cluster wrote only to {known}");
-                return Some(Diagnostic::new(Kind::UnknownDestination, text));
+                return Some(Diagnostic::new(DiagnosticKind::UnknownDestination, text));
             }
         }
         None
     }
 
     /// Returns the keys that the archived cluster had last. An earlier key may have been given up.
-    async fn newest_keys(&self, system: &Choice<'_>, then: &Archived) -> Keys {
+    async fn newest_keys(&self, system: &VersionChoice<'_>, then: &ArchivedSettings) -> ArchivedKeys {
         let cluster = system.timeline.cluster();
         let is_later = |timeline: &&Timeline| {
             let is_heir = timeline.cluster() == cluster
@@ -95,7 +95,7 @@ impl Several<'_> {
                 || system.timeline.succeeded_ms(timeline.cluster()).is_some();
             is_heir && timeline.database() == system.database && !system.timeline.is_fork()
         };
-        let later = self.survey.lines.iter().filter(is_later);
+        let later = self.survey.timelines.iter().filter(is_later);
         // The last cluster of a succession has no successor.
         let timeline = later.max_by_key(|it| std::cmp::Reverse(it.count_successors()));
         let timeline = timeline.unwrap_or(system.timeline);
@@ -104,7 +104,7 @@ impl Several<'_> {
         if timeline.name != system.timeline.name || timeline.last_version() != system.version {
             match self.read_version(timeline, timeline.last_version()).await.context(SETTINGS) {
                 Ok(newest) => recipients = newest.recipients,
-                Err(error) => return Keys::Unknown(format!("{error:#}")),
+                Err(error) => return ArchivedKeys::Unknown(format!("{error:#}")),
             }
         }
         if recipients.is_empty() {
@@ -112,34 +112,34 @@ impl Several<'_> {
         }
 
         // The file with the first key may be lost.
-        let mut others = self.survey.lines.iter().filter(|it| it.cluster() == timeline.cluster());
+        let mut others = self.survey.timelines.iter().filter(|it| it.cluster() == timeline.cluster());
         if recipients.is_empty()
             && others.any(|it| it.is_encrypted() && it.end_ms() > timeline.end_ms())
         {
-            return Keys::Unknown("files after its last settings are encrypted".to_owned());
+            return ArchivedKeys::Unknown("files after its last settings are encrypted".to_owned());
         }
-        Keys::Known(recipients)
+        ArchivedKeys::Known(recipients)
     }
 
     /// Returns the names whose archived tokens and roles may be those of another database than the
     /// one that gets the name. The operator may choose a dropped database, or the archive of the
     /// users may end before or after a rename. The rows of the archives tell which names it knows.
-    fn ambiguous_names(&self, archived: &Archived) -> BTreeSet<String> {
+    fn ambiguous_names(&self, archived: &ArchivedSettings) -> BTreeSet<String> {
         let mut ids_by_name: BTreeMap<&str, Vec<DatabaseId>> = BTreeMap::new();
         for archive in &archived.archives {
             ids_by_name.entry(&archive.database).or_default().push(archive.id);
         }
 
-        let unsettled = self.plan.missing.iter().filter(|it| matches!(it.lack, Lack::Choice(_)));
+        let unsettled = self.plan.missing.iter().filter(|it| matches!(it.lack, MissingCause::Choice(_)));
         let mut names: BTreeSet<String> = unsettled.map(|it| it.database.clone()).collect();
-        for (name, Choice { timeline, .. }) in self.targets() {
+        for (name, VersionChoice { timeline, .. }) in self.targets() {
             let known_name = archived.archive_by_id(timeline.id()).map(|it| it.database.as_str());
             let is_ambiguous = match known_name {
                 Some(known) => {
                     known != name || (self.as_of == AsOf::Latest && timeline.is_dropped())
                 }
                 // An import keeps the tokens of the database that it replaces. A copy inherits none.
-                None => timeline.origin() != Some(Origin::Imported),
+                None => timeline.origin() != Some(DatabaseOrigin::Imported),
             };
             let mut namesakes = ids_by_name.get(name).into_iter().flatten();
             if is_ambiguous && namesakes.any(|id| *id != timeline.id()) {

@@ -14,17 +14,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Result, bail, ensure};
 use bytesize::ByteSize;
 
-use quire_backup::history::{Alternative, Claim, Predecessor, Unclear, successors};
-use quire_backup::listing::{self, Found};
+use quire_backup::history::{Alternative, SuccessorClaim, Predecessor, AmbiguityError, successors};
+use quire_backup::listing::{self, ListedBackup};
 use quire_backup::owner::{UNNAMED, newest_by_cluster};
-use quire_backup::{Header, Place};
+use quire_backup::{Header, StoragePath};
 use quire_base::DatabaseName;
 
-use super::super::Request;
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::source::{Saved, Source, Unsaved};
-use super::{Lists, newest_by_id};
-use crate::api::answers::Identity;
+use super::super::RestoreRequest;
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::source::{SavedVersion, RestoreSource, UnsavedDatabase};
+use super::{Inventories, newest_by_id};
+use crate::api::answers::ClusterIdentity;
 use crate::backup::history::past::list_readings;
 
 /// Largest difference between the clocks of two machines that counts as normal.
@@ -33,26 +33,26 @@ const CLOCKS_APART_MAX: Duration = Duration::from_secs(600);
 const ADVICE: &str = "name a file of `quire backup list`";
 
 #[derive(Clone, Copy)]
-pub(super) struct Asked<'a> {
+pub(super) struct ClusterQuery<'a> {
     /// The value of `--from-cluster`.
     pub cluster: Option<&'a str>,
     /// The running cluster.
-    pub own: Option<&'a Identity>,
+    pub own: Option<&'a ClusterIdentity>,
 }
 
 /// A backup with a readable header.
-pub(in crate::backup::restore) struct Candidate {
+pub(in crate::backup::restore) struct BackupCandidate {
     pub backup: listing::Backup,
     pub header: Header,
 }
 
-impl Candidate {
+impl BackupCandidate {
     fn describe(&self) -> String {
         format!("{} ({})", self.backup.file, describe(&self.header))
     }
 
     /// True when the headers say that this backup is later than `last`, or of a copy that differs.
-    fn contradicts(&self, last: &Candidate) -> bool {
+    fn contradicts(&self, last: &BackupCandidate) -> bool {
         // The ids of databases grow, and so do the versions of each.
         let order = |header: &Header| Some((header.database_id?, header.version));
         let Some((own, of_last)) = order(&self.header).zip(order(&last.header)) else {
@@ -68,7 +68,7 @@ impl Candidate {
     }
 
     /// True when this earlier backup is of another database that had the same name as that of `last`.
-    fn is_namesake_of(&self, last: &Candidate) -> bool {
+    fn is_namesake_of(&self, last: &BackupCandidate) -> bool {
         match self.header.database_id.zip(last.header.database_id) {
             Some((own, of_last)) => own != of_last,
             // An old header has no id. But versions begin again in a new database.
@@ -78,10 +78,10 @@ impl Candidate {
 }
 
 /// The backups under one name.
-pub(in crate::backup::restore) struct Candidates {
+pub(in crate::backup::restore) struct BackupCandidates {
     pub name: DatabaseName,
     /// Ordered by their times.
-    pub all: Vec<Candidate>,
+    pub all: Vec<BackupCandidate>,
     /// Position of each cluster's last backup in `all`.
     by_cluster: BTreeMap<String, usize>,
     /// Time and error of the newest backup with an unreadable header. It may be of any cluster.
@@ -93,25 +93,25 @@ fn describe(header: &Header) -> String {
     format!("{database} at version {version} of {taken}, {}", ByteSize(header.bytes()))
 }
 
-impl Candidates {
+impl BackupCandidates {
     /// Returns `None` if the database has no backup.
-    pub(super) async fn find(archive: &Place, name: DatabaseName) -> Result<Option<Candidates>> {
+    pub(super) async fn find(archive: &StoragePath, name: DatabaseName) -> Result<Option<BackupCandidates>> {
         let mut all = Vec::new();
         let mut unread = None;
-        for Found { backup, header } in listing::survey(archive, &name).await? {
+        for ListedBackup { backup, header } in listing::survey(archive, &name).await? {
             match header {
-                Ok(header) => all.push(Candidate { backup, header }),
+                Ok(header) => all.push(BackupCandidate { backup, header }),
                 Err(error) => unread = Some((backup.taken, error)),
             }
         }
         let headers: Vec<&Header> = all.iter().map(|it| &it.header).collect();
         let by_cluster = newest_by_cluster(&headers);
         let is_empty = by_cluster.is_empty() && unread.is_none();
-        Ok((!is_empty).then_some(Candidates { name, all, by_cluster, unread }))
+        Ok((!is_empty).then_some(BackupCandidates { name, all, by_cluster, unread }))
     }
 
     /// Returns the fault of a file that may be a later backup than `candidate`.
-    pub fn damage_after(&self, candidate: &Candidate) -> Option<&anyhow::Error> {
+    pub fn damage_after(&self, candidate: &BackupCandidate) -> Option<&anyhow::Error> {
         let (taken, error) = self.unread.as_ref()?;
         (*taken >= candidate.backup.taken).then_some(error)
     }
@@ -131,8 +131,8 @@ impl Candidates {
     fn take(
         mut self,
         clusters: &[String],
-        lists: &Lists,
-    ) -> Result<Option<(Candidate, Option<Diagnostic>)>> {
+        lists: &Inventories,
+    ) -> Result<Option<(BackupCandidate, Option<Diagnostic>)>> {
         let mut newest = clusters.iter().filter_map(|it| self.by_cluster.get(it).copied());
         let at = newest.next();
         let of_predecessor = newest.next();
@@ -152,12 +152,12 @@ impl Candidates {
         let name = &self.name;
         ensure!(of == name.as_str(), "{file} is a backup of {of}, not of {name}: {ADVICE}");
 
-        let is_of_same_cluster = |it: &&Candidate| it.header.cluster == last.header.cluster;
-        let earlier: Vec<&Candidate> = self.all[..at].iter().filter(is_of_same_cluster).collect();
+        let is_of_same_cluster = |it: &&BackupCandidate| it.header.cluster == last.header.cluster;
+        let earlier: Vec<&BackupCandidate> = self.all[..at].iter().filter(is_of_same_cluster).collect();
         check_order(&earlier, last)?;
         // A database that was renamed away is not lost.
         let list = lists.covering(last.header.cluster_or_unnamed(), name.as_str());
-        let lives = |it: &Candidate| {
+        let lives = |it: &BackupCandidate| {
             let id = it.header.database_id.filter(|_| it.is_namesake_of(last));
             list.zip(id).is_some_and(|(list, id)| list.by_id(id).is_some_and(|it| it.name != *of))
         };
@@ -168,7 +168,7 @@ impl Candidates {
 }
 
 /// Only a clock says that `last` is the last backup. Fails if a header says otherwise.
-fn check_order(earlier: &[&Candidate], last: &Candidate) -> Result<()> {
+fn check_order(earlier: &[&BackupCandidate], last: &BackupCandidate) -> Result<()> {
     if let Some(rival) = earlier.iter().rfind(|it| it.contradicts(last)) {
         bail!(
             "it is unclear which backup is the last, as after a wrong clock, a rename, or with a \
@@ -183,11 +183,11 @@ fn check_order(earlier: &[&Candidate], last: &Candidate) -> Result<()> {
 /// Fails if the operator may want an earlier database of this name, which was dropped by mistake,
 /// or not restored from the cluster before.
 fn check_namesakes(
-    earlier: &[&Candidate],
-    last: &Candidate,
-    of_predecessor: Option<&Candidate>,
+    earlier: &[&BackupCandidate],
+    last: &BackupCandidate,
+    of_predecessor: Option<&BackupCandidate>,
 ) -> Result<Option<Diagnostic>> {
-    let (namesakes, mut own): (Vec<&Candidate>, Vec<&Candidate>) =
+    let (namesakes, mut own): (Vec<&BackupCandidate>, Vec<&BackupCandidate>) =
         earlier.iter().partition(|it| it.is_namesake_of(last));
     let Some(namesake) = namesakes.last().copied().or(of_predecessor) else { return Ok(None) };
     let taking = format!("taking {}, and not {}", last.describe(), namesake.describe());
@@ -197,13 +197,13 @@ fn check_namesakes(
     // backups that were made soon after it.
     if own.iter().any(|it| it.header.is_imported) {
         let text = format!("an import or a restore has replaced this database: {taking}");
-        return Ok(Some(Diagnostic::new(Kind::PassedTimeline, text)));
+        return Ok(Some(Diagnostic::new(DiagnosticKind::PassedTimeline, text)));
     }
 
     // Only a rename gives an older database the name of a newer one.
     if !namesakes.is_empty() && last.header.database_id < namesake.header.database_id {
         let text = format!("a rename has replaced this database: {taking}");
-        return Ok(Some(Diagnostic::new(Kind::PassedTimeline, text)));
+        return Ok(Some(Diagnostic::new(DiagnosticKind::PassedTimeline, text)));
     }
 
     // Sizes and digests prove nothing. A client may have created all the tables again, and the first
@@ -217,7 +217,7 @@ fn check_namesakes(
         );
     }
     let text = format!("two databases seem to have had this name, or a clock was wrong: {taking}");
-    Ok(Some(Diagnostic::new(Kind::BeganEmpty, text)))
+    Ok(Some(Diagnostic::new(DiagnosticKind::BeganEmpty, text)))
 }
 
 /// True when `cluster` has no name, and has made all its backups after the last one of a cluster
@@ -226,7 +226,7 @@ fn may_stand_for(
     cluster: &str,
     name: &str,
     newest: &BTreeMap<&str, &Header>,
-    all: &[Candidates],
+    all: &[BackupCandidates],
 ) -> bool {
     let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
     let first = headers.filter(|it| it.cluster_or_unnamed() == cluster).map(|it| &it.taken).min();
@@ -235,7 +235,7 @@ fn may_stand_for(
 }
 
 /// True when no backup of `cluster` has more than a restore or a first migration.
-fn awaits_data(cluster: &str, all: &[Candidates]) -> bool {
+fn awaits_data(cluster: &str, all: &[BackupCandidates]) -> bool {
     let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
     headers.filter(|it| it.cluster_or_unnamed() == cluster).all(|it| it.version <= 1)
 }
@@ -243,7 +243,7 @@ fn awaits_data(cluster: &str, all: &[Candidates]) -> bool {
 /// Returns the successor of each cluster that has one. `newest` has each cluster's last backup.
 fn find_successors<'a>(
     newest: &BTreeMap<&'a str, &'a Header>,
-    all: &'a [Candidates],
+    all: &'a [BackupCandidates],
 ) -> BTreeMap<&'a str, (&'a str, u64)> {
     let mut claims = Vec::new();
     for cluster in newest.keys().copied() {
@@ -254,7 +254,7 @@ fn find_successors<'a>(
         if let Some(Header { cluster_name, restored_from, .. }) = telling.max_by_key(|it| &it.taken)
         {
             let (name, is_written) = (cluster_name.as_deref(), !awaits_data(cluster, all));
-            claims.push(Claim { cluster, name, restored_from, is_written });
+            claims.push(SuccessorClaim { cluster, name, restored_from, is_written });
         }
     }
 
@@ -286,17 +286,17 @@ fn with_predecessors(
 
 /// Returns the only succession of clusters that `asked` allows, the newest first.
 fn choose_clusters<'a>(
-    archive: &Place,
+    archive: &StoragePath,
     newest: &BTreeMap<&'a str, &'a Header>,
-    all: &'a [Candidates],
-    Asked { cluster: asked, own }: Asked<'_>,
+    all: &'a [BackupCandidates],
+    ClusterQuery { cluster: asked, own }: ClusterQuery<'_>,
 ) -> Result<Vec<String>> {
     let is_asked = |cluster: &&str| {
         let Some(asked) = asked else { return true };
         let name = newest[cluster].cluster_name.as_deref();
         let may_have_name = match own.filter(|own| own.cluster == *cluster) {
             // A backup from one member lacks the name.
-            Some(Identity { name: Some(own), .. }) => name.is_none() && own == asked,
+            Some(ClusterIdentity { name: Some(own), .. }) => name.is_none() && own == asked,
             Some(_) if awaits_data(cluster, all) => false,
             _ => may_stand_for(cluster, asked, newest, all),
         };
@@ -316,7 +316,7 @@ fn choose_clusters<'a>(
         }
         _ => format!("{archive} has backups of several clusters"),
     };
-    Err(list_readings(Unclear { why, options: newest.iter().map(option_for).collect() }.into()))
+    Err(list_readings(AmbiguityError { why, options: newest.iter().map(option_for).collect() }.into()))
 }
 
 fn option_for((cluster, header): (&&str, &&Header)) -> Alternative {
@@ -328,10 +328,10 @@ fn option_for((cluster, header): (&&str, &&Header)) -> Alternative {
 /// Returns the names that their last database has lost, each with the reason. `last` is the last
 /// backup of the first of `clusters`.
 fn find_gone(
-    all: &[Candidates],
+    all: &[BackupCandidates],
     clusters: &[String],
     last: Option<&Header>,
-    lists: &Lists,
+    lists: &Inventories,
 ) -> BTreeMap<DatabaseName, String> {
     let by_id = BTreeMap::from_iter(clusters.iter().map(|it| (it, newest_by_id(all, it))));
     let why_renamed = |header: &Header| {
@@ -348,7 +348,7 @@ fn find_gone(
         list.by_name(&header.database).is_none().then_some(why)
     };
 
-    let why_gone = |candidates: &Candidates| {
+    let why_gone = |candidates: &BackupCandidates| {
         let header =
             candidates.newest(clusters).filter(|it| it.database == candidates.name.as_str())?;
         let why = lists.why_gone(header).or_else(|| why_renamed(header));
@@ -360,12 +360,12 @@ fn find_gone(
 /// Returns a file for each database. The cluster is `asked`, or else the only one in `archive`. The
 /// cluster that gets the databases has no preference: after a loss, its own backups are empty.
 pub(super) fn choose(
-    request: &Request<'_>,
-    archive: &Place,
-    all: Vec<Candidates>,
-    lists: &Lists,
-    asked: Asked<'_>,
-) -> Result<Source> {
+    request: &RestoreRequest<'_>,
+    archive: &StoragePath,
+    all: Vec<BackupCandidates>,
+    lists: &Inventories,
+    asked: ClusterQuery<'_>,
+) -> Result<RestoreSource> {
     // A database that was dropped before an upgrade has only unnamed backups. That is no sign of a
     // second cluster.
     let mut newest: BTreeMap<&str, &Header> = BTreeMap::new();
@@ -381,7 +381,7 @@ pub(super) fn choose(
     let clusters = choose_clusters(archive, &newest, &all, asked)?;
     let cluster = &clusters[0];
 
-    let mut source = Source::default();
+    let mut source = RestoreSource::default();
     if let Some(header) = newest.get(cluster.as_str()).filter(|_| cluster != UNNAMED) {
         source.cluster.clone_from(cluster);
         source.cluster_name.clone_from(&header.cluster_name);
@@ -391,7 +391,7 @@ pub(super) fn choose(
     for other in newest.iter().filter(|(it, _)| !clusters.iter().any(|used| used == *it)) {
         let Alternative { flags, description } = option_for(other);
         let text = format!("passed over {flags}: {description}");
-        source.diagnostics.push(Diagnostic::new(Kind::PassedCluster, text));
+        source.diagnostics.push(Diagnostic::new(DiagnosticKind::PassedCluster, text));
     }
 
     let mut gone = find_gone(&all, &clusters, newest.get(cluster.as_str()).copied(), lists);
@@ -400,22 +400,22 @@ pub(super) fn choose(
         let name = candidates.name.clone();
         if let Some(why) = gone.remove(&name) {
             let text = format!("{name} is left out, because that database {why}");
-            source.diagnostics.push(Diagnostic::new(Kind::LeftOut, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::LeftOut, text));
             continue;
         }
         let is_unnamed = asked.cluster.is_none() && candidates.has_only_unnamed();
         match candidates.take(if is_unnamed { &unnamed } else { &clusters }, lists) {
-            Ok(Some((Candidate { backup, header }, diagnostic))) => {
-                let saved = Saved::of_listed(request.target_of(&name), &backup, &header);
-                source.saved.push(Saved { diagnostics: Vec::from_iter(diagnostic), ..saved });
+            Ok(Some((BackupCandidate { backup, header }, diagnostic))) => {
+                let saved = SavedVersion::of_listed(request.target_of(&name), &backup, &header);
+                source.saved.push(SavedVersion { diagnostics: Vec::from_iter(diagnostic), ..saved });
             }
             Ok(None) => {
                 let text = format!("{name} is left out: it has no backup of {cluster}");
-                source.diagnostics.push(Diagnostic::new(Kind::Stays, text));
+                source.diagnostics.push(Diagnostic::new(DiagnosticKind::Stays, text));
             }
             Err(error) => {
-                let diagnostic = Diagnostic::about(name, Kind::Lacking, format!("{error:#}"));
-                source.unsaved.push(Unsaved::of(diagnostic));
+                let diagnostic = Diagnostic::about(name, DiagnosticKind::Lacking, format!("{error:#}"));
+                source.unsaved.push(UnsavedDatabase::of(diagnostic));
             }
         }
     }

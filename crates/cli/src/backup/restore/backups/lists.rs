@@ -6,50 +6,50 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 
-use quire_backup::inventory::{Inventory, Listed};
-use quire_backup::{Header, Place};
+use quire_backup::inventory::{Inventory, InventoryEntry};
+use quire_backup::{Header, StoragePath};
 use quire_base::DatabaseId;
 
-use super::super::Request;
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::source::{Source, Unsaved};
+use super::super::RestoreRequest;
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::source::{RestoreSource, UnsavedDatabase};
 
 /// One list, with its databases by id and by name.
-pub(in crate::backup::restore) struct List {
+pub(in crate::backup::restore) struct IndexedInventory {
     pub inventory: Inventory,
     by_id: BTreeMap<DatabaseId, usize>,
     by_name: BTreeMap<String, usize>,
 }
 
-impl List {
-    pub fn by_id(&self, id: DatabaseId) -> Option<&Listed> {
+impl IndexedInventory {
+    pub fn by_id(&self, id: DatabaseId) -> Option<&InventoryEntry> {
         self.by_id.get(&id).map(|at| &self.inventory.databases[*at])
     }
 
-    pub fn by_name(&self, name: &str) -> Option<&Listed> {
+    pub fn by_name(&self, name: &str) -> Option<&InventoryEntry> {
         self.by_name.get(name).map(|at| &self.inventory.databases[*at])
     }
 }
 
 /// The lists of a destination, the oldest of each cluster first.
 #[derive(Default)]
-pub(in crate::backup::restore) struct Lists {
-    all: Vec<List>,
+pub(in crate::backup::restore) struct Inventories {
+    all: Vec<IndexedInventory>,
     /// The clusters with a list that cannot be read, and why.
     unread: Vec<(String, anyhow::Error)>,
 }
 
-impl Lists {
+impl Inventories {
     /// Read them before the backups. A run that goes on meanwhile then adds only later files.
-    pub async fn read(destination: &Place) -> Result<Lists> {
-        let mut lists = Lists::default();
+    pub async fn read(destination: &StoragePath) -> Result<Inventories> {
+        let mut lists = Inventories::default();
         for (cluster, read) in Inventory::read_all(destination).await? {
             match read {
                 Ok(inventory) => {
                     let positions = || inventory.databases.iter().enumerate();
                     let by_id = positions().map(|(at, it)| (it.id, at)).collect();
                     let by_name = positions().map(|(at, it)| (it.name.clone(), at)).collect();
-                    lists.all.push(List { inventory, by_id, by_name });
+                    lists.all.push(IndexedInventory { inventory, by_id, by_name });
                 }
                 Err(error) => lists.unread.push((cluster, error)),
             }
@@ -58,7 +58,7 @@ impl Lists {
         Ok(lists)
     }
 
-    pub fn of<'a>(&'a self, cluster: &str) -> impl DoubleEndedIterator<Item = &'a List> {
+    pub fn of<'a>(&'a self, cluster: &str) -> impl DoubleEndedIterator<Item = &'a IndexedInventory> {
         self.all.iter().filter(move |it| it.inventory.cluster == cluster)
     }
 
@@ -73,7 +73,7 @@ impl Lists {
     }
 
     /// Returns the last list of `cluster` that covers the name.
-    pub fn covering(&self, cluster: &str, name: &str) -> Option<&List> {
+    pub fn covering(&self, cluster: &str, name: &str) -> Option<&IndexedInventory> {
         self.of(cluster).rfind(|it| it.inventory.covers(name))
     }
 
@@ -98,15 +98,15 @@ impl Lists {
     /// for a database of which something later than that list is known.
     pub(crate) fn add_lacking(
         &self,
-        request: &Request<'_>,
-        source: &mut Source,
-        is_settled: impl Fn(&List, &Listed) -> bool,
+        request: &RestoreRequest<'_>,
+        source: &mut RestoreSource,
+        is_settled: impl Fn(&IndexedInventory, &InventoryEntry) -> bool,
     ) {
         let cluster = source.cluster.clone();
         for (_, error) in self.unread.iter().filter(|(of, _)| *of == cluster) {
             let text =
                 format!("{error:#}, so databases may be missing (--allow-stale accepts that)");
-            source.diagnostics.push(Diagnostic::about("the list of databases", Kind::NoList, text));
+            source.diagnostics.push(Diagnostic::about("the list of databases", DiagnosticKind::NoList, text));
         }
 
         let own =
@@ -115,7 +115,7 @@ impl Lists {
         let failed =
             BTreeSet::from_iter(source.unsaved.iter().map(|it| it.diagnostic.about.clone()));
         for list in self.of(&cluster) {
-            for listed @ Listed { id, name, version } in &list.inventory.databases {
+            for listed @ InventoryEntry { id, name, version } in &list.inventory.databases {
                 let is_last =
                     self.covering(&cluster, name).is_some_and(|it| std::ptr::eq(it, list));
                 if *version == 0 || !is_last || !request.covers(name) || failed.contains(name) {
@@ -128,13 +128,13 @@ impl Lists {
                              version {})",
                             saved.version
                         );
-                        saved.diagnostics.push(Diagnostic::about(name, Kind::Outdated, text));
+                        saved.diagnostics.push(Diagnostic::about(name, DiagnosticKind::Outdated, text));
                     }
                     None if !is_settled(list, listed) => {
                         let text = "its backups are missing (--allow-unarchived accepts that)";
-                        let diagnostic = Diagnostic::about(name, Kind::Unarchived, text);
+                        let diagnostic = Diagnostic::about(name, DiagnosticKind::Unarchived, text);
                         let unsaved =
-                            Unsaved { id: Some(*id), may_stay: true, ..Unsaved::of(diagnostic) };
+                            UnsavedDatabase { id: Some(*id), may_stay: true, ..UnsavedDatabase::of(diagnostic) };
                         source.unsaved.push(unsaved);
                     }
                     Some(_) | None => {}

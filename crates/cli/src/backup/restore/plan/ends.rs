@@ -3,16 +3,16 @@
 //! *Invariant*: no database is set back to the end of its own archive while it has later commits.
 //! That end is older than the operator has asked for, as after an outage, or in copied files.
 
-use super::super::Extent;
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::running::{Present, Relation};
-use super::super::source::{End, Saved};
-use super::Planner;
+use super::super::RestoreExtent;
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::running::{TargetDatabase, Relation};
+use super::super::source::{TimelineEnd, SavedVersion};
+use super::RestorePlanner;
 
 pub(super) const NEWER: &str = "it is newer than all that this destination knows of its cluster";
 
-impl Planner<'_, '_> {
-    pub(super) fn judge_end(&self, saved: &Saved) -> Option<Diagnostic> {
+impl RestorePlanner<'_, '_> {
+    pub(super) fn judge_end(&self, saved: &SavedVersion) -> Option<Diagnostic> {
         let end = saved.end.filter(|_| !self.source.is_chosen)?;
         let name = &saved.name;
         let present = self.present(name.as_str());
@@ -20,7 +20,7 @@ impl Planner<'_, '_> {
         if present.is_some_and(|it| self.is_newer_than_destination(it)) {
             return Some(self.outdated(saved, NEWER));
         }
-        if end == End::Dropped {
+        if end == TimelineEnd::Dropped {
             return self.judge_drop(saved, present?);
         }
         if let Some(since) = self.what_followed(saved) {
@@ -31,10 +31,10 @@ impl Planner<'_, '_> {
             return Some(self.outdated(saved, &why));
         }
 
-        if end == End::Off && self.request.is_one() && !self.is_missing(name.as_str()) {
+        if end == TimelineEnd::Off && self.request.is_one() && !self.is_missing(name.as_str()) {
             let why = format!("this is an outdated state of {name}, because its archive is off");
             return Some(Diagnostic {
-                kind: Kind::ReplacesWithEnded,
+                kind: DiagnosticKind::ReplacesWithEnded,
                 ..self.outdated(saved, &why)
             });
         }
@@ -45,24 +45,24 @@ impl Planner<'_, '_> {
             // An operator may want just the old data, or the successor may not have got any yet.
             let text = "the running cluster has taken the place of the archived one. What it has \
                         written since is not in this timeline";
-            Diagnostic::new(Kind::Surprise, text)
+            Diagnostic::new(DiagnosticKind::Surprise, text)
         })
     }
 
-    fn outdated(&self, saved: &Saved, why: &str) -> Diagnostic {
+    fn outdated(&self, saved: &SavedVersion, why: &str) -> Diagnostic {
         if !self.request.is_one() {
             let text = format!("{why} (--allow-stale restores its last version)");
-            return Diagnostic::about(&saved.name, Kind::Outdated, text);
+            return Diagnostic::about(&saved.name, DiagnosticKind::Outdated, text);
         }
         let timeline =
             saved.timeline().map(|it| format!("--line {} ", it.name)).unwrap_or_default();
         let text =
             format!("{why}. To go back all the same, give {timeline}--as-of {}", saved.version);
-        Diagnostic::new(Kind::Outdated, text)
+        Diagnostic::new(DiagnosticKind::Outdated, text)
     }
 
     /// A command that has brought a dropped database back must not replace it when it is repeated.
-    fn judge_drop(&self, saved: &Saved, present: &Present) -> Option<Diagnostic> {
+    fn judge_drop(&self, saved: &SavedVersion, present: &TargetDatabase) -> Option<Diagnostic> {
         let is_related = self.request.is_one() && self.running.relation != Relation::Unrelated;
         let has_other_data = !self.awaits_data(saved, present) && present.digest != saved.digest;
         (is_related && self.has_own_name(saved) && has_other_data).then(|| {
@@ -75,7 +75,7 @@ impl Planner<'_, '_> {
     }
 
     /// Says what shows that the database has had, or may have had, commits after the saved version.
-    fn what_followed(&self, saved: &Saved) -> Option<String> {
+    fn what_followed(&self, saved: &SavedVersion) -> Option<String> {
         let running = self.running;
         let name = saved.name.as_str();
         let replaces_original = self.replaces_original(saved);
@@ -110,12 +110,12 @@ impl Planner<'_, '_> {
         }
     }
 
-    fn has_own_name(&self, saved: &Saved) -> bool {
-        !matches!(&self.request.extent, Extent::One(name) if *name != saved.name)
+    fn has_own_name(&self, saved: &SavedVersion) -> bool {
+        !matches!(&self.request.extent, RestoreExtent::One(name) if *name != saved.name)
     }
 
     /// False if the saved database comes back beside the running cluster's, as a scratch copy does.
-    fn replaces_original(&self, saved: &Saved) -> bool {
+    fn replaces_original(&self, saved: &SavedVersion) -> bool {
         let name = saved.name.as_str();
         let is_renamed_original = self.present(name).is_some_and(|it| Some(it.id) == saved.id)
             && self.running.identity.continues(&self.source.cluster);
@@ -126,7 +126,7 @@ impl Planner<'_, '_> {
 
     /// True for the database of a new cluster. An import may have brought newer data than `saved`
     /// has. An earlier release remembers an import only for a while, so an archive counts as one too.
-    fn awaits_data(&self, saved: &Saved, present: &Present) -> bool {
+    fn awaits_data(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
         let is_archived = self.running.archived.contains(saved.name.as_str());
         let has_other_data = present.is_imported && present.digest != saved.digest;
         present.version == 0
@@ -134,7 +134,7 @@ impl Planner<'_, '_> {
             || !(present.was_written() || is_archived || has_other_data)
     }
 
-    pub(super) fn is_newer_than_destination(&self, present: &Present) -> bool {
+    pub(super) fn is_newer_than_destination(&self, present: &TargetDatabase) -> bool {
         let is_unknown = self.source.known_ids.as_ref().is_some_and(|it| !it.contains(&present.id));
         is_unknown
             && !present.awaits_data()
@@ -148,7 +148,7 @@ impl Planner<'_, '_> {
             _ if self.source.is_chosen => false,
             Relation::Unrelated => false,
             Relation::Same | Relation::Recovered => true,
-            Relation::Namesake => self.running.databases.values().any(Present::was_written),
+            Relation::Namesake => self.running.databases.values().any(TargetDatabase::was_written),
         }
     }
 }

@@ -4,15 +4,15 @@
 
 use quire_base::DatabaseId;
 
-use super::super::Extent;
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::running::Present;
-use super::super::source::Saved;
-use super::{Plan, Planner};
+use super::super::RestoreExtent;
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::running::TargetDatabase;
+use super::super::source::SavedVersion;
+use super::{RestorePlan, RestorePlanner};
 
-impl<'a> Planner<'a, '_> {
+impl<'a> RestorePlanner<'a, '_> {
     /// For a database that exists, and may not be replaced.
-    pub(super) fn add_existing(&self, plan: &mut Plan<'a>, saved: &'a Saved, present: &Present) {
+    pub(super) fn add_existing(&self, plan: &mut RestorePlan<'a>, saved: &'a SavedVersion, present: &TargetDatabase) {
         let name = &saved.name;
         let only_missing = self.request.args.only_missing;
         if self.is_back(saved, present) {
@@ -21,7 +21,7 @@ impl<'a> Planner<'a, '_> {
                     "{name} was restored before, and keeps what was written to it since \
                      (--replace sets it back)"
                 );
-                plan.diagnostics.push(Diagnostic::new(Kind::WrittenSince, text));
+                plan.diagnostics.push(Diagnostic::new(DiagnosticKind::WrittenSince, text));
             }
             plan.done.push(saved);
         } else if only_missing {
@@ -32,26 +32,26 @@ impl<'a> Planner<'a, '_> {
     }
 
     /// True when an earlier run of this restore has brought the database.
-    pub(super) fn is_back(&self, saved: &Saved, present: &Present) -> bool {
+    pub(super) fn is_back(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
         let is_same = present.mark.as_ref() == Some(&saved.mark);
         !self.request.is_one() && is_same
     }
 
-    fn exists(&self, saved: &Saved, present: &Present) -> Diagnostic {
+    fn exists(&self, saved: &SavedVersion, present: &TargetDatabase) -> Diagnostic {
         let or = match self.request.extent {
-            Extent::One(_) => ", or --into with a free name",
+            RestoreExtent::One(_) => ", or --into with a free name",
             _ if self.is_stray(saved.id, present) => ", or rename it",
-            Extent::Set(_) | Extent::All => {
+            RestoreExtent::Set(_) | RestoreExtent::All => {
                 ", or --only-missing to restore just those that do not exist"
             }
         };
         let name = &saved.name;
         let text = format!("the database {name} exists: use --replace to replace it{or}");
-        Diagnostic::new(Kind::Exists, text)
+        Diagnostic::new(DiagnosticKind::Exists, text)
     }
 
     /// True when `present` is not the saved database `id`, and no operator has put it there.
-    fn is_stray(&self, id: Option<DatabaseId>, present: &Present) -> bool {
+    fn is_stray(&self, id: Option<DatabaseId>, present: &TargetDatabase) -> bool {
         let is_own = self.running.identity.continues(&self.source.cluster);
         let is_original = is_own && id == Some(present.id);
         // An old backup does not tell whose it is.
@@ -73,7 +73,7 @@ impl<'a> Planner<'a, '_> {
                 "this cluster was restored without it. Restore it alone, with --from-cluster \
                  {cluster} --replace, or give it up with --allow-unarchived"
             );
-            Diagnostic::about(name, Kind::Unarchived, text)
+            Diagnostic::about(name, DiagnosticKind::Unarchived, text)
         };
         self.source.listed_by_others.iter().filter(is_left).map(diagnostic).collect()
     }
@@ -93,6 +93,6 @@ impl<'a> Planner<'a, '_> {
             self.source.cluster
         );
         let is_failure = takes_over || is_gated || present.has_rows != Some(true);
-        Some(Diagnostic::about(name, if is_failure { Kind::Lacking } else { Kind::Stays }, text))
+        Some(Diagnostic::about(name, if is_failure { DiagnosticKind::Lacking } else { DiagnosticKind::Stays }, text))
     }
 }

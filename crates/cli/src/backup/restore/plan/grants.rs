@@ -1,14 +1,14 @@
 //! Judges who will reach the restored rows. A token or a role stays with its name, so a restore that
 //! gives the name to another database lets it reach other rows, which may be another customer's.
 
-use super::super::diagnostics::{Diagnostic, Kind};
-use super::super::running::Present;
-use super::super::source::{End, Saved};
-use super::Planner;
+use super::super::diagnostics::{Diagnostic, DiagnosticKind};
+use super::super::running::TargetDatabase;
+use super::super::source::{TimelineEnd, SavedVersion};
+use super::RestorePlanner;
 use crate::data::sets::some_of;
 
-impl Planner<'_, '_> {
-    pub(super) fn check_grants(&self, steps: &[&Saved]) -> Vec<Diagnostic> {
+impl RestorePlanner<'_, '_> {
+    pub(super) fn check_grants(&self, steps: &[&SavedVersion]) -> Vec<Diagnostic> {
         let mut imported = Vec::new();
         let mut others = Vec::new();
         for saved in steps.iter().filter(|it| self.running.granted.contains(it.name.as_str())) {
@@ -16,7 +16,7 @@ impl Planner<'_, '_> {
             if present.is_some_and(|it| self.is_same_tenant(saved, it)) {
                 continue;
             }
-            let is_missing = present.is_none_or(Present::awaits_data);
+            let is_missing = present.is_none_or(TargetDatabase::awaits_data);
             let names = if is_missing && self.is_new(saved) { &mut imported } else { &mut others };
             names.push(saved.name.to_string());
         }
@@ -25,7 +25,7 @@ impl Planner<'_, '_> {
         if !imported.is_empty() {
             let text =
                 format!("the tokens and roles of {} reach the restored rows", some_of(&imported));
-            diagnostics.push(Diagnostic::new(Kind::GrantsOfNewCluster, text));
+            diagnostics.push(Diagnostic::new(DiagnosticKind::GrantsOfNewCluster, text));
         }
         if !others.is_empty() {
             let text = format!(
@@ -34,14 +34,14 @@ impl Planner<'_, '_> {
                  those are another customer's, revoke them. If not, give --keep-tokens",
                 some_of(&others)
             );
-            diagnostics.push(Diagnostic::new(Kind::GrantsOfOthers, text));
+            diagnostics.push(Diagnostic::new(DiagnosticKind::GrantsOfOthers, text));
         }
         diagnostics
     }
 
     /// True while the running cluster is being filled from that of `saved`, so that its tokens are
     /// the saved cluster's. Otherwise a drop has removed those, and the present ones are newer.
-    fn is_new(&self, saved: &Saved) -> bool {
+    fn is_new(&self, saved: &SavedVersion) -> bool {
         let identity = &self.running.identity;
         let cluster = saved.cluster.as_deref().unwrap_or_default();
         let mut predecessors = identity.restored_from.iter();
@@ -50,7 +50,7 @@ impl Planner<'_, '_> {
     }
 
     /// True when `present` is the saved database, continues the same one, or has the same content.
-    fn is_same_tenant(&self, saved: &Saved, present: &Present) -> bool {
+    fn is_same_tenant(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
         let is_present = |cluster: &str, id: Option<u64>| {
             self.running.identity.continues(cluster) && id == Some(present.id)
         };
@@ -67,8 +67,8 @@ impl Planner<'_, '_> {
     }
 
     /// Says who can use the databases, unless the users come back with them.
-    pub(super) fn describe_access(&self, steps: &[&Saved]) -> Vec<Diagnostic> {
-        let Planner { request, source, running } = *self;
+    pub(super) fn describe_access(&self, steps: &[&SavedVersion]) -> Vec<Diagnostic> {
+        let RestorePlanner { request, source, running } = *self;
         if source.settings.is_some() {
             return Vec::new();
         }
@@ -78,10 +78,10 @@ impl Planner<'_, '_> {
 
         let may_lack_grants = running.has_access_control && !request.args.with_tokens;
         let lacks_grants =
-            |it: &&&Saved| may_lack_grants && !running.granted.contains(it.name.as_str());
-        for Saved { name, end, lineage, .. } in steps.iter().filter(lacks_grants) {
+            |it: &&&SavedVersion| may_lack_grants && !running.granted.contains(it.name.as_str());
+        for SavedVersion { name, end, lineage, .. } in steps.iter().filter(lacks_grants) {
             let is_missing = self.is_missing(name.as_str());
-            if *end == Some(End::Dropped) && is_missing && lineage.is_some() {
+            if *end == Some(TimelineEnd::Dropped) && is_missing && lineage.is_some() {
                 notes.push(format!(
                     "{name} is back without the roles and tokens that its drop has removed: \
                      --with-tokens restores those too"
@@ -96,6 +96,6 @@ impl Planner<'_, '_> {
                 break;
             }
         }
-        notes.into_iter().map(|text| Diagnostic::new(Kind::Remark, text)).collect()
+        notes.into_iter().map(|text| Diagnostic::new(DiagnosticKind::Remark, text)).collect()
     }
 }

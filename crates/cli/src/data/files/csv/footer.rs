@@ -9,12 +9,12 @@ use anyhow::Result;
 
 use quire_base::sql::lexer::is_any;
 
-use super::records::Record;
-use super::table::{CsvFile, NOTES_MAX, Visit};
+use super::records::CsvRecord;
+use super::table::{CsvFile, NOTES_MAX, RecordVisitor};
 use crate::data::files::field::{self, NULL, Notation};
-use crate::data::files::remarks::{self, Example, Finding, Remarks};
+use crate::data::files::remarks::{self, Example, FileFinding, Remarks};
 use crate::data::files::values::numbers::{self, Decimal};
-use crate::data::files::values::{dates, is_data, is_gap};
+use crate::data::files::values::{dates, is_data, is_placeholder};
 
 /// A longer file is no report of a spreadsheet, so its columns are not added up.
 const ROWS_MAX: u64 = 100_000;
@@ -58,7 +58,7 @@ fn is_label(word: &str) -> bool {
 
 /// True when a row says by its first fields or by its sums that it may have totals. `above` is the
 /// first field of the row before.
-pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &Comparison) -> bool {
+pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &SumComparison) -> bool {
     let has_label = |text: &&str| words(text).next_back().is_some_and(is_label);
     // A first field such as `Total Recall` counts only if the row also has the sums.
     let has_weak_label = row.has_long_sums() && words(fields[0]).any(is_label);
@@ -71,12 +71,12 @@ pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &Comparison) 
 fn is_word(text: &str) -> bool {
     !text.contains(char::is_numeric)
         && !text.trim().is_empty()
-        && !is_gap(text.trim())
+        && !is_placeholder(text.trim())
         && text != NULL
 }
 
 /// True for the last line of a shell's output, such as `(2 rows)`, and for the end of a COPY.
-pub(super) fn is_end_mark(record: &Record) -> bool {
+pub(super) fn is_end_mark(record: &CsvRecord) -> bool {
     record.used_width() == 1 && is_end_text(record.field(0).0)
 }
 
@@ -116,7 +116,7 @@ struct Sum {
 
 /// How the numbers of a row compare with the sums above them.
 #[derive(Default)]
-pub(super) struct Comparison {
+pub(super) struct SumComparison {
     numbers: usize,
     sums: usize,
     /// Number of terms in the longest of those sums.
@@ -127,9 +127,9 @@ pub(super) struct Comparison {
 
 impl Sums {
     /// Compares a row with the rows before it, and adds it to them.
-    pub(super) fn add<'a>(&mut self, texts: impl Iterator<Item = &'a str>) -> Comparison {
+    pub(super) fn add<'a>(&mut self, texts: impl Iterator<Item = &'a str>) -> SumComparison {
         self.rows += 1;
-        let mut row = Comparison::default();
+        let mut row = SumComparison::default();
         for (at, text) in texts.map(str::trim_ascii).enumerate() {
             if self.rows > ROWS_MAX {
                 row.numbers += usize::from(text.ends_with(|c: char| c.is_ascii_digit()));
@@ -168,7 +168,7 @@ impl Sums {
     }
 }
 
-impl Comparison {
+impl SumComparison {
     /// A row of totals may also have averages.
     fn has_sums(&self) -> bool {
         self.sums > 0 && 2 * self.sums >= self.numbers
@@ -203,16 +203,16 @@ pub(super) struct Footer {
     last_line: u64,
     /// `leading` is the first row, if it has a label of totals. `totals` is the latest row, if it
     /// has both the label and the sums.
-    leading: Option<Record>,
-    totals: Option<Record>,
-    notes: Vec<Record>,
+    leading: Option<CsvRecord>,
+    totals: Option<CsvRecord>,
+    notes: Vec<CsvRecord>,
     /// Where the last rows begin to be ambiguous: only one sign, such as a label or the sums, says
     /// that they are no data.
-    doubtful: Option<Example>,
+    ambiguous: Option<Example>,
 }
 
 /// True when a row is data, whatever it looks like. sqlite3's `.import` stores all rows.
-fn is_marked(file: &CsvFile, record: &Record) -> bool {
+fn is_marked(file: &CsvFile, record: &CsvRecord) -> bool {
     let is_mark = |at: usize| {
         let (text, is_quoted) = record.field(at);
         let is_literal = !is_quoted && field::literal(text).is_some();
@@ -231,7 +231,7 @@ impl Footer {
     }
 
     #[inline]
-    pub(super) fn takes_for_note(&self, file: &CsvFile, record: &Record) -> bool {
+    pub(super) fn takes_for_note(&self, file: &CsvFile, record: &CsvRecord) -> bool {
         if record.used_width() != 1 || self.notes.len() == NOTES_MAX || is_marked(file, record) {
             return false;
         }
@@ -249,9 +249,9 @@ impl Footer {
     pub(super) fn add(
         &mut self,
         file: &CsvFile,
-        record: &Record,
+        record: &CsvRecord,
         remarks: &mut Remarks,
-        visit: Visit<'_>,
+        visit: RecordVisitor<'_>,
     ) -> Result<()> {
         self.last_line = record.line;
         if self.takes_for_note(file, record) {
@@ -277,7 +277,7 @@ impl Footer {
         // With both signs the row has totals, unless more data follows.
         if has_label && has_sums && !self.has_label {
             self.totals = Some(record.clone());
-            self.doubtful = None;
+            self.ambiguous = None;
             return Ok(());
         }
 
@@ -287,18 +287,18 @@ impl Footer {
         }
 
         // With one sign the row is passed on, and the file is refused if no plain row follows it.
-        let is_near = |doubt: &mut Example| record.line < doubt.line + BALANCES_MAX;
-        let earlier = self.doubtful.take_if(is_near);
-        let is_doubtful = is_open && self.above.is_some() && !self.has_label;
-        self.doubtful =
-            is_doubtful.then(|| earlier.unwrap_or(Example::new(record.line, &record.shown())));
+        let is_near = |first_row: &mut Example| record.line < first_row.line + BALANCES_MAX;
+        let earlier = self.ambiguous.take_if(is_near);
+        let is_ambiguous = is_open && self.above.is_some() && !self.has_label;
+        self.ambiguous =
+            is_ambiguous.then(|| earlier.unwrap_or(Example::new(record.line, &record.shown())));
         self.has_label |= has_label;
 
         // A program ends all rows alike. Otherwise `Doe, Jane,` may be a name and an empty field.
         if *self.first_width.get_or_insert(record.width()) != record.width() && !file.options.pad {
             remarks.add(remarks::UNEVEN_ROWS, record.line, "");
         }
-        if !is_doubtful {
+        if !is_ambiguous {
             self.is_sparse |= self.has_gap || record.used_width() == 1;
             self.has_gap = false;
             first.clone_into(self.above.get_or_insert_default());
@@ -308,7 +308,7 @@ impl Footer {
 
     /// Passes on what was held back, because more data follows it.
     #[inline]
-    fn release(&mut self, file: &CsvFile, remarks: &mut Remarks, visit: Visit<'_>) -> Result<()> {
+    fn release(&mut self, file: &CsvFile, remarks: &mut Remarks, visit: RecordVisitor<'_>) -> Result<()> {
         if let Some(totals) = self.totals.take() {
             remarks.add(remarks::SUBTOTALS, totals.line, &totals.shown());
             self.has_label = true;
@@ -329,7 +329,7 @@ impl Footer {
     pub(super) fn end_table(&mut self, file: &CsvFile, remarks: &mut Remarks) {
         let refusal = |example: &Example, option: &str| {
             let advice = format!("use {option} to leave it out, or --accept totals if it is data");
-            Finding { advice, ..Finding::at(remarks::TOTALS, example) }
+            FileFinding { advice, ..FileFinding::at(remarks::TOTALS, example) }
         };
         if let Some(first) =
             self.leading.as_ref().filter(|it| self.sums.add(it.texts()).has_long_sums())
@@ -339,9 +339,9 @@ impl Footer {
                 .totals
                 .get_or_insert(refusal(&Example::new(first.line, &first.shown()), &option));
         }
-        if let Some(doubtful) = &self.doubtful {
-            let lines = file.options.skip_last + self.last_line - doubtful.line + 1;
-            remarks.totals.get_or_insert(refusal(doubtful, &format!("--skip-last {lines}")));
+        if let Some(ambiguous) = &self.ambiguous {
+            let lines = file.options.skip_last + self.last_line - ambiguous.line + 1;
+            remarks.totals.get_or_insert(refusal(ambiguous, &format!("--skip-last {lines}")));
         }
 
         if let Some(totals) = &self.totals {

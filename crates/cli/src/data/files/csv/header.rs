@@ -7,16 +7,16 @@ use std::collections::HashSet;
 use anyhow::{Result, bail, ensure};
 
 use super::table::CsvFile;
-use crate::data::files::column::{self, COLUMNS_MAX, Column, Finder};
-use crate::data::files::field::{Field, Notation};
+use crate::data::files::column::{self, COLUMNS_MAX, Column, ColumnFinder};
+use crate::data::files::field::{RawField, Notation};
 use crate::data::files::remarks::excerpt;
 use crate::data::files::values::is_data;
 
-pub(crate) struct Header<'a> {
+pub(crate) struct CsvHeader<'a> {
     file: &'a CsvFile,
     /// Empty for a new table.
     table: &'a [Column],
-    finder: Finder,
+    finder: ColumnFinder,
     /// True when the file or the user names the fields.
     has_names: bool,
     /// True when all columns of the table have names that an import has invented.
@@ -27,14 +27,14 @@ pub(crate) struct Header<'a> {
     names: Vec<String>,
 }
 
-impl<'a> Header<'a> {
-    pub(crate) fn new(file: &'a CsvFile, table: &'a [Column]) -> Result<Header<'a>> {
+impl<'a> CsvHeader<'a> {
+    pub(crate) fn new(file: &'a CsvFile, table: &'a [Column]) -> Result<CsvHeader<'a>> {
         let CsvFile { layout, options, first, width, .. } = file;
         let mut given = options.columns.clone();
         let has_names = layout.has_header || !given.is_empty();
         if layout.has_header && given.is_empty() {
             let name =
-                |text| Field { text, notation: Notation::Bare }.unguarded(options).to_owned();
+                |text| RawField { text, notation: Notation::Bare }.unguarded(options).to_owned();
             given = file
                 .has_row_names
                 .then(String::new)
@@ -50,7 +50,7 @@ impl<'a> Header<'a> {
         };
         let mut names: Vec<String> = given.iter().enumerate().map(new_name).collect();
         options.check_ignored(&names)?;
-        let finder = Finder::new(table);
+        let finder = ColumnFinder::new(table);
         // A table may have both `a` and ` a`.
         let stays = |at: usize| {
             let name = &given[at];
@@ -63,11 +63,11 @@ impl<'a> Header<'a> {
 
         let is_invented = |column: &Column| (0..*width).any(|at| column.name == invented_name(at));
         let has_invented_names = table.iter().all(is_invented);
-        Ok(Header { file, table, finder, has_names, has_invented_names, given, names })
+        Ok(CsvHeader { file, table, finder, has_names, has_invented_names, given, names })
     }
 
     fn by_name(&self, at: usize) -> Option<usize> {
-        let Header { finder, given, names, .. } = self;
+        let CsvHeader { finder, given, names, .. } = self;
         if !self.has_names && !self.has_invented_names {
             return None;
         }
@@ -92,7 +92,7 @@ impl<'a> Header<'a> {
 
     /// Returns the positions of the fields that are stored, and their columns.
     pub(crate) fn columns(&self, left_out: &[usize]) -> Result<(Vec<usize>, Vec<Column>)> {
-        let Header { file, table, has_names, names, .. } = self;
+        let CsvHeader { file, table, has_names, names, .. } = self;
         let CsvFile { options, first, .. } = file;
 
         let is_stored =

@@ -7,13 +7,13 @@ use anyhow::{Result, bail};
 use quire_base::sql::lexer::is_any;
 
 use super::header::repeats;
-use super::records::{Record, Records};
-use crate::data::files::column::{Column, Finder};
+use super::records::{CsvRecord, CsvRecords};
+use crate::data::files::column::{Column, ColumnFinder};
 use crate::data::files::field::NULL;
 use crate::data::files::plan::Options;
 use crate::data::files::remarks::{self, Remark, excerpt};
 use crate::data::files::values::numbers::{self, Decimal};
-use crate::data::files::values::{dates, is_data, is_gap};
+use crate::data::files::values::{dates, is_data, is_placeholder};
 
 pub(crate) const SEPARATORS: [u8; 4] = *b",\t;|";
 
@@ -21,17 +21,17 @@ const SAMPLE_BYTES: u64 = 1 << 20;
 const SAMPLE_ROWS: usize = 100;
 const TITLE_ROWS_MAX: usize = 30;
 
-pub(super) struct Layout {
+pub(super) struct CsvLayout {
     pub separator: u8,
     /// Line of the header, or else of the first row.
     pub first_line: u64,
     pub has_header: bool,
     /// The rows above the header that are skipped, although the user has not asked for it.
-    pub titles: Vec<Record>,
+    pub titles: Vec<CsvRecord>,
     /// The refusal if `has_header` is a guess, and the first rows also suggest the opposite.
-    pub doubt: Option<Remark>,
+    pub ambiguity: Option<Remark>,
     /// The row below the header, if it has words where all later rows have numbers.
-    pub units: Option<Record>,
+    pub units: Option<CsvRecord>,
     /// True when the separator is a guess, and may be the decimal comma of the only column.
     pub may_split_numbers: bool,
 }
@@ -45,11 +45,11 @@ pub(super) fn detect(
     input: &mut dyn BufRead,
     table: &[Column],
     options: &Options,
-) -> Result<Layout> {
+) -> Result<CsvLayout> {
     let given_columns: Vec<Column> =
         options.columns.iter().map(|name| Column::new(name, "")).collect();
     let table = if given_columns.is_empty() { table } else { &given_columns };
-    let finder = Finder::new(table);
+    let finder = ColumnFinder::new(table);
 
     // Excel takes the separator from such a first line.
     let hint = match input.fill_buf()? {
@@ -61,10 +61,10 @@ pub(super) fn detect(
 
     let given = options.separator.or(hint);
     let rows = options.skip.unwrap_or(hint.is_some().into());
-    let above = skip(Records::new(input, given.unwrap_or(b','), options), rows, options)?;
+    let above = skip(CsvRecords::new(input, given.unwrap_or(b','), options), rows, options)?;
     let mut text = Vec::new();
     input.take(SAMPLE_BYTES).read_to_end(&mut text)?;
-    let read = |separator| Sample::read(&text, above, separator, (table, &finder), options);
+    let read = |separator| RowSample::read(&text, above, separator, (table, &finder), options);
     let sample = match given {
         Some(separator) => read(separator),
         None => choose(SEPARATORS.map(read).into())?,
@@ -75,8 +75,8 @@ pub(super) fn detect(
     let has_header = options.header || !options.no_header && sample.is_header(titles, options)?;
     let first = sample.rows.get(titles).filter(|_| has_header);
     let is_guess = !options.header && !options.no_header;
-    Ok(Layout {
-        doubt: sample.doubt(titles, has_header, options).filter(|_| is_guess),
+    Ok(CsvLayout {
+        ambiguity: sample.ambiguity(titles, has_header, options).filter(|_| is_guess),
         units: sample.units(titles + 1).filter(|_| has_header && options.skip_first == 0),
         may_split_numbers: given.is_none()
             && options.decimal == Some(Decimal::Comma)
@@ -89,8 +89,8 @@ pub(super) fn detect(
 }
 
 /// Skips what stands above the table, and returns its number of lines.
-fn skip(mut records: Records<'_>, mut count: u64, options: &Options) -> Result<u64> {
-    let mut record = Record::default();
+fn skip(mut records: CsvRecords<'_>, mut count: u64, options: &Options) -> Result<u64> {
+    let mut record = CsvRecord::default();
     while options.as_sqlite3 && count > 0 && records.read(&mut record)? {
         count -= u64::from(record.width() > 1 || record.field(0) != ("", false));
     }
@@ -99,9 +99,9 @@ fn skip(mut records: Records<'_>, mut count: u64, options: &Options) -> Result<u
 }
 
 /// Returns the sample with the right separator. The first sample has the comma.
-fn choose(mut samples: Vec<Sample<'_>>) -> Result<Sample<'_>> {
+fn choose(mut samples: Vec<RowSample<'_>>) -> Result<RowSample<'_>> {
     // Each test keeps the samples with its highest score.
-    let tests: [fn(&Sample<'_>) -> usize; 9] = [
+    let tests: [fn(&RowSample<'_>) -> usize; 9] = [
         |it| (it.separator == b',' || it.splits()).into(),
         |it| it.begins_with_exact_names().into(),
         |it| it.rows.iter().take(TITLE_ROWS_MAX).map(|row| it.named(row)).max().unwrap_or(0),
@@ -124,7 +124,7 @@ fn choose(mut samples: Vec<Sample<'_>>) -> Result<Sample<'_>> {
 }
 
 /// True when a row ends with numbers or dates in order, and has no others: `size,36,38,40`.
-fn ends_with_series(row: &Record, next: &Record) -> bool {
+fn ends_with_series(row: &CsvRecord, next: &CsvRecord) -> bool {
     let series: Vec<&str> = row.filled().skip_while(|text| !is_data(text)).collect();
     if series.len() < 2 {
         return false;
@@ -158,8 +158,8 @@ fn is_year(text: &str) -> bool {
 }
 
 /// True for a row such as `Product,2024`: all its data are years, and no year stands below them.
-fn has_own_years(row: &Record, others: &[Record]) -> bool {
-    let has_year = |row: &Record, at: usize| is_year(row.field(at).0.trim());
+fn has_own_years(row: &CsvRecord, others: &[CsvRecord]) -> bool {
+    let has_year = |row: &CsvRecord, at: usize| is_year(row.field(at).0.trim());
     let mut data = (0..row.width()).filter(|at| is_data(row.field(*at).0.trim())).peekable();
     data.peek().is_some()
         && data.all(|at| has_year(row, at) && !others.iter().any(|other| has_year(other, at)))
@@ -167,7 +167,7 @@ fn has_own_years(row: &Record, others: &[Record]) -> bool {
 
 /// True when a name is an address, a boolean, or a code such as `A-1001`, like most values below
 /// it.
-fn is_like_values(first: &Record, others: &[Record], field: usize) -> bool {
+fn is_like_values(first: &CsvRecord, others: &[CsvRecord], field: usize) -> bool {
     let is_address = |text: &str| text.contains("://") || text.contains('@') && text.contains('.');
     let is_boolean = |text: &str| is_any(text, &["true", "false"]);
     let has_digit = |text: &str| text.contains(|c: char| c.is_ascii_digit());
@@ -182,34 +182,34 @@ fn is_like_values(first: &Record, others: &[Record], field: usize) -> bool {
 }
 
 /// The first rows that are not empty, as one separator splits them.
-struct Sample<'a> {
+struct RowSample<'a> {
     table: &'a [Column],
-    finder: &'a Finder,
+    finder: &'a ColumnFinder,
     separator: u8,
-    rows: Vec<Record>,
+    rows: Vec<CsvRecord>,
     /// The width that has the most fields.
     width: usize,
 }
 
-impl<'a> Sample<'a> {
+impl<'a> RowSample<'a> {
     fn read(
         mut text: &[u8],
         above: u64,
         separator: u8,
-        (table, finder): (&'a [Column], &'a Finder),
+        (table, finder): (&'a [Column], &'a ColumnFinder),
         options: &Options,
     ) -> Self {
         let options = Options { as_sqlite3: true, ..options.clone() };
-        let mut records = Records::new(&mut text, separator, &options);
-        let (mut rows, mut record) = (Vec::new(), Record::default());
+        let mut records = CsvRecords::new(&mut text, separator, &options);
+        let (mut rows, mut record) = (Vec::new(), CsvRecord::default());
         // If this separator is chosen, the first pass reports the error.
         while rows.len() < SAMPLE_ROWS && records.read(&mut record).unwrap_or(false) {
             record.line += above;
             rows.extend((!record.is_empty()).then(|| record.clone()));
         }
-        let widths = || rows.iter().map(Record::width);
+        let widths = || rows.iter().map(CsvRecord::width);
         let width = widths().max_by_key(|width| widths().filter(|it| it == width).sum::<usize>());
-        Sample { table, finder, separator, width: width.unwrap_or(1), rows }
+        RowSample { table, finder, separator, width: width.unwrap_or(1), rows }
     }
 
     fn splits(&self) -> bool {
@@ -217,7 +217,7 @@ impl<'a> Sample<'a> {
     }
 
     fn texts(&self) -> impl Iterator<Item = &str> {
-        self.rows.iter().flat_map(Record::filled)
+        self.rows.iter().flat_map(CsvRecord::filled)
     }
 
     fn begins_with_exact_names(&self) -> bool {
@@ -234,7 +234,7 @@ impl<'a> Sample<'a> {
 
     /// True when each row from `first` on may be one number, as in `2,75`.
     fn may_split_numbers(&self, first: usize) -> bool {
-        let is_number = |row: &Record| {
+        let is_number = |row: &CsvRecord| {
             let text = row.texts().collect::<Vec<_>>().join(",");
             numbers::parse(&text, Decimal::Comma).is_some()
         };
@@ -243,7 +243,7 @@ impl<'a> Sample<'a> {
     }
 
     /// Counts the fields that name a column of the table.
-    fn named(&self, row: &Record) -> usize {
+    fn named(&self, row: &CsvRecord) -> usize {
         let is_name = |text: &str| self.finder.find(text).is_some();
         let fields =
             (0..row.width()).map(|at| row.field(at)).filter(|field| *field != (NULL, false));
@@ -259,7 +259,7 @@ impl<'a> Sample<'a> {
     /// True when a field has a word in row `at`, and numbers or dates in most rows below.
     fn heads_data(&self, at: usize, field: usize) -> bool {
         let name = self.rows.get(at).map_or("", |row| row.field(field).0.trim());
-        let is_missing = name.is_empty() || name == NULL || is_gap(name);
+        let is_missing = name.is_empty() || name == NULL || is_placeholder(name);
         !is_missing && !is_data(name) && self.has_data_below(at, field)
     }
 
@@ -274,7 +274,7 @@ impl<'a> Sample<'a> {
     /// frame.
     fn begins_with_index(&self) -> bool {
         let Some((first, others)) = self.rows.split_first() else { return false };
-        let has_index = |row: &Record| !row.field(0).0.is_empty();
+        let has_index = |row: &CsvRecord| !row.field(0).0.is_empty();
         !has_index(first)
             && first.filled().count() + 1 == self.width
             && others.iter().all(has_index)
@@ -285,31 +285,31 @@ impl<'a> Sample<'a> {
         let Some((first, others)) = self.rows.split_first() else { return false };
         let is_full = first.width() > 1 && first.filled().count() == first.width();
         let is_spare =
-            |row: &Record| row.width() > first.width() && row.used_width() <= first.width();
+            |row: &CsvRecord| row.width() > first.width() && row.used_width() <= first.width();
         is_full && !first.filled().any(is_data) && !others.is_empty() && others.iter().all(is_spare)
     }
 
     /// Returns row `at` if it has no data, and most of its words stand above nothing but data.
-    fn units(&self, at: usize) -> Option<Record> {
+    fn units(&self, at: usize) -> Option<CsvRecord> {
         let (row, others) = self.rows.get(at..)?.split_first()?;
         let is_unit = |field: &usize| {
             let word = row.field(*field).0.trim();
             let below = others.iter().map(|other| other.field(*field).0.trim());
-            let mut values = below.filter(|text| !text.is_empty() && !is_gap(text)).peekable();
-            !word.is_empty() && !is_gap(word) && values.peek().is_some() && values.all(is_data)
+            let mut values = below.filter(|text| !text.is_empty() && !is_placeholder(text)).peekable();
+            !word.is_empty() && !is_placeholder(word) && values.peek().is_some() && values.all(is_data)
         };
         // A code such as `12a` has a digit first, and a unit such as `m2` has not.
         let is_value = |text: &str| {
             is_data(text) || text.starts_with(|c: char| c.is_ascii_digit() || c == '<')
         };
         let units = (0..row.width()).filter(is_unit).count();
-        let words = row.filled().filter(|word| !is_gap(word)).count();
+        let words = row.filled().filter(|word| !is_placeholder(word)).count();
         let is_like_units = row.width() > 1 && 2 * units > words && !row.filled().any(is_value);
         (is_like_units && !row.is_ruler()).then(|| row.clone())
     }
 
     /// Returns a refusal if row `at` looks like the opposite of what it was taken for.
-    fn doubt(&self, at: usize, has_header: bool, options: &Options) -> Option<Remark> {
+    fn ambiguity(&self, at: usize, has_header: bool, options: &Options) -> Option<Remark> {
         let (first, others) = self.rows.get(at..)?.split_first()?;
         if !has_header {
             let is_like_header =
@@ -318,7 +318,7 @@ impl<'a> Sample<'a> {
         }
 
         // A name seldom comes again in its own column, unless the whole header does.
-        let repeats_a_name = |row: &Record| {
+        let repeats_a_name = |row: &CsvRecord| {
             let pairs = first.texts().zip(row.texts()).filter(|(name, _)| !name.trim().is_empty());
             let same = pairs.filter(|(name, text)| repeats(text, name)).count();
             same > 0 && same < first.filled().count()
@@ -326,7 +326,7 @@ impl<'a> Sample<'a> {
         // Such a word may stand in place of a number, and so may `<5`.
         let is_missing = |field: usize| {
             let text = first.field(field).0.trim();
-            text.is_empty() || is_gap(text) || is_data(text.trim_start_matches(['<', '>']))
+            text.is_empty() || is_placeholder(text) || is_data(text.trim_start_matches(['<', '>']))
         };
         let heads_data = || (0..first.width()).any(|it| !is_missing(it) && self.heads_data(at, it));
         // `--columns` may rename a header, or name the columns of a file without one. A value can
@@ -342,7 +342,7 @@ impl<'a> Sample<'a> {
         let has_null = first.filled().any(|name| name == NULL || options.means_null(name, ""));
         let is_like_data = others.iter().any(repeats_a_name)
             || lacks_a_value
-            || first.filled().any(is_gap)
+            || first.filled().any(is_placeholder)
             || (0..first.width()).any(|field| is_like_values(first, others, field));
 
         let is_unproven = self.table.is_empty() && !options.as_sqlite3;
@@ -353,7 +353,7 @@ impl<'a> Sample<'a> {
     fn titles(&self, options: &Options) -> Result<usize> {
         let usual = self.rows.iter().filter(|row| row.width() == self.width);
         let filled = usual.map(|row| row.filled().count()).max().unwrap_or(0);
-        let is_full = |row: &Record| row.width() == self.width && 2 * row.filled().count() > filled;
+        let is_full = |row: &CsvRecord| row.width() == self.width && 2 * row.filled().count() > filled;
         let top = &self.rows[..self.rows.len().min(TITLE_ROWS_MAX)];
         let Some(at) = top.iter().position(is_full) else { return Ok(0) };
         if self.named(&top[0]) == self.width || self.begins_with_index() || self.has_spare_fields()
@@ -361,7 +361,7 @@ impl<'a> Sample<'a> {
             return Ok(0);
         }
 
-        let doubt = |at: usize| {
+        let ambiguity = |at: usize| {
             let (title, line) = (self.show(0), top[at].line);
             bail!(
                 "line {} ({title}) may be a title above the header in line {line}: then use --skip \
@@ -380,7 +380,7 @@ impl<'a> Sample<'a> {
         if let Some(later) = (at..top.len()).find(is_header).filter(|later| *later > at)
             && (is_named(later) || self.table.is_empty() && follows_gap(later))
         {
-            return doubt(later);
+            return ambiguity(later);
         }
 
         // A header with a column too few is no title.
@@ -397,7 +397,7 @@ impl<'a> Sample<'a> {
                 next.filter(|it| {
                     has_words(*it) && (!is_plain(&0) || top[*it].line > top[0].line + 1)
                 })
-                .map_or(Ok(0), doubt)
+                .map_or(Ok(0), ambiguity)
             }
             // A spreadsheet pads a title with empty fields.
             0 if self.table.is_empty()
@@ -408,21 +408,21 @@ impl<'a> Sample<'a> {
                     .is_some_and(|next| next.filled().count() > top[0].filled().count())
                 && has_words(1) =>
             {
-                doubt(1)
+                ambiguity(1)
             }
             0 => Ok(0),
             _ if is_table
                 && has_words(at)
                 && (is_named(at) || heads_data(at) || follows_gap(at)) =>
             {
-                doubt(at)
+                ambiguity(at)
             }
             _ if is_named(at) => Ok(at),
             _ if !has_words(at) || !is_short => Ok(0),
             _ if !self.table.is_empty() => Ok(if self.named(&top[at]) > 1 { at } else { 0 }),
             _ if heads_data(at) || follows_gap(at) || is_comment => Ok(at),
             _ if top[0].width() != self.width && top[0].filled().count() > 1 => Ok(0),
-            _ => doubt(at),
+            _ => ambiguity(at),
         }
     }
 

@@ -11,7 +11,7 @@ use anyhow::{Result, bail, ensure};
 use csv_core::ReadFieldResult;
 
 use quire_base::limits::VALUE_BYTES_MAX;
-use quire_base::text::Line;
+use quire_base::text::LineCounter;
 
 use crate::data::files::dialects::unescape;
 use crate::data::files::plan::Options;
@@ -29,7 +29,7 @@ const INNER_QUOTE_CURE: &str = "use --stray-quotes if a value in quotes has quot
                                 --no-quotes if no value of the file is in quotes";
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Record {
+pub(crate) struct CsvRecord {
     pub line: u64,
     text: String,
     /// The end of each field in `text`, and whether it had quotes.
@@ -38,9 +38,9 @@ pub(crate) struct Record {
     pub spans_lines: bool,
 }
 
-impl Record {
-    pub(crate) fn empty(line: u64) -> Record {
-        Record { line, ends: vec![(0, false)], ..Record::default() }
+impl CsvRecord {
+    pub(crate) fn empty(line: u64) -> CsvRecord {
+        CsvRecord { line, ends: vec![(0, false)], ..CsvRecord::default() }
     }
 
     pub(super) fn width(&self) -> usize {
@@ -115,19 +115,19 @@ impl Record {
     }
 }
 
-pub(crate) struct Records<'a> {
+pub(crate) struct CsvRecords<'a> {
     input: &'a mut dyn BufRead,
     parser: csv_core::Reader,
     separator: u8,
     quote: Option<u8>,
     options: &'a Options,
-    line: Line,
+    line: LineCounter,
     /// The bytes of the current field, as they stand in the file.
     raw: Vec<u8>,
     parsed: Box<[u8]>,
 }
 
-impl<'a> Records<'a> {
+impl<'a> CsvRecords<'a> {
     pub(crate) fn new(input: &'a mut dyn BufRead, separator: u8, options: &'a Options) -> Self {
         // With tabs and escapes, PostgreSQL and MySQL put no value in quotes.
         let has_quotes = !(options.no_quotes || options.escapes && separator == b'\t');
@@ -137,13 +137,13 @@ impl<'a> Records<'a> {
             .quoting(quote.is_some())
             .quote(quote.unwrap_or(b'"'))
             .build();
-        Records {
+        CsvRecords {
             input,
             parser,
             separator,
             quote,
             options,
-            line: Line::default(),
+            line: LineCounter::default(),
             raw: Vec::new(),
             parsed: vec![0; 4096].into(),
         }
@@ -188,14 +188,14 @@ impl<'a> Records<'a> {
     }
 
     /// Returns the next record that is not empty, or else an empty one.
-    pub(super) fn next_filled(&mut self) -> Result<Record> {
-        let mut record = Record::default();
+    pub(super) fn next_filled(&mut self) -> Result<CsvRecord> {
+        let mut record = CsvRecord::default();
         while self.read(&mut record)? && record.is_empty() {}
         Ok(record)
     }
 
     /// Reads the next record. An empty line is one empty field. Returns false at the end.
-    pub(crate) fn read(&mut self, record: &mut Record) -> Result<bool> {
+    pub(crate) fn read(&mut self, record: &mut CsvRecord) -> Result<bool> {
         self.skip_to(self.line())?;
         let Some(first) = self.peek()? else { return Ok(false) };
         let mut text = std::mem::take(&mut record.text).into_bytes();

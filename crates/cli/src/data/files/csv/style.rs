@@ -1,14 +1,14 @@
 //! The blanks, quotes and backslashes of a CSV file. Only the whole file shows whether they are
 //! data.
 
-use super::records::Record;
+use super::records::CsvRecord;
 use super::table::CsvFile;
 use crate::data::files::dialects::has_only_escapes;
 use crate::data::files::field;
-use crate::data::files::remarks::{self, Example, Finding};
+use crate::data::files::remarks::{self, Example, FileFinding};
 
 /// Follows the rows of the first pass.
-pub(super) struct Style<'a> {
+pub(super) struct CsvStyle<'a> {
     file: &'a CsvFile,
     /// Number of fields that follow a separator, and of those that then begin with a blank.
     later_fields: u64,
@@ -35,9 +35,9 @@ pub(super) struct Blanks {
     around_values: bool,
 }
 
-impl<'a> Style<'a> {
-    pub(super) fn new(file: &'a CsvFile) -> Style<'a> {
-        Style {
+impl<'a> CsvStyle<'a> {
+    pub(super) fn new(file: &'a CsvFile) -> CsvStyle<'a> {
+        CsvStyle {
             file,
             later_fields: 0,
             after_blank: 0,
@@ -52,7 +52,7 @@ impl<'a> Style<'a> {
     }
 
     #[inline]
-    pub(super) fn add(&mut self, record: &Record) {
+    pub(super) fn add(&mut self, record: &CsvRecord) {
         let example = |text: &str| Example::new(record.line, text);
         let has_backslash = record.has_backslash();
         self.has_bare_quote |= record.has_bare_quote();
@@ -89,7 +89,7 @@ impl<'a> Style<'a> {
     }
 
     /// Returns the refusals. sqlite3's `.import` takes all these characters as they are.
-    pub(super) fn findings(&self) -> Vec<Finding> {
+    pub(super) fn findings(&self) -> Vec<FileFinding> {
         let CsvFile { layout, options, .. } = self.file;
         let mut findings = Vec::new();
         if options.keeps_text || options.escapes {
@@ -115,7 +115,7 @@ impl<'a> Style<'a> {
             ),
             (remarks::ESCAPES, self.escape.as_ref().or(empty).filter(|_| may_have_escapes)),
         ] {
-            findings.extend(example.map(|example| Finding::at(remark, example)));
+            findings.extend(example.map(|example| FileFinding::at(remark, example)));
         }
         findings
     }

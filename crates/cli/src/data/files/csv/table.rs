@@ -7,15 +7,15 @@ use std::io::BufRead;
 
 use anyhow::{Result, anyhow, bail, ensure};
 
-use quire_base::text::Line;
+use quire_base::text::LineCounter;
 
 use super::footer::{self, Footer};
 use super::header::{self, repeats};
-use super::layout::{self, Layout, separator_name};
-use super::records::{Record, Records};
-use crate::data::files::column::{Column, Kind};
+use super::layout::{self, CsvLayout, separator_name};
+use super::records::{CsvRecord, CsvRecords};
+use crate::data::files::column::{Column, ColumnKind};
 use crate::data::files::field::{self, Notation};
-use crate::data::files::plan::{Open, Options};
+use crate::data::files::plan::{TextOpener, Options};
 use crate::data::files::remarks::{self, Remarks};
 use crate::data::files::values::is_data;
 use crate::process::plural;
@@ -23,15 +23,15 @@ use crate::process::plural;
 /// Most rows at the end of a file that are taken for notes.
 pub(super) const NOTES_MAX: usize = 30;
 
-pub(super) type Visit<'a> = &'a mut dyn FnMut(&Record) -> Result<()>;
+pub(super) type RecordVisitor<'a> = &'a mut dyn FnMut(&CsvRecord) -> Result<()>;
 
 pub(super) struct CsvFile {
-    pub layout: Layout,
+    pub layout: CsvLayout,
     pub options: Options,
     /// The header, or else the first row. It has no fields if the file is empty.
-    pub first: Record,
+    pub first: CsvRecord,
     /// The row after the header, or else the first row.
-    pub first_data: Record,
+    pub first_data: CsvRecord,
     /// True when quotes stand around values that no export would put in quotes.
     pub quotes_by_habit: bool,
     /// True when the header has no field above the first column, as R writes it.
@@ -47,14 +47,14 @@ pub(super) struct CsvFile {
 }
 
 impl CsvFile {
-    pub(crate) fn new(open: Open<'_>, table: &[Column], options: &Options) -> Result<CsvFile> {
+    pub(crate) fn new(open: TextOpener<'_>, table: &[Column], options: &Options) -> Result<CsvFile> {
         let layout = layout::detect(&mut *open()?, table, options)?;
 
         let mut first;
         let mut first_data;
         {
             let mut input = open()?;
-            let mut records = Records::new(&mut *input, layout.separator, options);
+            let mut records = CsvRecords::new(&mut *input, layout.separator, options);
             records.skip_to(layout.first_line)?;
             first = records.next_filled()?;
             first_data = first.clone();
@@ -64,7 +64,7 @@ impl CsvFile {
             }
         }
         if first.is_empty() && !options.all_rows {
-            first = Record::default();
+            first = CsvRecord::default();
         }
         if first.width() == 0 && (!options.as_sqlite3 || table.is_empty()) {
             match options.skip {
@@ -96,7 +96,7 @@ impl CsvFile {
 
         let options = Options { quotes_all, ..options.clone() };
         let takes_empty_lines =
-            !matches!(table, [column] if column.is_not_null && column.kind != Kind::Text);
+            !matches!(table, [column] if column.is_not_null && column.kind != ColumnKind::Text);
         let mut file = CsvFile {
             layout,
             options,
@@ -116,8 +116,8 @@ impl CsvFile {
     }
 
     fn widest(&self, input: &mut dyn BufRead) -> Result<usize> {
-        let mut records = Records::new(input, self.layout.separator, &self.options);
-        let mut record = Record::default();
+        let mut records = CsvRecords::new(input, self.layout.separator, &self.options);
+        let mut record = CsvRecord::default();
         let mut widest = self.width;
         records.skip_to(self.layout.first_line)?;
         while records.line() < self.end_line && records.read(&mut record)? {
@@ -127,7 +127,7 @@ impl CsvFile {
     }
 
     pub(crate) fn detected(&self) -> Vec<String> {
-        let Layout { separator, first_line, has_header, .. } = &self.layout;
+        let CsvLayout { separator, first_line, has_header, .. } = &self.layout;
         let mut all = vec!["CSV".to_owned(), format!("separator {}", separator_name(*separator))];
         all.push(if *has_header {
             format!("header in line {first_line}")
@@ -141,7 +141,7 @@ impl CsvFile {
     }
 
     /// Fails if the lines of `--skip-last` begin within `last`, the last row that was read.
-    fn check_not_split(&self, last: &Record) -> Result<()> {
+    fn check_not_split(&self, last: &CsvRecord) -> Result<()> {
         // With `--escapes`, a line end in a value may come from `\n`, and is then no line of the
         // file.
         let further_lines = last.line + 1..=last.last_line();
@@ -173,10 +173,10 @@ impl CsvFile {
     /// Returns those of `fields` that no row fills.
     pub(super) fn empty_fields(
         &self,
-        open: Open<'_>,
+        open: TextOpener<'_>,
         mut fields: Vec<usize>,
     ) -> Result<Vec<usize>> {
-        let is_empty = |record: &Record, at: usize| record.field(at).0.trim().is_empty();
+        let is_empty = |record: &CsvRecord, at: usize| record.field(at).0.trim().is_empty();
         fields.retain(|at| is_empty(&self.first_data, *at));
         if !fields.is_empty() {
             self.scan(&mut *open()?, &mut |record| {
@@ -188,7 +188,7 @@ impl CsvFile {
     }
 
     /// Reads up to the first row of data, and remarks on what stands there.
-    fn skip_head(&self, records: &mut Records<'_>, remarks: &mut Remarks) -> Result<()> {
+    fn skip_head(&self, records: &mut CsvRecords<'_>, remarks: &mut Remarks) -> Result<()> {
         let CsvFile { layout, options, first, .. } = self;
         for title in &layout.titles {
             remarks.add(remarks::TITLE, title.line, &title.shown());
@@ -196,11 +196,11 @@ impl CsvFile {
         if layout.may_split_numbers {
             remarks.add(remarks::SEPARATOR, first.line, "");
         }
-        if let Some(doubt) = layout.doubt {
-            remarks.add(doubt, first.line, &first.shown());
+        if let Some(ambiguity) = layout.ambiguity {
+            remarks.add(ambiguity, first.line, &first.shown());
         }
 
-        let mut record = Record::default();
+        let mut record = CsvRecord::default();
         records.skip_to(layout.first_line)?;
         if layout.has_header {
             records.read(&mut record)?;
@@ -220,15 +220,15 @@ impl CsvFile {
     }
 
     /// Calls `visit` with each row of data.
-    pub(crate) fn scan(&self, input: &mut dyn BufRead, visit: Visit<'_>) -> Result<Remarks> {
+    pub(crate) fn scan(&self, input: &mut dyn BufRead, visit: RecordVisitor<'_>) -> Result<Remarks> {
         let CsvFile { layout, options, first, .. } = self;
-        let mut records = Records::new(input, layout.separator, options);
+        let mut records = CsvRecords::new(input, layout.separator, options);
         let mut remarks = Remarks::default();
         self.skip_head(&mut records, &mut remarks)?;
 
         let may_repeat = layout.has_header && !options.all_rows;
         let header_words = if may_repeat { header::count_words(first.texts()) } else { 0 };
-        let mut record = Record::default();
+        let mut record = CsvRecord::default();
         let mut footer = Footer::default();
         // With one column, an empty line is NULL if a row follows.
         let mut gap = None;
@@ -250,7 +250,7 @@ impl CsvFile {
                     if !options.escapes {
                         remarks.add(remarks::NULL_ROW, line, "");
                     }
-                    footer.add(self, &Record::empty(line), &mut remarks, visit)?;
+                    footer.add(self, &CsvRecord::empty(line), &mut remarks, visit)?;
                 }
             }
 
@@ -295,7 +295,7 @@ impl CsvFile {
     }
 
     /// Adds the remarks about the shape of one row.
-    fn remark_on(&self, record: &Record, remarks: &mut Remarks) {
+    fn remark_on(&self, record: &CsvRecord, remarks: &mut Remarks) {
         let CsvFile { layout, options, first, width, .. } = self;
         if record.has_zeros() {
             remarks.add(remarks::ZEROS, record.line, "");
@@ -314,17 +314,17 @@ impl CsvFile {
         }
     }
 
-    fn repeats_header(&self, record: &Record) -> bool {
+    fn repeats_header(&self, record: &CsvRecord) -> bool {
         self.first.texts().enumerate().all(|(at, name)| repeats(record.field(at).0, name))
     }
 
     /// True when a row has the names of the header, in any order.
-    fn has_names_of_header(&self, record: &Record) -> bool {
+    fn has_names_of_header(&self, record: &CsvRecord) -> bool {
         self.repeats_header(record) || has_all(&self.first, record) && has_all(record, &self.first)
     }
 
     /// Fails if a repeated header has its names in another order.
-    fn check_order_of_header(&self, record: &Record) -> Result<()> {
+    fn check_order_of_header(&self, record: &CsvRecord) -> Result<()> {
         ensure!(
             self.repeats_header(record),
             "line {} repeats the header in another order: import each part by itself, or use \
@@ -336,7 +336,7 @@ impl CsvFile {
 
     /// Returns the refusal of a row, with the option that fits it. `notes` is the number of lines
     /// from there to the end, if they may be notes.
-    pub(super) fn wrong_width(&self, record: &Record, notes: Option<u64>) -> anyhow::Error {
+    pub(super) fn wrong_width(&self, record: &CsvRecord, notes: Option<u64>) -> anyhow::Error {
         let options = &self.options;
         let bare = || record.bare().map(str::trim);
         let has_single_quotes = options.quote.is_none()
@@ -376,9 +376,9 @@ impl CsvFile {
     }
 
     /// Returns the number of lines from `record` to the end, if they may be notes.
-    fn lines_of_notes(&self, record: &Record, rest: &mut Records<'_>) -> Option<u64> {
+    fn lines_of_notes(&self, record: &CsvRecord, rest: &mut CsvRecords<'_>) -> Option<u64> {
         let mut last = record.last_line();
-        let mut next = Record::default();
+        let mut next = CsvRecord::default();
         for _ in 0..NOTES_MAX {
             if rest.line() >= self.end_line || !rest.read(&mut next).ok()? {
                 let lines = last - record.line + 1;
@@ -396,7 +396,7 @@ impl CsvFile {
         None
     }
 
-    pub(super) fn describe(&self, record: &Record) -> String {
+    pub(super) fn describe(&self, record: &CsvRecord) -> String {
         let columns = plural(record.width() as u64, "column");
         let separator = separator_name(self.layout.separator);
         format!("line {} has {columns} (separator {separator})", record.line)
@@ -413,7 +413,7 @@ pub(super) fn holds_rows(text: &str, separator: u8, width: usize) -> bool {
 }
 
 /// True when the first row has quotes around all fields, also around one that needs none.
-fn quotes_all(first: &Record, layout: &Layout) -> bool {
+fn quotes_all(first: &CsvRecord, layout: &CsvLayout) -> bool {
     let needs_none = |text: &str| {
         if layout.has_header { header::is_word(text) } else { is_data(text) }
     };
@@ -422,7 +422,7 @@ fn quotes_all(first: &Record, layout: &Layout) -> bool {
 
 /// Returns the last line that has more than blanks and separators.
 fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
-    let mut line = Line::default();
+    let mut line = LineCounter::default();
     let mut last = 0;
     loop {
         let chunk = str::from_utf8(input.fill_buf()?)?;
@@ -446,8 +446,8 @@ fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
 
 /// True when `record` has each text of `other` as often as that, at any positions. Empty fields may
 /// differ in number.
-fn has_all(record: &Record, other: &Record) -> bool {
-    let count = |of: &Record, text: &str| of.texts().filter(|it| repeats(text, it)).count();
+fn has_all(record: &CsvRecord, other: &CsvRecord) -> bool {
+    let count = |of: &CsvRecord, text: &str| of.texts().filter(|it| repeats(text, it)).count();
     other.texts().all(|text| match count(record, text) {
         0 => false,
         times => text.is_empty() || times == count(other, text),

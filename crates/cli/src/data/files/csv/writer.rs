@@ -1,6 +1,6 @@
 //! Writes rows as CSV or TSV.
 //!
-//! *Invariant*: how a value is written is chosen by asking the import's [`Reader`]. So an import
+//! *Invariant*: how a value is written is chosen by asking the import's [`ColumnReader`]. So an import
 //! into a table with the same types gives equal rows, and refuses none.
 
 use std::fmt::Write as _;
@@ -15,15 +15,15 @@ use super::header::{self, repeats};
 use super::layout::SEPARATORS;
 use super::records::is_dashes;
 use super::table::holds_rows;
-use crate::data::files::column::{Column, Kind};
-use crate::data::files::field::{self, Field, NULL, Notation};
+use crate::data::files::column::{Column, ColumnKind};
+use crate::data::files::field::{self, RawField, NULL, Notation};
 use crate::data::files::plan::Options;
-use crate::data::files::reading::Reader;
+use crate::data::files::reading::ColumnReader;
 use crate::data::files::values::dates;
 use crate::data::files::values::numbers::{self, Decimal, float_text};
 
 pub struct Writer {
-    readers: Vec<Reader>,
+    readers: Vec<ColumnReader>,
     /// The names of the columns, without a `'` at their start.
     names: Vec<String>,
     separator: u8,
@@ -43,7 +43,7 @@ impl Writer {
     pub fn new(columns: &[Column], separator: u8, exact: bool) -> Writer {
         let options = Options { exact, ..Options::default() };
         Writer {
-            readers: columns.iter().map(|it| Reader::new(it.clone(), &options)).collect(),
+            readers: columns.iter().map(|it| ColumnReader::new(it.clone(), &options)).collect(),
             names: columns.iter().map(|it| it.name.trim_start_matches('\'').to_owned()).collect(),
             separator,
             options,
@@ -55,7 +55,7 @@ impl Writer {
     }
 
     pub fn write_header(&mut self, out: &mut String) {
-        for (field, Reader { column, .. }) in self.fields.iter_mut().zip(&self.readers) {
+        for (field, ColumnReader { column, .. }) in self.fields.iter_mut().zip(&self.readers) {
             let guard = guard(column.name.as_bytes(), &self.options);
             *field = (format!("{guard}{}", column.name), !header::is_word(&column.name));
         }
@@ -98,7 +98,7 @@ impl Writer {
                     let needs_quotes = has_comma || field::needs_quotes(text, self.separator);
                     let notation =
                         if needs_quotes { Notation::Quoted } else { Notation::MarkedText };
-                    reader.is_always_text(Field { text, notation }, &self.options)
+                    reader.is_always_text(RawField { text, notation }, &self.options)
                         && !holds_rows(text, self.separator, self.readers.len())
                 };
                 if *is_quoted && !is_kept() {
@@ -123,7 +123,7 @@ impl Writer {
         // Digits alone mean bytes in a BLOB column, and perhaps a day in a date column. A `+` makes
         // them a number.
         let may_be_day = column.is_date && (text.len() == 8 || dates::may_be_day_count(text));
-        if (column.kind == Kind::Blob || may_be_day) && !text.starts_with('-') {
+        if (column.kind == ColumnKind::Blob || may_be_day) && !text.starts_with('-') {
             text.insert(0, '+');
         }
     }
@@ -191,7 +191,7 @@ fn cast(bytes: &[u8]) -> (String, bool) {
 }
 
 /// True when a text needs quotes: without them, a reader could take it for something else.
-pub(super) fn is_unusual(text: &str, reader: &Reader, options: &Options) -> bool {
+pub(super) fn is_unusual(text: &str, reader: &ColumnReader, options: &Options) -> bool {
     let is_special = |byte: u8| {
         !byte.is_ascii_alphanumeric()
             && (SEPARATORS.contains(&byte)
@@ -204,5 +204,5 @@ pub(super) fn is_unusual(text: &str, reader: &Reader, options: &Options) -> bool
         || is_dashes(text)
         || text.trim() != text
         || text.starts_with(quire_base::text::is_invisible)
-        || !reader.is_always_text(Field { text, notation: Notation::Bare }, options)
+        || !reader.is_always_text(RawField { text, notation: Notation::Bare }, options)
 }

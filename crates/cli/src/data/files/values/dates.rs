@@ -1,6 +1,6 @@
 //! Dates and times as people write them, and their rewriting for SQLite's functions.
 //!
-//! A [`Form`] describes the day. Any usual time of day may follow it, so one form reads both
+//! A [`DateForm`] describes the day. Any usual time of day may follow it, so one form reads both
 //! `31/01/2026` and `31/01/2026 2:05 PM`.
 //!
 //! *Invariant*: no part of a date is dropped. A text with a part that has no meaning here, such as
@@ -42,12 +42,12 @@ const OFFSETS: [&str; 2] = ["%z", "%:::z"];
 /// The longest date has a weekday, a month, nanoseconds and a zone.
 const DATE_BYTES_MAX: usize = 64;
 
-static DETECTED_FORMS: LazyLock<Vec<Form>> =
-    LazyLock::new(|| DETECTED.split('|').map(|text| Form::new(text, &[])).collect());
+static DETECTED_FORMS: LazyLock<Vec<DateForm>> =
+    LazyLock::new(|| DETECTED.split('|').map(|text| DateForm::new(text, &[])).collect());
 
 /// A value of `--date-format`.
 #[derive(Clone, Debug)]
-pub(crate) struct Form {
+pub(crate) struct DateForm {
     pub text: String,
     /// The spellings that it stands for, each with the offset of the zone that it names.
     patterns: Vec<(String, Option<Offset>)>,
@@ -55,7 +55,7 @@ pub(crate) struct Form {
 
 /// What a date of the file says.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Moment {
+pub(crate) struct ParsedDate {
     date: Option<Date>,
     time: Option<Time>,
     offset: Option<Offset>,
@@ -66,9 +66,9 @@ pub(crate) struct Moment {
     pub short_year: Option<i16>,
 }
 
-impl Form {
+impl DateForm {
     /// `zones` gives the offsets of the names that `%Z` stands for.
-    pub(crate) fn new(text: &str, zones: &[(String, Offset)]) -> Form {
+    pub(crate) fn new(text: &str, zones: &[(String, Offset)]) -> DateForm {
         let utc = UTC_NAMES.map(|name| (name.to_owned(), None));
         let named = zones.iter().map(|(name, offset)| (name.clone(), Some(*offset)));
         let mut patterns = vec![(text.replace("%b", "%B").replace("%A", "%a"), None)];
@@ -86,10 +86,10 @@ impl Form {
                 with_code.map(|(it, offset)| (it.replace(code, other), offset.or(utc))).collect();
             patterns.extend(others);
         }
-        Form { text: text.to_owned(), patterns }
+        DateForm { text: text.to_owned(), patterns }
     }
 
-    pub(crate) fn read(&self, text: &str, options: &Options) -> Option<Moment> {
+    pub(crate) fn read(&self, text: &str, options: &Options) -> Option<ParsedDate> {
         let mut moment = match &*self.text {
             SPREADSHEET => of_day_count(text)?,
             TIME => clock(text, options)?,
@@ -116,15 +116,15 @@ impl Form {
     }
 }
 
-fn by_pattern(text: &str, pattern: &(String, Option<Offset>), options: &Options) -> Option<Moment> {
+fn by_pattern(text: &str, pattern: &(String, Option<Offset>), options: &Options) -> Option<ParsedDate> {
     let (parsed, length) = BrokenDownTime::parse_prefix(&pattern.0, text).ok()?;
     let rest = text.get(length..)?;
     if let Some(timestamp) = parsed.timestamp() {
-        let moment = Moment::at(Offset::UTC.to_datetime(timestamp), Some(Offset::UTC));
+        let moment = ParsedDate::at(Offset::UTC.to_datetime(timestamp), Some(Offset::UTC));
         return rest.is_empty().then_some(moment);
     }
 
-    let mut moment = Moment::of(&parsed, parsed.offset().or(pattern.1))?;
+    let mut moment = ParsedDate::of(&parsed, parsed.offset().or(pattern.1))?;
     if !rest.is_empty() && moment.time.is_none() {
         let gap = ["T", ", ", " at ", " "].into_iter().find(|gap| rest.starts_with(gap))?;
         moment = clock(rest[gap.len()..].trim_start(), options)?;
@@ -140,7 +140,7 @@ fn by_pattern(text: &str, pattern: &(String, Option<Offset>), options: &Options)
 }
 
 /// Reads a time of day, and perhaps its zone.
-fn clock(text: &str, options: &Options) -> Option<Moment> {
+fn clock(text: &str, options: &Options) -> Option<ParsedDate> {
     // The scores `2:1` and `2:1:0` are no times.
     let has_two_digits = |part: &str| part.bytes().take_while(u8::is_ascii_digit).count() == 2;
     if !text.split(':').skip(1).all(has_two_digits) {
@@ -157,13 +157,13 @@ fn clock(text: &str, options: &Options) -> Option<Moment> {
             None if zone.is_empty() || UTC_NAMES.contains(&zone) => None,
             None => OFFSETS.iter().find_map(|it| BrokenDownTime::parse(it, zone).ok())?.offset(),
         };
-        Moment::of(&parsed, offset)
+        ParsedDate::of(&parsed, offset)
     };
     let has_meridiem = text.contains(['m', 'M']);
     CLOCKS.into_iter().filter(|it| has_meridiem || !it.contains("%p")).find_map(by_clock)
 }
 
-fn of_day_count(text: &str) -> Option<Moment> {
+fn of_day_count(text: &str) -> Option<ParsedDate> {
     const SECONDS_OF_DAY: f64 = 86_400.0;
 
     // Spreadsheets disagree about the days before March 1900. The last day is in 9999.
@@ -173,8 +173,8 @@ fn of_day_count(text: &str) -> Option<Moment> {
     }
     let passed = SignedDuration::from_secs((days * SECONDS_OF_DAY).round() as i64);
     let start = jiff::civil::date(1899, 12, 30).to_datetime(Time::midnight());
-    let moment = Moment::at(start.checked_add(passed).ok()?, None);
-    Some(Moment { time: moment.time.filter(|_| days.fract() != 0.0), ..moment })
+    let moment = ParsedDate::at(start.checked_add(passed).ok()?, None);
+    Some(ParsedDate { time: moment.time.filter(|_| days.fract() != 0.0), ..moment })
 }
 
 /// True for a spreadsheet's count of a day in the years 1954 to 2064.
@@ -193,20 +193,20 @@ pub(crate) fn this_year() -> i16 {
     Offset::UTC.to_datetime(Timestamp::now()).year()
 }
 
-impl Moment {
-    fn at(at: DateTime, offset: Option<Offset>) -> Moment {
-        Moment {
+impl ParsedDate {
+    fn at(at: DateTime, offset: Option<Offset>) -> ParsedDate {
+        ParsedDate {
             date: Some(at.date()),
             time: Some(at.time()),
             offset,
             has_t: offset.is_some(),
-            ..Moment::default()
+            ..ParsedDate::default()
         }
     }
 
     /// Takes the time of day. Returns `None` if that has no meaning, or SQLite cannot read its
     /// offset.
-    fn of(parsed: &BrokenDownTime, offset: Option<Offset>) -> Option<Moment> {
+    fn of(parsed: &BrokenDownTime, offset: Option<Offset>) -> Option<ParsedDate> {
         let time = parsed.to_time().ok()?;
         let has_time = parsed.hour().is_some();
         let lacks_hour = !has_time
@@ -216,11 +216,11 @@ impl Moment {
         }
         let has_seconds = parsed.second().is_some();
         let time = has_time.then_some(time);
-        Some(Moment { time, offset, has_seconds, has_t: offset.is_some(), ..Moment::default() })
+        Some(ParsedDate { time, offset, has_seconds, has_t: offset.is_some(), ..ParsedDate::default() })
     }
 }
 
-impl fmt::Display for Moment {
+impl fmt::Display for ParsedDate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(date) = self.date {
             write!(f, "{date}")?;
@@ -250,7 +250,7 @@ impl fmt::Display for Moment {
 pub(crate) fn detect<'a>(
     text: &'a str,
     options: &'a Options,
-) -> impl Iterator<Item = &'static Form> {
+) -> impl Iterator<Item = &'static DateForm> {
     // Tests that are much quicker than a parser's error.
     let is_sized = (4..=DATE_BYTES_MAX).contains(&text.len());
     let has_digits = is_sized && text.bytes().filter(u8::is_ascii_digit).nth(2).is_some();
@@ -261,7 +261,7 @@ pub(crate) fn detect<'a>(
     let has_month =
         may_be_date && words.any(|it| it.get(..3).is_some_and(|it| is_any(it, &MONTHS)));
     let may_be_date = may_be_date && (begins_with_digit || has_month);
-    let may_fit = move |form: &&Form| {
+    let may_fit = move |form: &&DateForm| {
         let begins_with_name = matches!(&form.text[..2], "%a" | "%B");
         let has_separator = form.text[2..].chars().next() == separator;
         has_separator
@@ -273,16 +273,16 @@ pub(crate) fn detect<'a>(
 }
 
 /// True for `1.2.10` and `2023.7.22`. A date of such a form has its leading zeros.
-fn is_version(form: &Form, text: &str) -> bool {
+fn is_version(form: &DateForm, text: &str) -> bool {
     let needs_zeros =
         form.text.starts_with("%y") || ["%d.%m.%y", "%Y.%m.%d"].contains(&&*form.text);
     needs_zeros && text.split(['.', '/', '-', ' ']).take(3).any(|part| part.len() < 2)
 }
 
 /// Returns the form of `20260131`, which is a date only in a column that is declared for dates.
-pub(crate) fn compact(text: &str, options: &Options) -> Option<Form> {
+pub(crate) fn compact(text: &str, options: &Options) -> Option<DateForm> {
     let is_recent = text.len() == 8 && (text.starts_with("19") || text.starts_with("20"));
-    is_recent.then(|| Form::new("%Y%m%d", &[])).filter(|form| form.read(text, options).is_some())
+    is_recent.then(|| DateForm::new("%Y%m%d", &[])).filter(|form| form.read(text, options).is_some())
 }
 
 /// True for a date in any usual form. A time alone does not count, because it often names a column.
@@ -296,7 +296,7 @@ pub(crate) fn begins_with_iso_date(text: &str) -> bool {
 
 /// True for a date or a time that SQLite's functions read as it is, such as `2026-01-31T09:00Z`.
 #[inline]
-pub(crate) fn is_readable(text: &str) -> bool {
+pub(crate) fn is_sqlite_date(text: &str) -> bool {
     let clock = match after_shape(text, "0000-00-00") {
         Some("") => return true,
         Some(rest) => rest.trim_start_matches([' ', 'T']),

@@ -16,7 +16,7 @@ use quire_base::sql::lexer::is_any;
 const NULL_MARKERS: [&str; 7] = ["NULL", "(null)", "(NULL)", "<null>", "[NULL]", "#N/A", "<NA>"];
 
 /// Among texts these are words: `NA` may be a country, and `Null` a name.
-const GAPS: [&str; 15] =
+const PLACEHOLDERS: [&str; 15] =
     ["na", "n/a", "n.a.", "nan", "nat", "null", "none", "nil", "-", "--", "–", "—", "?", ".", ".."];
 
 pub(super) fn is_null_marker(word: &str) -> bool {
@@ -25,11 +25,11 @@ pub(super) fn is_null_marker(word: &str) -> bool {
 
 /// True for what people and programs write in place of a missing number or date.
 #[inline]
-pub(super) fn is_gap(word: &str) -> bool {
+pub(super) fn is_placeholder(word: &str) -> bool {
     let is_error_of_formula = word.starts_with('#') && word.ends_with('!');
     word.len() <= 7
         && !word.ends_with(|c: char| c.is_ascii_digit())
-        && (is_null_marker(word) || is_any(word, &GAPS) || is_error_of_formula)
+        && (is_null_marker(word) || is_any(word, &PLACEHOLDERS) || is_error_of_formula)
 }
 
 /// True for a number or a date. Few columns have such a name.

@@ -72,13 +72,13 @@ impl From<Amount> for Value {
 
 /// What the spelling of a number says about its meaning.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Look {
+pub(crate) enum NumberStyle {
     /// Digits with at most a minus, a decimal mark and an exponent.
     Plain,
     /// With groups, a unit or another sign.
     Formatted,
     /// `+49`, `12E3` and `(212)` are codes, unless their column shows amounts.
-    Either,
+    Ambiguous,
     /// `555 123 456` is a code if all values of its column are as long.
     Spaced,
     /// As a number, it would lose leading zeros or last digits.
@@ -86,46 +86,46 @@ pub(crate) enum Look {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Number<'a> {
+pub(crate) struct ParsedNumber<'a> {
     pub amount: Amount,
-    pub look: Look,
+    pub style: NumberStyle,
     /// Empty if there is none.
     pub unit: &'a str,
     /// The digits after the decimal mark.
     pub fraction: &'a str,
 }
 
-pub(crate) fn by_any_mark(text: &str) -> Option<Number<'_>> {
+pub(crate) fn by_any_mark(text: &str) -> Option<ParsedNumber<'_>> {
     parse(text, Decimal::Point).or_else(|| parse(text, Decimal::Comma))
 }
 
 /// Reads a number with this decimal mark. The other mark may group thousands.
 #[inline]
-pub(crate) fn parse(text: &str, decimal: Decimal) -> Option<Number<'_>> {
+pub(crate) fn parse(text: &str, decimal: Decimal) -> Option<ParsedNumber<'_>> {
     let Ok(integer) = text.parse() else {
-        return match Shape::of(text) {
-            Shape::Short { fraction } if decimal == Decimal::Point => {
+        return match NumberShape::of(text) {
+            NumberShape::Short { fraction } if decimal == Decimal::Point => {
                 let amount = Amount::Float(text.parse().ok()?);
-                Some(Number { amount, look: Look::Plain, unit: "", fraction })
+                Some(ParsedNumber { amount, style: NumberStyle::Plain, unit: "", fraction })
             }
             // As a separator of groups, the point needs three digits after it.
-            Shape::Short { fraction } if fraction.len() != 3 => None,
-            Shape::NoNumber => None,
+            NumberShape::Short { fraction } if fraction.len() != 3 => None,
+            NumberShape::NoNumber => None,
             _ => parse_formatted(text, decimal),
         };
     };
-    let look = if has_leading_zeros(text.trim_start_matches(['-', '+'])) {
-        Look::Code
+    let style = if has_leading_zeros(text.trim_start_matches(['-', '+'])) {
+        NumberStyle::Code
     } else if text.starts_with('+') {
-        Look::Either
+        NumberStyle::Ambiguous
     } else {
-        Look::Plain
+        NumberStyle::Plain
     };
-    Some(Number { amount: Amount::Integer(integer), look, unit: "", fraction: "" })
+    Some(ParsedNumber { amount: Amount::Integer(integer), style, unit: "", fraction: "" })
 }
 
 /// The result of a quick scan of a text. For most fields it spares the full parser.
-enum Shape<'a> {
+enum NumberShape<'a> {
     /// Such as `-12.50`, with so few digits that a float keeps them.
     Short {
         fraction: &'a str,
@@ -134,9 +134,9 @@ enum Shape<'a> {
     Unclear,
 }
 
-impl Shape<'_> {
+impl NumberShape<'_> {
     #[inline]
-    fn of(text: &str) -> Shape<'_> {
+    fn of(text: &str) -> NumberShape<'_> {
         let unsigned = text.strip_prefix('-').unwrap_or(text);
         let digits = unsigned.bytes().take_while(u8::is_ascii_digit).count();
         match &unsigned.as_bytes()[digits..] {
@@ -145,19 +145,19 @@ impl Shape<'_> {
                     && fraction.iter().all(u8::is_ascii_digit)
                     && !has_leading_zeros(unsigned);
                 let fraction = &unsigned[digits + 1..];
-                if is_short { Shape::Short { fraction } } else { Shape::Unclear }
+                if is_short { NumberShape::Short { fraction } } else { NumberShape::Unclear }
             }
             // A date or a time.
-            [b'-' | b'/' | b':', b'0'..=b'9', ..] if digits > 0 => Shape::NoNumber,
+            [b'-' | b'/' | b':', b'0'..=b'9', ..] if digits > 0 => NumberShape::NoNumber,
             // No unit has four letters, and only `Infinity` is a number.
             [a, b, c, d, ..] if [a, b, c, d].iter().all(|it| it.is_ascii_alphabetic()) => {
                 if unsigned == "Infinity" {
-                    Shape::Unclear
+                    NumberShape::Unclear
                 } else {
-                    Shape::NoNumber
+                    NumberShape::NoNumber
                 }
             }
-            _ => Shape::Unclear,
+            _ => NumberShape::Unclear,
         }
     }
 }
@@ -166,7 +166,7 @@ fn has_leading_zeros(digits: &str) -> bool {
     matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..])
 }
 
-fn parse_formatted(text: &str, decimal: Decimal) -> Option<Number<'_>> {
+fn parse_formatted(text: &str, decimal: Decimal) -> Option<ParsedNumber<'_>> {
     let mark = if decimal == Decimal::Comma { ',' } else { '.' };
     let Some(first_digit) = text.bytes().position(|byte| byte.is_ascii_digit()) else {
         return without_digits(text);
@@ -176,7 +176,7 @@ fn parse_formatted(text: &str, decimal: Decimal) -> Option<Number<'_>> {
     let has_bare_mark = before.ends_with(mark) && !before.contains(char::is_alphabetic);
     let start = first_digit - usize::from(has_bare_mark);
     let digits = &text[start..end];
-    let frame = Frame::parse(&text[..start], &text[end..])?;
+    let affixes = Affixes::parse(&text[..start], &text[end..])?;
 
     let mantissa = digits.split(['e', 'E']).next()?;
     let fraction = mantissa.split_once(mark).map_or("", |(_, fraction)| fraction);
@@ -188,50 +188,50 @@ fn parse_formatted(text: &str, decimal: Decimal) -> Option<Number<'_>> {
 
     let mut loses_digits = has_leading_zeros(&plain);
     let amount = if let Ok(integer) = plain.parse::<i64>() {
-        Amount::Integer(if frame.is_negative { -integer } else { integer })
+        Amount::Integer(if affixes.is_negative { -integer } else { integer })
     } else {
         let float: f64 = plain.parse().ok()?;
-        loses_digits |= is_spoiled(&plain, fraction, float);
-        Amount::Float(if frame.is_negative { -float } else { float })
+        loses_digits |= loses_precision(&plain, fraction, float);
+        Amount::Float(if affixes.is_negative { -float } else { float })
     };
 
     let has_odd_exponent = mantissa.len() < digits.len() && !digits.contains(['+', '-']);
-    let is_whole = fraction.is_empty() && frame.unit.is_empty();
-    let look = if loses_digits {
-        Look::Code
+    let is_whole = fraction.is_empty() && affixes.unit.is_empty();
+    let style = if loses_digits {
+        NumberStyle::Code
     } else if is_whole && (has_odd_exponent || text.starts_with(['+', '('])) {
-        Look::Either
+        NumberStyle::Ambiguous
     } else if is_whole && digits.contains(' ') {
-        Look::Spaced
+        NumberStyle::Spaced
     } else if is_grouped || !matches!(&text[..start], "" | "-" | "+") || end < text.len() {
-        Look::Formatted
+        NumberStyle::Formatted
     } else {
-        Look::Plain
+        NumberStyle::Plain
     };
-    Some(Number { amount, look, unit: frame.unit, fraction })
+    Some(ParsedNumber { amount, style, unit: affixes.unit, fraction })
 }
 
 /// Reads the infinity of R, pandas and the shell, and the zero of an accountant: `$ -`.
-fn without_digits(text: &str) -> Option<Number<'_>> {
+fn without_digits(text: &str) -> Option<ParsedNumber<'_>> {
     let formatted =
-        |amount, unit| Some(Number { amount, look: Look::Formatted, unit, fraction: "" });
+        |amount, unit| Some(ParsedNumber { amount, style: NumberStyle::Formatted, unit, fraction: "" });
     if matches!(text.strip_prefix('-').unwrap_or(text), "Inf" | "inf" | "Infinity") {
         return formatted(Amount::Float(text.parse().ok()?), "");
     }
-    let frame = text.contains('-').then(|| Frame::parse(text, "")).flatten();
-    formatted(Amount::Integer(0), frame.filter(|it| !it.unit.is_empty())?.unit)
+    let affixes = text.contains('-').then(|| Affixes::parse(text, "")).flatten();
+    formatted(Amount::Integer(0), affixes.filter(|it| !it.unit.is_empty())?.unit)
 }
 
 /// What stands around the digits of a number.
-struct Frame<'a> {
+struct Affixes<'a> {
     is_negative: bool,
     unit: &'a str,
 }
 
-impl<'a> Frame<'a> {
-    fn parse(before: &'a str, after: &'a str) -> Option<Frame<'a>> {
+impl<'a> Affixes<'a> {
+    fn parse(before: &'a str, after: &'a str) -> Option<Affixes<'a>> {
         if matches!(after, "" | ".") && matches!(before, "" | "-") {
-            return Some(Frame { is_negative: before == "-", unit: "" });
+            return Some(Affixes { is_negative: before == "-", unit: "" });
         }
 
         let is_sign = |c: char| "+-−()".contains(c);
@@ -249,7 +249,7 @@ impl<'a> Frame<'a> {
             ("-" | "−", "") | ("", "-") | ("(", ")") => true,
             _ => return None,
         };
-        Some(Frame { is_negative, unit })
+        Some(Affixes { is_negative, unit })
     }
 }
 
@@ -283,7 +283,7 @@ fn ungrouped(digits: &str, mark: char) -> Option<Cow<'_, str>> {
 /// True when `float` cannot stand for `text`: an id or an exact amount has more digits than it
 /// holds, or the exponent is beyond its range.
 #[inline]
-fn is_spoiled(text: &str, fraction: &str, float: f64) -> bool {
+fn loses_precision(text: &str, fraction: &str, float: f64) -> bool {
     if float.is_infinite() {
         // SQLite writes infinity as 9.0e999.
         return !(text.ends_with("999") && significant(text).trim_end_matches('0') == "9");
@@ -345,7 +345,7 @@ mod tests {
         };
         let mut numbers = 0;
         for text in (0..4).fold(vec![String::new()], |texts, _| extend(texts)) {
-            if text.parse::<i64>().is_ok() || matches!(Shape::of(&text), Shape::Unclear) {
+            if text.parse::<i64>().is_ok() || matches!(NumberShape::of(&text), NumberShape::Unclear) {
                 continue;
             }
             for decimal in [Decimal::Point, Decimal::Comma] {
