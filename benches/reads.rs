@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quire::internal::sqlite::{
-    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, ExtraParams,
-    TempSpace, Value, ValueRef, DatabaseView,
+    Cancel, Columns, Connection, ConnectionOptions, DatabaseView, ExtraParams, Invocation, RowSink,
+    SqlError, StepBudget, TempSpace, Value, ValueRef,
 };
 use quire_base::codec::Reader;
 use quire_base::{DatabaseName, Randomness, SplitMix};

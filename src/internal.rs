@@ -18,20 +18,21 @@ pub mod node {
 
 pub mod raft {
     pub use crate::raft::{
-        ChangeTurn, CommandOutcome, WriteFailure, command, connection, frames, machine, membership,
-        messages, names, promises, runtime,
+        ChangeTurn, CommandOutcome, WriteFailure, command, connection, frames, high_water, machine,
+        membership, messages, names, runtime,
     };
 }
 
 pub mod sqlite {
     pub use crate::sqlite::connection::{SessionCounters, StatementInfo};
     pub use crate::sqlite::{
-        AllRows, BatchStatement, StepBudget, Cancel, Columns, Connection, ConnectionOptions, Delivery,
-        Invocation, ExecSummary, OnceRequest, Retention, RowSink, SqlError, InvokedSql, StoredResult, ExtraParams,
-        TempSpace, TimeLimit, Value, ValueRef, DatabaseView, fail_allocation, set_thread_clock,
+        AllRows, BatchStatement, Cancel, Columns, Connection, ConnectionOptions, DatabaseView,
+        Delivery, ExecSummary, ExtraParams, Invocation, InvokedSql, OnceRequest, Retention,
+        RowSink, SqlError, StepBudget, StoredResult, TempSpace, TimeLimit, Value, ValueRef,
+        fail_allocation, set_thread_clock,
     };
 }
 
 pub mod tls {
-    pub use crate::tls::{TlsFiles, IssuedCert, Secret, Tls};
+    pub use crate::tls::{IssuedCert, Secret, Tls, TlsFiles};
 }

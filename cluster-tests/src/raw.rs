@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 use anyhow::{Context, Result, bail};
 use bytes::BytesMut;
 use quire_client::wire::{
-    RowsEnd, Frame, FrameDecoder, Handshake, Params, Request, Response, RowsDecoder, RowStep, Value,
+    Frame, FrameDecoder, Handshake, Params, Request, Response, RowStep, RowsDecoder, RowsEnd, Value,
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};

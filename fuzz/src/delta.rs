@@ -13,8 +13,8 @@ use quire_base::{DatabaseName, DeltaId};
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
 use quire_store::pages::{
-    AppliedState, ApplyOutcome, ChangedPage, DeltaHeader, PagesError, DeltaPart, LogPosition, Point, Store,
-    encode_changed, encode_whole, page_hash,
+    AppliedState, ApplyOutcome, ChangedPage, DeltaHeader, DeltaPart, LogPosition, PagesError,
+    Point, Store, encode_changed, encode_whole, page_hash,
 };
 
 use super::Input;

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use quire::internal::raft::command::{self, DecodedCommand};
-use quire::internal::raft::frames::{HelloAnswer, PeerFrame, HEADER_BYTES, Header, Hello, kind};
+use quire::internal::raft::frames::{HEADER_BYTES, Header, Hello, HelloAnswer, PeerFrame, kind};
 use quire::internal::raft::membership::{MemberSet, decode_membership, encode_membership};
 use quire::internal::raft::messages as say;
 use quire_base::limits;

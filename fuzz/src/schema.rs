@@ -6,7 +6,7 @@
 use std::sync::OnceLock;
 
 use quire_client::{Value, sql};
-use quire_schema::migrate::{MigrationBody, FileNumber};
+use quire_schema::migrate::{FileNumber, MigrationBody};
 use quire_schema::{Database, Local, Module, Schema, Tx, Update, nodes, script};
 
 use super::Input;

@@ -8,10 +8,11 @@ use std::sync::Arc;
 use quire_base::codec::Reader;
 use quire_base::{DatabaseName, DeltaId};
 use quire_disk::Disk;
-use quire_fake_disk::{PowerCut, FakeDisk};
+use quire_fake_disk::{FakeDisk, PowerCut};
 use quire_store::log::LogId;
 use quire_store::pages::{
-    AppliedState, Catalog, DatabaseDescription, IncomingTransfer, PageNo, TransferScope, Store, page_hash,
+    AppliedState, Catalog, DatabaseDescription, IncomingTransfer, PageNo, Store, TransferScope,
+    page_hash,
 };
 
 use super::Input;
@@ -136,7 +137,8 @@ impl World {
         };
         let databases = offered.iter().map(|offered| offered.described.clone()).collect();
         // A repaired database keeps its name, because the sender may not have applied a renaming.
-        for Offered { described, .. } in offered.iter_mut().filter(|_| scope == TransferScope::Part) {
+        for Offered { described, .. } in offered.iter_mut().filter(|_| scope == TransferScope::Part)
+        {
             if let Some(own) = self.catalog.by_id(described.id) {
                 described.name = own.name();
             }

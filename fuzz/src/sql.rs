@@ -13,14 +13,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quire::internal::sqlite::{
-    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, ExtraParams,
-    TempSpace, TimeLimit, ValueRef, DatabaseView,
+    Cancel, Columns, Connection, ConnectionOptions, DatabaseView, ExtraParams, Invocation, RowSink,
+    SqlError, StepBudget, TempSpace, TimeLimit, ValueRef,
 };
 use quire_base::codec::Reader;
 use quire_base::{Clock, DatabaseName, sql};
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
-use quire_store::pages::{ApplyOutcome, DeltaHeader, PagesError, LogPosition, Point, Store};
+use quire_store::pages::{ApplyOutcome, DeltaHeader, LogPosition, PagesError, Point, Store};
 
 use super::Input;
 
@@ -178,7 +178,12 @@ fn store(disk: &FakeDisk) -> Arc<Store> {
     Store::standalone(Arc::new(disk.clone()), 1, name, 1024, Point::default(), position)
 }
 
-fn connect(store: &Arc<Store>, space: &Arc<TempSpace>, view: DatabaseView, shared: bool) -> Connection {
+fn connect(
+    store: &Arc<Store>,
+    space: &Arc<TempSpace>,
+    view: DatabaseView,
+    shared: bool,
+) -> Connection {
     let clock = Arc::new(Steps::default());
     let options = ConnectionOptions {
         view,

@@ -2,7 +2,7 @@
 //! own state. Nothing panics, and a damaged header is never taken for a whole one.
 
 use quire_supervisor::SupervisedState;
-use quire_supervisor::capture::wal::{WalFrame, HEADER_BYTES, WalIndexHeader};
+use quire_supervisor::capture::wal::{HEADER_BYTES, WalFrame, WalIndexHeader};
 
 use super::input::check_near;
 

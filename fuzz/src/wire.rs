@@ -7,8 +7,8 @@
 
 use bytes::BytesMut;
 use quire_client::wire::{
-    ResponseDialect, RowsEnd, FilesDecoder, FilesPiece, Frame, FrameDecoder, Params, Request, Response,
-    RowsDecoder, RowsEncoder, RowStep, Value,
+    FilesDecoder, FilesPiece, Frame, FrameDecoder, Params, Request, Response, ResponseDialect,
+    RowStep, RowsDecoder, RowsEncoder, RowsEnd, Value,
 };
 
 const FRAME_BYTES_MAX: usize = 64 << 10;

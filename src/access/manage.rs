@@ -240,7 +240,9 @@ impl Access {
             statements.push(statement("UPDATE users SET password = ? WHERE name = ?", row));
         }
         let has_password = match &change.password {
-            Some(password) if expected == ExpectedUser::New => self.has_password(name, password).await,
+            Some(password) if expected == ExpectedUser::New => {
+                self.has_password(name, password).await
+            }
             _ => true,
         };
 
@@ -358,7 +360,8 @@ impl Access {
         let Some(secret) = secret else {
             return refuse("this cluster has no secret, so a new node needs no invitation");
         };
-        let invitation = format!("{}_{}", caller::generate(INVITATION), secret.fingerprints().concat());
+        let invitation =
+            format!("{}_{}", caller::generate(INVITATION), secret.fingerprints().concat());
         let Some(line) = secret.only_line() else {
             return refuse("the secret is being replaced: remove its old line first");
         };
@@ -465,7 +468,8 @@ impl Access {
         let mut seen = self.seen.lock();
         seen.insert(self.member.id(), own);
         let new = members.iter().filter(|member| !recorded.contains_key(&member.id));
-        let new = new.filter_map(|member| Some(record_certificate(member.id, seen.get(&member.id)?)));
+        let new =
+            new.filter_map(|member| Some(record_certificate(member.id, seen.get(&member.id)?)));
         let gone = recorded.keys().filter(|id| members.iter().all(|member| member.id != **id));
         let forget = |id: &NodeId| statement("DELETE FROM members WHERE node = ?", params![id]);
         new.chain(gone.map(forget)).collect()

@@ -44,7 +44,7 @@ use quire_disk::Disk;
 pub(crate) use accounts::Accounts;
 pub(crate) use caller::Caller;
 pub(crate) use manage::{ExpectedUser, TokenScope, UserChange};
-pub(crate) use rules::{Denial, AccessNeed, AccessRules};
+pub(crate) use rules::{AccessNeed, AccessRules, Denial};
 pub(crate) use tables::ALL;
 
 /// Longest time between two checks of the node's own database.
@@ -161,7 +161,11 @@ impl Access {
     }
 
     /// Like [`Access::admit`], without the wait.
-    pub(crate) fn check(&self, caller: &Caller, need: AccessNeed<'_>) -> Result<Permission, Denial> {
+    pub(crate) fn check(
+        &self,
+        caller: &Caller,
+        need: AccessNeed<'_>,
+    ) -> Result<Permission, Denial> {
         self.rules.borrow().check(caller, need).inspect_err(|denied| {
             series(&self.member.metrics().access_denied, &[("reason", denied.reason())]).inc();
         })

@@ -21,7 +21,7 @@ use crate::tls::random_text;
 use quire_base::{Executor, limits};
 
 use super::Access;
-use super::caller::{Caller, Hash, CallerProof, id_and_hash};
+use super::caller::{Caller, CallerProof, Hash, id_and_hash};
 
 const CHECKS_MAX: usize = 2;
 const FAILURE_TAKES: Duration = Duration::from_millis(200);

@@ -72,7 +72,11 @@ impl AccessRules {
         AccessRules { tables: Arc::default(), is_open: false, is_outdated: true }
     }
 
-    pub(super) fn new(tables: Arc<AccessTables>, is_on_by_default: bool, is_fresh: bool) -> AccessRules {
+    pub(super) fn new(
+        tables: Arc<AccessTables>,
+        is_on_by_default: bool,
+        is_fresh: bool,
+    ) -> AccessRules {
         let is_open = !tables.is_on.unwrap_or(is_on_by_default);
         // A node that is open by its configuration does not depend on a leader for that.
         let is_known = is_fresh && tables.is_on.is_some() || is_open && !is_on_by_default;
@@ -97,7 +101,11 @@ impl AccessRules {
     }
 
     /// Decides a request. Returns the caller's permission on the database of `need`.
-    pub(crate) fn check(&self, caller: &Caller, need: AccessNeed<'_>) -> Result<Permission, Denial> {
+    pub(crate) fn check(
+        &self,
+        caller: &Caller,
+        need: AccessNeed<'_>,
+    ) -> Result<Permission, Denial> {
         if caller.is_exposed {
             return Err(Denial::PlainText);
         }

@@ -153,7 +153,10 @@ impl User {
 
 impl AccessTables {
     /// Reads the tables from this member's copy. Returns `None` if they are the same as `self`.
-    pub(super) async fn read_newer(&self, member: &Member) -> Result<Option<AccessTables>, Failure> {
+    pub(super) async fn read_newer(
+        &self,
+        member: &Member,
+    ) -> Result<Option<AccessTables>, Failure> {
         let now = member.env().clock.unix().as_secs().cast_signed();
         let Some(database) = member.find_database(&DatabaseName::system()) else {
             // It was never made, or a snapshot is replacing it. It is never dropped.

@@ -14,7 +14,7 @@ use futures::{FutureExt as _, Stream, StreamExt as _};
 use serde::{Deserialize, Serialize};
 
 use super::history::origin::Provenance;
-use crate::member::{Failure, Member, archives, naming};
+use crate::member::{Failure, Member, archives, cluster_info};
 use crate::raft::messages::PeerRefusal;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet, Freshness, limits};
 use quire_store::pages::Snapshot;
@@ -298,7 +298,12 @@ impl ScheduleRun {
     }
 
     /// Returns the position of this schedule's newest backup, if that backup is recent.
-    fn find_recent(&self, member: &Member, name: &DatabaseName, all: &[ListedBackup]) -> Option<usize> {
+    fn find_recent(
+        &self,
+        member: &Member,
+        name: &DatabaseName,
+        all: &[ListedBackup],
+    ) -> Option<usize> {
         let now = now(member);
         let cluster = cluster_name(member.network().cluster());
         let is_own = |header: &Header| {
@@ -354,8 +359,8 @@ pub(crate) async fn add_origin(
     let provenance = Provenance::of(member, id).await?;
     header.is_imported = provenance.is_imported();
     header.lineage = provenance.lineage;
-    header.cluster_name = naming::name(member).await?;
-    header.restored_from = naming::predecessors(member).await?;
+    header.cluster_name = cluster_info::name(member).await?;
+    header.restored_from = cluster_info::predecessors(member).await?;
     Ok(())
 }
 

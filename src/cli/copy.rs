@@ -8,14 +8,14 @@ use anyhow::{Result, anyhow, ensure};
 use bytesize::ByteSize;
 
 use crate::member::session::PrivateCopy;
-use crate::sqlite::{ConnectionOptions, TempSpace, DatabaseView};
+use crate::sqlite::{ConnectionOptions, DatabaseView, TempSpace};
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES};
 use quire_base::{DatabaseName, DeltaId, Executor, Memory, limits};
 use quire_cli::data::schema::rehearsal::NewCopy;
 use quire_disk::{Disk, RealDisk};
 use quire_schema::Database;
 use quire_store::pages::{
-    ApplyOutcome, Catalog, DeltaHeader, PAGE_SIZE, LogPosition, Store, encode_whole, page_hash,
+    ApplyOutcome, Catalog, DeltaHeader, LogPosition, PAGE_SIZE, Store, encode_whole, page_hash,
 };
 
 /// The pages that stay in memory.

@@ -22,7 +22,7 @@ use quire_base::address::for_members;
 use quire_base::{Env, NodeId};
 
 use crate::raft::connection::NodeDial;
-use crate::raft::names::{NamedDial, HostNames};
+use crate::raft::names::{HostNames, NamedDial};
 use quire_backup::owner::cluster_name;
 use quire_cli::cluster::members::RecoverArgs;
 use quire_cli::output::table::with_header;

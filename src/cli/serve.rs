@@ -20,7 +20,7 @@ use crate::node::{Config, Node};
 use quire_cli::args::{LogArgs, NodeArgs};
 use quire_cli::logging;
 use quire_cli::process::CommandError;
-use quire_cli::run::signals::{StopSignals, StopRequest, listen_for};
+use quire_cli::run::signals::{StopRequest, StopSignals, listen_for};
 use quire_config::variables;
 
 /// Time limit of a stop. It includes the handover of leadership and the end of running requests.

@@ -95,7 +95,8 @@ mod tests {
         assert_eq!(MemberDescription::decode(&[BYTES, b"later"].concat()), Ok(described));
         assert!(MemberDescription::decode(&BYTES[..16]).is_err());
 
-        let leader = MemberDescription { leads: true, may_lead: false, admits_clients: true, ..described };
+        let leader =
+            MemberDescription { leads: true, may_lead: false, admits_clients: true, ..described };
         assert_eq!(leader.encode()[0], 61);
         assert_eq!(MemberDescription::decode(&leader.encode()), Ok(leader));
 
@@ -106,6 +107,9 @@ mod tests {
 
     #[test]
     fn a_member_of_0_17_reports_no_release() {
-        assert_eq!(MemberDescription::decode(&BYTES[..17]).map(|it| it.release), Ok(Release::OLDEST));
+        assert_eq!(
+            MemberDescription::decode(&BYTES[..17]).map(|it| it.release),
+            Ok(Release::OLDEST)
+        );
     }
 }

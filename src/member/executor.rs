@@ -91,7 +91,8 @@ impl SqlExecutor {
     }
 
     fn take_permit(&self, job: SqlJobKind) -> Option<SemaphorePermit<'_>> {
-        let reserved = if job == SqlJobKind::Write { self.long_writes.try_acquire().ok() } else { None };
+        let reserved =
+            if job == SqlJobKind::Write { self.long_writes.try_acquire().ok() } else { None };
         reserved.or_else(|| self.long.try_acquire().ok())
     }
 

@@ -21,15 +21,15 @@ use super::health::reach::DialCheck;
 use super::health::repair::Repair;
 use super::health::stalls::Stalls;
 use super::leader::propose::spawn_proposer;
-use super::membership::{JoinAnswer, Membership, JoinerHistory};
+use super::membership::{JoinAnswer, JoinerHistory, Membership};
 use super::supervisors::Leases;
 use super::{
-    Archiving, Alarms, DiskSpace, DiskWatch, Failure, ImportTarget, Leader, Leadership, Reads,
+    Alarms, Archiving, DiskSpace, DiskWatch, Failure, ImportTarget, Leader, Leadership, Reads,
     Shared,
 };
 use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
-use crate::raft::messages::{PeerRefusal, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRefusal};
 use crate::raft::network::Network;
 use crate::raft::trust::LogProgress;
 use crate::raft::{ChangeFailure, Core};

@@ -5,7 +5,7 @@
 //!
 //! | part | contents |
 //! |---|---|
-//! | `failure`, `concerns`, `description`, `archiving` | plain values |
+//! | `failure`, `alarms`, `description`, `archiving` | plain values |
 //! | `disk_watch` | notices that the disk hangs |
 //! | `shared` | handles to Raft, the log, the network and the catalog |
 //! | `releases` | the releases of the other members |
@@ -24,8 +24,8 @@
 //! *Invariant*: no answer, not even an error, depends on a version above applied. Only one task
 //! appends deltas to the log. A connection that has seen a dropped version is never used again.
 
+mod alarms;
 mod archiving;
-mod concerns;
 mod databases;
 mod description;
 mod disk_inquiry;
@@ -52,8 +52,8 @@ pub(crate) use leader::drain::OpenTransaction;
 pub(crate) use releases::Release;
 pub use session::Session;
 
+pub(crate) use alarms::{Alarm, Alarms};
 pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, ParkedArchiver};
-pub(crate) use concerns::{Alarm, Alarms};
 pub(crate) use databases::{database, rows, write};
 pub(crate) use description::MemberDescription;
 pub(crate) use disk_watch::DiskWatch;
@@ -61,7 +61,7 @@ pub(crate) use health::{contacts::trouble as trouble_of_call, diagnosis};
 pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{
-    archives, builds, copies, database_settings, events, gate_commits, keys_off, lease_reads,
-    losses, naming, origins, replicas, supervisors, tables,
+    archives, builds, cluster_info, copies, database_settings, events, foreign_keys_off,
+    gate_commits, lease_reads, losses, origins, replicas, supervisors, tables,
 };
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

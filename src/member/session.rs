@@ -44,7 +44,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::sqlite::connection::SessionCounters;
-use crate::sqlite::{Cancel, Connection, ExecSummary, OnceRequest, RowSink, SqlText, ExtraParams, Value};
+use crate::sqlite::{
+    Cancel, Connection, ExecSummary, ExtraParams, OnceRequest, RowSink, SqlText, Value,
+};
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 use quire_base::{Freshness, Permission, limits};
@@ -339,7 +341,12 @@ impl Session {
     }
 
     /// Runs `sql`, which is one statement or a script of several.
-    async fn exec_all(&mut self, sql: &str, params: Vec<Value>, cancel: &Cancel) -> DraftResult<ExecSummary> {
+    async fn exec_all(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        cancel: &Cancel,
+    ) -> DraftResult<ExecSummary> {
         self.check_request(sql)?;
         if sql::is_blank(sql) && !params.is_empty() {
             return Err(Failure::BindParameters.into());
@@ -398,7 +405,8 @@ impl Session {
         let checked = self.check_query(sql);
         let request = self.request;
         let work = checked.map(|statement| {
-            let mut work = Work::new(statement, params, ExtraParams::Refused, request, cancel, sink);
+            let mut work =
+                Work::new(statement, params, ExtraParams::Refused, request, cancel, sink);
             work.is_whole =
                 self.is_single_request && had_no_transaction && work.verb.counts_changes();
             work.keys.actions = self.foreign_keys.actions.clone();

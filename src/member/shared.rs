@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::description::MemberDescription;
-use super::{Archiving, Alarms, DiskWatch, Failure};
+use super::{Alarms, Archiving, DiskWatch, Failure};
 use crate::metrics::Metrics;
 use crate::raft::Core;
 use crate::raft::calls::CallError;
@@ -70,7 +70,8 @@ impl Shared {
     }
 
     pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<MemberDescription> {
-        let asked = self.network.call(id, address, PeerQuestion::Describe, Bytes::new(), ANSWER_MAX);
+        let asked =
+            self.network.call(id, address, PeerQuestion::Describe, Bytes::new(), ANSWER_MAX);
         MemberDescription::decode(&asked.await.ok()?).ok()
     }
 

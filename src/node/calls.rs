@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, JoinerHistory};
 use crate::raft::clusters::Fingerprint;
-use crate::raft::messages::{PeerRefusal, PeerQuestion, encode_entries};
+use crate::raft::messages::{PeerQuestion, PeerRefusal, encode_entries};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
 use crate::raft::view::IncomingSink;
@@ -80,7 +80,9 @@ pub(crate) enum JoinResponse {
 fn encode_join_response(joined: &JoinResponse) -> Bytes {
     let encode = |kind, text: &str| [&[kind], text.as_bytes()].concat().into();
     match joined {
-        JoinResponse::Answered(JoinAnswer::Member { entries }) => encode(MEMBER, &entries.to_string()),
+        JoinResponse::Answered(JoinAnswer::Member { entries }) => {
+            encode(MEMBER, &entries.to_string())
+        }
         JoinResponse::Answered(JoinAnswer::Removed) => encode(REMOVED, ""),
         JoinResponse::Answered(JoinAnswer::Refused(why)) => encode(REFUSED, why),
         JoinResponse::Answered(JoinAnswer::Runs(at)) => encode(RUNS, at),
@@ -93,9 +95,9 @@ pub(crate) fn decode_join_response(bytes: &[u8]) -> Result<JoinResponse, Malform
     let kind = reader.u8()?;
     let text = std::str::from_utf8(reader.rest()).map_err(|_| MALFORMED)?.to_owned();
     Ok(match kind {
-        MEMBER => {
-            JoinResponse::Answered(JoinAnswer::Member { entries: text.parse().map_err(|_| MALFORMED)? })
-        }
+        MEMBER => JoinResponse::Answered(JoinAnswer::Member {
+            entries: text.parse().map_err(|_| MALFORMED)?,
+        }),
         REMOVED => JoinResponse::Answered(JoinAnswer::Removed),
         REFUSED => JoinResponse::Answered(JoinAnswer::Refused(text)),
         RUNS => JoinResponse::Answered(JoinAnswer::Runs(text)),
@@ -245,8 +247,12 @@ impl Hooks {
 
     /// Records durably that this node has applied [`Hooks::entries_needed`] entries.
     pub(crate) async fn record_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
-        self.update_identity(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
-            .await
+        self.update_identity(|stored| StoredIdentity {
+            entries_needed: None,
+            others: Vec::new(),
+            ..stored
+        })
+        .await
     }
 
     /// Returns the members of the old cluster that still have to be told of a recovery. In a
@@ -276,13 +282,17 @@ impl Hooks {
     /// node's cluster. Records durably that the new cluster replaces the old one, and stops the
     /// node.
     async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let ClusterEndNotice { old, new, address } = ClusterEndNotice::decode(body).map_err(PeerRefusal::new)?;
+        let ClusterEndNotice { old, new, address } =
+            ClusterEndNotice::decode(body).map_err(PeerRefusal::new)?;
         let own_cluster = self.cluster_and_address().0;
         if own_cluster == 0 || old != own_cluster || new == own_cluster {
             return Err(PeerRefusal::new("this node belongs to another cluster"));
         }
         // After an error the caller repeats the call later.
-        self.stop_as_replaced(member, address).await.map(|()| Bytes::new()).map_err(PeerRefusal::new)
+        self.stop_as_replaced(member, address)
+            .await
+            .map(|()| Bytes::new())
+            .map_err(PeerRefusal::new)
     }
 
     /// Records durably that the cluster at `address` has replaced this node's cluster. Stops the
@@ -293,8 +303,9 @@ impl Hooks {
         address: String,
     ) -> io::Result<()> {
         let why = ended::ended_message(&address);
-        let noted =
-            self.update_identity(|stored| StoredIdentity { recovered_at: Some(address), ..stored }).await;
+        let noted = self
+            .update_identity(|stored| StoredIdentity { recovered_at: Some(address), ..stored })
+            .await;
         member.catalog().node_end().fail(&why);
         noted
     }
@@ -436,9 +447,10 @@ impl PeerHooks for Hooks {
                     }
                     Ok(Bytes::new())
                 }
-                PeerQuestion::View | PeerQuestion::Hashes | PeerQuestion::Pages | PeerQuestion::Page => {
-                    member.answer_repair(question, &body).await
-                }
+                PeerQuestion::View
+                | PeerQuestion::Hashes
+                | PeerQuestion::Pages
+                | PeerQuestion::Page => member.answer_repair(question, &body).await,
                 PeerQuestion::Backup => crate::backup::job::answer(&member, &body).await,
                 PeerQuestion::Ping => Ok(member.answer_ping()),
                 PeerQuestion::Found => hooks()?.answer_founder(&body).await,
@@ -564,7 +576,13 @@ mod tests {
     fn the_bytes_are_the_drawn_ones() {
         assert_eq!(encode_join(7, JoinerHistory::Fresh, "a:1"), &b"\x07\0\0\0\0\0\0\0\x01a:1"[..]);
         assert_eq!(encode_join(1, JoinerHistory::Told, "")[8], 3);
-        for past in [JoinerHistory::Unknown, JoinerHistory::Fresh, JoinerHistory::Member, JoinerHistory::Told, JoinerHistory::Forgot] {
+        for past in [
+            JoinerHistory::Unknown,
+            JoinerHistory::Fresh,
+            JoinerHistory::Member,
+            JoinerHistory::Told,
+            JoinerHistory::Forgot,
+        ] {
             assert_eq!(decode_join(&encode_join(7, past, "a:1")), Ok((7, past, "a:1")));
         }
         for (bytes, joined) in [

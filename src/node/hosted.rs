@@ -28,7 +28,7 @@ use self::founder::ELECTION_MAX;
 pub(crate) use self::founder::FOUNDERS;
 use super::offline::{OfflineNode, open_at_rest, wrong};
 use super::recovery::losses;
-use super::recovery::relist::{self, PendingRecovery};
+use super::recovery::reconfigure::{self, PendingRecovery};
 use super::{Node, NodeError, StoredIdentity, Surroundings};
 
 const DATA: &str = "quire";
@@ -111,7 +111,7 @@ impl HostDir {
         self.refuse_dqlite()?;
         let disk = RealDisk::open(&self.data()).map_err(|error| wrong(&self.0, error))?;
         disk.set_budget(config.limits.disk_budget);
-        if self.data().join(losses::MARK).exists() && relist::pending(&*disk)?.is_none() {
+        if self.data().join(losses::MARK).exists() && reconfigure::pending(&*disk)?.is_none() {
             return Err(NodeError::Configuration(losses::advice_for_host(&self.data())));
         }
 
@@ -167,7 +167,7 @@ impl HostDir {
 
     /// Makes `members` the cluster from the next start on.
     pub fn recover(&self, members: &[MemberInfo]) -> Result<(), NodeError> {
-        relist::ask(&self.at_rest()?, members)
+        reconfigure::ask(&self.at_rest()?, members)
     }
 
     /// Returns the last entry of the log. Writes nothing into a directory without data.
@@ -183,7 +183,7 @@ impl HostDir {
 
     /// Returns the log's last entry as the next start would leave it. A recovery appends one.
     pub(crate) fn last_entry_after_start(&self, last: LogId) -> Result<LogId, NodeError> {
-        Ok(match relist::pending(&*self.at_rest()?)? {
+        Ok(match reconfigure::pending(&*self.at_rest()?)? {
             Some((PendingRecovery { term, .. }, _)) if term > last.term => {
                 LogId { term, index: last.index + 1 }
             }
@@ -194,7 +194,7 @@ impl HostDir {
     /// Returns the id of the cluster and the members that the next start would know.
     pub(crate) fn cluster(&self) -> Result<(u64, Vec<MemberInfo>), NodeError> {
         let disk = self.at_rest()?;
-        if let Some((pending, members)) = relist::pending(&*disk)? {
+        if let Some((pending, members)) = reconfigure::pending(&*disk)? {
             return Ok((pending.cluster, members));
         }
         let offline = OfflineNode::look_at(disk)?;

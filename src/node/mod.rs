@@ -11,9 +11,9 @@
 //! again. Dropping a node or cancelling its start releases all resources. A node never ends the
 //! process.
 
+mod ancestry;
 mod calls;
 mod checkpoints;
-mod descent;
 mod error;
 mod gate;
 pub(crate) mod hosted;
@@ -44,7 +44,7 @@ use crate::raft::holds::PurgeHolds;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::{Machine, applied_members, purge as purge_log};
-use crate::raft::names::{NameService, NamedDial, HostNames};
+use crate::raft::names::{HostNames, NameService, NamedDial};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
@@ -63,12 +63,12 @@ use quire_store::pages::Catalog;
 
 use calls::Hooks;
 use error::{REJOIN_ADVICE, cannot_open, failed};
-use gate::{NodeGate, BuildSchema};
+use gate::{BuildSchema, NodeGate};
 use hosted::emptied;
 use hosted::founder::{self, Founder};
 use in_process::InProcess;
 use recovery::losses::LossWatch;
-use recovery::{ended, losses, relist, silence};
+use recovery::{ended, losses, reconfigure, recovering};
 use startup::checks::{
     NO_IDENTITY, at_own_address, check_id, check_log_reaches, check_not_ended, claim,
     covered_beyond_log, finish_install, identify, refuse_newer_formats,
@@ -76,8 +76,8 @@ use startup::checks::{
 use startup::founding::Founding;
 use startup::identity::StoredIdentity;
 use startup::registration::MembershipTask;
-use startup::unsure::CopyVerification;
-use startup::{founding, log_repair, moves, registration, strangers, unsure};
+use startup::unverified_copy::CopyVerification;
+use startup::{founding, log_repair, moves, other_clusters, registration, unverified_copy};
 
 pub use error::NodeError;
 pub use quire_config::{Config, ConfigError};
@@ -259,7 +259,7 @@ impl Node {
         // recovery changes `node.toml`, so the file is read twice.
         StoredIdentity::load(&*disk)?;
         refuse_newer_formats(&*disk)?;
-        relist::carry_out(&disk, &config)?;
+        reconfigure::carry_out(&disk, &config)?;
         let known = StoredIdentity::load(&*disk)?;
         losses::refuse_marked(&*disk)?;
         let is_new = known.is_none();
@@ -290,7 +290,7 @@ impl Node {
             moves::check_no_twin(&*disk, &stored, &listener, names, tls.as_ref()).await?;
             moves::check_copy_has_address(&disk, &config, &stored, &listener, names).await?;
         }
-        strangers::check(&disk, &config, &stored, &dialer).await?;
+        other_clusters::check(&disk, &config, &stored, &dialer).await?;
         outdated::check(&disk, &stored, &dialer).await?;
 
         let log = log_repair::open_log(
@@ -317,7 +317,7 @@ impl Node {
         if let Some(covered) = covered_beyond_log(&log, &catalog) {
             let why =
                 format!("the log ends before entry {}, which the checkpoint covers", covered.index);
-            silence::begin(&*disk, &mut stored, &config, &why)?;
+            recovering::begin(&*disk, &mut stored, &config, &why)?;
             purge_log(&log, covered).map_err(failed("the log"))?;
         }
         check_log_reaches(&log, &catalog)?;
@@ -349,7 +349,7 @@ impl Node {
             identity.set_names(names);
         }
         identity.high_water_marks().set_log(log.clone());
-        silence::load_high_water_marks(&*disk, &identity).map_err(failed("promises"))?;
+        recovering::load_high_water_marks(&*disk, &identity).map_err(failed("promises"))?;
         if stored.recovering {
             identity.high_water_marks().begin_recovering();
         }
@@ -362,10 +362,11 @@ impl Node {
         }
 
         // A copied directory may lack entries that this node has acknowledged.
-        let unverified = unsure::examine(&*disk, &config, &log, identity.high_water_marks());
+        let unverified =
+            unverified_copy::examine(&*disk, &config, &log, identity.high_water_marks());
         let unverified = unverified.map_err(failed("stamp"))?;
         let is_original = unverified.is_none() && identity.high_water_marks().trust().is_settled();
-        if is_original && !unsure::renew_stamp(&*disk) && has_directory {
+        if is_original && !unverified_copy::renew_stamp(&*disk) && has_directory {
             tracing::warn!(
                 "the file system stores no birth times, so this node cannot notice an older copy \
                  of its data directory: consider `member.wait_for_voters`"
@@ -375,7 +376,7 @@ impl Node {
         // A node that would lead on its own first listens for calls of an existing cluster.
         let timeouts = RaftTimeouts::from(&config.timeouts);
         let is_hosted = config.hosted.is_some();
-        if is_hosted && relist::has_recovered(&log.state()) {
+        if is_hosted && reconfigure::has_recovered(&log.state()) {
             // An operator has listed this node, so its cluster is no second one by mistake.
             config.bootstrap = false;
         }
@@ -491,8 +492,12 @@ impl Node {
 
         // Background tasks. A panic in any of them ends the node.
         let checkpoints = checkpoints::keep(member.clone(), holds, overlay, stopping.subscribe());
-        let high_water_marks =
-            silence::keep_high_water_marks(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
+        let high_water_marks = recovering::keep_high_water_marks(
+            disk.clone(),
+            identity.clone(),
+            env.executor,
+            stopping.subscribe(),
+        );
         let mut tasks = vec![tokio::spawn(checkpoints), tokio::spawn(high_water_marks)];
         if listens_later {
             let founder = Founder { member: member.clone(), hooks: hooks.clone(), listen };
@@ -517,7 +522,12 @@ impl Node {
         };
         tasks.push(tokio::spawn(verification.keep(stopping.subscribe())));
         tasks.push(tokio::spawn(ended::listen(hooks.clone(), member.clone())));
-        let telling = ended::notify_old_members(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
+        let telling = ended::notify_old_members(
+            hooks.clone(),
+            stored.id,
+            dialer.clone(),
+            stopping.subscribe(),
+        );
         tasks.push(tokio::spawn(telling));
         tasks.push(tokio::spawn(outdated::keep(member.clone(), identity.clone(), dialer.clone())));
         let address = config.address.clone();
@@ -549,7 +559,7 @@ impl Node {
             let of = member.clone();
             let watch = LossWatch { member: of, history, disk: disk.clone(), may_have_founded };
             tasks.push(tokio::spawn(watch.keep()));
-            tasks.push(tokio::spawn(descent::keep(member.clone(), replaced)));
+            tasks.push(tokio::spawn(ancestry::keep(member.clone(), replaced)));
             tasks.push(tokio::spawn(access.keep(disk.clone())));
             let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));
             tasks.extend(reloading.map(tokio::spawn));

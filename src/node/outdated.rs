@@ -11,10 +11,10 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::member::{Alarm, MemberDescription, Member, Release};
+use crate::member::{Alarm, Member, MemberDescription, Release};
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::LocalIdentity;
-use crate::raft::messages::{PeerRequest, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRequest};
 use quire_base::{MemberInfo, NodeId};
 use quire_client::Dial;
 use quire_disk::Disk;
@@ -49,7 +49,9 @@ pub(super) async fn check(
         return Ok(());
     }
     // A new directory lists no members, and a damaged log is repaired later.
-    let Ok(OfflineNode { mut listed, .. }) = OfflineNode::look_at(disk.clone()) else { return Ok(()) };
+    let Ok(OfflineNode { mut listed, .. }) = OfflineNode::look_at(disk.clone()) else {
+        return Ok(());
+    };
     listed.retain(|member| member.id != stored.id);
 
     let asker = LocalIdentity::new(stored.id, stored.cluster_id());
@@ -97,7 +99,11 @@ struct ReleaseSurvey {
     outdated: Vec<NodeId>,
 }
 
-async fn ask_all(members: &[MemberInfo], asker: &Arc<LocalIdentity>, dialer: &Arc<dyn Dial>) -> ReleaseSurvey {
+async fn ask_all(
+    members: &[MemberInfo],
+    asker: &Arc<LocalIdentity>,
+    dialer: &Arc<dyn Dial>,
+) -> ReleaseSurvey {
     let ask = async |MemberInfo { id, address, .. }: &MemberInfo| {
         let calls = CallClient::new(dialer.clone(), asker.clone(), *id, address.clone());
         (*id, timeout(ANSWERS_MAX, is_outdated(&calls)).await)
@@ -116,7 +122,8 @@ async fn ask_all(members: &[MemberInfo], asker: &Arc<LocalIdentity>, dialer: &Ar
 /// Returns `None` if the member does not answer.
 async fn is_outdated(calls: &CallClient) -> Option<bool> {
     let ask = |question| calls.ask(PeerRequest::of(question, Bytes::new()), ANSWERS_MAX);
-    let describe = async || MemberDescription::decode(&ask(PeerQuestion::Describe).await.ok()?).ok();
+    let describe =
+        async || MemberDescription::decode(&ask(PeerQuestion::Describe).await.ok()?).ok();
     if describe().await?.release > Release::OLDEST {
         return Some(false);
     }

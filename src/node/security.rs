@@ -14,9 +14,9 @@ use tokio::net::UnixListener;
 use crate::access::{Access, PEERS_UNCHECKED};
 use crate::member::{Alarm, Member};
 use crate::raft::connection::NodeDial;
-use crate::raft::names::{NamedDial, HostNames};
+use crate::raft::names::{HostNames, NamedDial};
 use crate::tls::join::{self, JoinReply, JoinRequest};
-use crate::tls::{TlsFiles, Secret, Tls, random_text};
+use crate::tls::{Secret, Tls, TlsFiles, random_text};
 use quire_base::{address, limits};
 pub(crate) use quire_config::local::CONTROL_SOCKET;
 use quire_config::local::short_path;
@@ -109,7 +109,11 @@ pub(super) async fn with_secret(
 }
 
 /// Asks the members of `join` for the secret, until one of them answers.
-async fn fetch_secret(config: &Config, file: &Path, names: &HostNames) -> Result<String, NodeError> {
+async fn fetch_secret(
+    config: &Config,
+    file: &Path,
+    names: &HostNames,
+) -> Result<String, NodeError> {
     let wrong =
         |why: String| NodeError::Configuration(format!("invite_file {}: {why}", file.display()));
     let invitation =

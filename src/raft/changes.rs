@@ -26,7 +26,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use super::codec::messages::PeerRefusal;
-use super::contact::{is_lapse, answer_age_max};
+use super::contact::{answer_age_max, is_lapse};
 use super::core::Core;
 use super::joint::JointChange;
 use super::types::{Peer, TypeConfig, leading_term};
@@ -160,7 +160,9 @@ impl Core {
                 // The member must also get the entries that the leader has appended while this
                 // change waited for its turn.
                 core.catch_up_to(id, core.leading()?, core.progress().0, UNRESPONSIVE_MAX).await?;
-                return core.change(MembershipChange::AddVoterIds(BTreeSet::from([id])), true).await;
+                return core
+                    .change(MembershipChange::AddVoterIds(BTreeSet::from([id])), true)
+                    .await;
             }
             core.demote(&member, Peer { address: member.address.clone(), role }).await
         })
@@ -358,7 +360,8 @@ impl Core {
             };
             let members = self.view().members;
             let rest = members.iter().filter(|member| member.votes() && member.id != id);
-            let (answering, unresponsive): (Vec<_>, Vec<_>) = rest.partition(|member| answers(member));
+            let (answering, unresponsive): (Vec<_>, Vec<_>) =
+                rest.partition(|member| answers(member));
             if answering.len() > unresponsive.len() {
                 return Ok(());
             }

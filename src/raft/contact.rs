@@ -104,7 +104,9 @@ impl Core {
     fn time_until_cut_off(&self) -> Duration {
         let metrics = self.metrics.borrow_watched();
         let answer_age = match &metrics.last_leader_contact {
-            _ if leading_term(&metrics).is_some() => quorum_answer_age(&metrics).unwrap_or_default(),
+            _ if leading_term(&metrics).is_some() => {
+                quorum_answer_age(&metrics).unwrap_or_default()
+            }
             Some(heard) => heard.into_inner().elapsed(),
             None => self.started.elapsed(),
         };

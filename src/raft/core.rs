@@ -29,11 +29,11 @@ use quire_store::log::LogId;
 use quire_store::pages::Store;
 
 use super::codec::membership::MemberSet;
-use super::contact::{is_lapse, answer_age_max};
+use super::contact::{answer_age_max, is_lapse};
 use super::machine::Machine;
 use super::types::{
-    Command, Membership, Metrics, CommandOutcome, Peer, RaftOf, ServerMetrics, TransferRequest,
-    TypeConfig, RaftWriteResult, leading_term, log_id,
+    Command, CommandOutcome, Membership, Metrics, Peer, RaftOf, RaftWriteResult, ServerMetrics,
+    TransferRequest, TypeConfig, leading_term, log_id,
 };
 
 const RECOVERY_WAIT: Duration = Duration::from_secs(5);
@@ -319,9 +319,9 @@ impl Core {
     /// Newest membership in the log. Unlike [`Core::view`], it never lags behind the log. `None`
     /// when the core has ended.
     pub(crate) async fn newest_members(&self) -> Option<MemberSet> {
-        let read = self
-            .raft
-            .with_raft_state(|state| MemberSet::of(state.membership_state.effective().membership()));
+        let read = self.raft.with_raft_state(|state| {
+            MemberSet::of(state.membership_state.effective().membership())
+        });
         read.await.ok()
     }
 

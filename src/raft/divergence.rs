@@ -248,7 +248,9 @@ impl TermHistory {
     /// On the leader: returns true if the claim of `member` contradicts this log, and records the
     /// member as a suspect.
     pub(crate) async fn is_contradicted(&self, member: NodeId, claim: Bytes) -> bool {
-        let (state, Ok(claim)) = (self.log.state(), CommitClaim::decode(claim)) else { return false };
+        let (state, Ok(claim)) = (self.log.state(), CommitClaim::decode(claim)) else {
+            return false;
+        };
         let (term, committed) = (state.vote.map_or(0, |vote| vote.term), claim.committed);
         // A leader has all entries that were committed up to its own term, but no later ones.
         let is_lost = claim.term <= term && self.lacks(claim).await;

@@ -34,7 +34,7 @@ use super::types::{
     raft_entry, raft_log_id, raft_vote,
 };
 use quire_base::{Executor, limits};
-use quire_store::log::{LogCallback, Log, LogId};
+use quire_store::log::{Log, LogCallback, LogId};
 
 /// The log as openraft uses it. Clones share the log.
 #[derive(Clone)]

@@ -27,8 +27,8 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, Executor, MemberInfo, Worker, limits};
 use quire_store::log::{self, Log, LogId};
 use quire_store::pages::{
-    AppliedState, ApplyOutcome, Catalog, CatalogChange, CatalogOutcome, DeltaHeader, EndOnPanic, PagesError, DeltaPart,
-    LogPosition, ReadyTransfer, Store,
+    AppliedState, ApplyOutcome, Catalog, CatalogChange, CatalogOutcome, DeltaHeader, DeltaPart,
+    EndOnPanic, LogPosition, PagesError, ReadyTransfer, Store,
 };
 
 use super::codec::command::{DecodedCommand, STAMP, decode};
@@ -38,7 +38,7 @@ use super::snapshot::holds::PurgeHolds;
 use super::snapshot::view::ViewSource;
 use super::snapshot::{ReadySnapshot, SnapshotHandle};
 use super::types::{
-    EntryOutcomes, CommandOutcome, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership,
+    CommandOutcome, EntryOutcomes, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership,
     TypeConfig, log_id, raft_log_id,
 };
 
@@ -273,7 +273,9 @@ impl Machine {
                 Ok(vec![create(&self.catalog, entry, name, page_size)])
             }
             DecodedCommand::Change(change) => Ok(vec![match self.catalog.change(entry, &change) {
-                CatalogOutcome::Done if matches!(change, CatalogChange::Create { .. }) => CommandOutcome::Created(index),
+                CatalogOutcome::Done if matches!(change, CatalogChange::Create { .. }) => {
+                    CommandOutcome::Created(index)
+                }
                 CatalogOutcome::Done => CommandOutcome::Applied,
                 CatalogOutcome::NameTaken(other) => CommandOutcome::Exists(other),
                 CatalogOutcome::Missing => CommandOutcome::Missing,
@@ -304,8 +306,15 @@ impl Machine {
         self.applied_to(&store, || store.apply(&store.decode_header(bytes)?, bytes, position))
     }
 
-    fn apply_part(&self, part: &DeltaPart<'_>, position: LogPosition, before: &AppliedState) -> io::Result<CommandOutcome> {
-        let Some(store) = self.catalog.by_id(part.database) else { return Ok(CommandOutcome::Missing) };
+    fn apply_part(
+        &self,
+        part: &DeltaPart<'_>,
+        position: LogPosition,
+        before: &AppliedState,
+    ) -> io::Result<CommandOutcome> {
+        let Some(store) = self.catalog.by_id(part.database) else {
+            return Ok(CommandOutcome::Missing);
+        };
         if position <= store.log_position() {
             return Ok(CommandOutcome::Applied);
         }
@@ -378,8 +387,12 @@ fn catch_up_command(
                 store.apply_committed_part(&part, position, before).map_err(io_error)?;
             }
         }
-        DecodedCommand::Discard { database, id } if database == store.id() => store.discard_stage_of(id),
-        DecodedCommand::Discard { .. } | DecodedCommand::Create { .. } | DecodedCommand::Change(_) => {}
+        DecodedCommand::Discard { database, id } if database == store.id() => {
+            store.discard_stage_of(id)
+        }
+        DecodedCommand::Discard { .. }
+        | DecodedCommand::Create { .. }
+        | DecodedCommand::Change(_) => {}
     }
     Ok(())
 }
@@ -392,7 +405,9 @@ pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
         return Ok(());
     }
     match decode(&entry.payload).map_err(io::Error::other)? {
-        DecodedCommand::Create { name, page_size } => _ = create(catalog, entry.id, name, page_size),
+        DecodedCommand::Create { name, page_size } => {
+            _ = create(catalog, entry.id, name, page_size)
+        }
         DecodedCommand::Change(change) => _ = catalog.change(entry.id, &change),
         _ => {}
     }
@@ -414,7 +429,10 @@ pub fn purge(log: &Log, last: LogId) -> io::Result<()> {
 }
 
 /// Makes a call to the log, and blocks until its effect is durable.
-pub(crate) fn block_on_log(log: &Log, call: impl FnOnce(quire_store::log::LogCallback)) -> io::Result<()> {
+pub(crate) fn block_on_log(
+    log: &Log,
+    call: impl FnOnce(quire_store::log::LogCallback),
+) -> io::Result<()> {
     let (tell, receiver) = mpsc::sync_channel(1);
     call(Box::new(move |result| drop(tell.send(result))));
     // A simulation has no other thread that could end a slow sync.

@@ -12,7 +12,7 @@
 //! | `contact` | when a lease has lapsed, and when a node is cut off |
 //! | `quiet` | a leader without a quorum stops sending, so that the others can elect |
 //! | `lease` | keeps a restarted node out of elections until leases that it granted expire |
-//! | [`promises`] | what each voter has acknowledged; members that have forgotten some of it |
+//! | [`high_water`] | what each voter has acknowledged; members that have forgotten some of it |
 //! | `trust` | rules for a node that may run on an older copy of its directory |
 //! | `divergence` | finds a member with committed entries that the leader lacks |
 //! | `log_store` | openraft's log storage over the log on disk |
@@ -30,11 +30,11 @@ pub(crate) mod config;
 mod contact;
 pub(crate) mod core;
 pub(crate) mod divergence;
+pub mod high_water;
 mod joint;
 pub(crate) mod lease;
 pub(crate) mod log_store;
 pub mod machine;
-pub mod promises;
 mod quiet;
 pub mod runtime;
 pub(crate) mod snapshot;

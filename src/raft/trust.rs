@@ -1,7 +1,7 @@
 //! Rules for a node that cannot know that its data directory is current, such as a copy.
 //!
 //! Such a node is an *unverified copy*. It may have forgotten votes and acknowledgements, and the
-//! members that it can reach may not remember them either ([`super::high_water_marks`]). So it neither
+//! members that it can reach may not remember them either ([`super::promises`]). So it neither
 //! votes nor acknowledges until all voters have told it their [`LogProgress`]. Their answers give a
 //! [`Floor`]: the node cannot have voted in a later term, or acknowledged a later entry. From then
 //! on the node acts as if it had gone that far.
@@ -51,7 +51,13 @@ impl LogProgress {
         let mut reader = Reader::shared(bytes);
         let (node, term) = (reader.u64()?, reader.u64()?);
         let (last, committed) = (reader.log_id_option()?, reader.log_id_option()?);
-        Ok(LogProgress { node, term, last, committed, members: MemberSet::of_entry(reader.rest())? })
+        Ok(LogProgress {
+            node,
+            term,
+            last,
+            committed,
+            members: MemberSet::of_entry(reader.rest())?,
+        })
     }
 }
 
@@ -148,7 +154,11 @@ impl Trust {
     }
 
     pub(crate) fn certainty(&self) -> Certainty {
-        if self.is_limited.load(Ordering::Acquire) { self.state.lock().0 } else { Certainty::Verified }
+        if self.is_limited.load(Ordering::Acquire) {
+            self.state.lock().0
+        } else {
+            Certainty::Verified
+        }
     }
 
     pub(crate) fn is_verified(&self) -> bool {
@@ -200,7 +210,13 @@ mod tests {
     fn progress(node: NodeId, term: u64, last: Option<LogId>, voters: &[&[NodeId]]) -> LogProgress {
         let addresses = (1..=4).map(|id| (id, format!("n:{id}"))).collect();
         let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
-        LogProgress { node, term, last, committed: id(1, 1), members: MemberSet { addresses, voters } }
+        LogProgress {
+            node,
+            term,
+            last,
+            committed: id(1, 1),
+            members: MemberSet { addresses, voters },
+        }
     }
 
     #[test]

@@ -326,7 +326,11 @@ impl Guard {
     }
 
     pub(crate) fn findings(&self) -> AuthorizerFindings {
-        if self.has_findings() { self.seen.findings.lock().clone() } else { AuthorizerFindings::default() }
+        if self.has_findings() {
+            self.seen.findings.lock().clone()
+        } else {
+            AuthorizerFindings::default()
+        }
     }
 
     /// True when the prepared statement changes state that outlives the transaction.
@@ -398,9 +402,13 @@ impl Guard {
                 ActionVerdict::Deny("a statement that is nested this deeply".to_owned())
             }
             _ if needed > self.permission() => ActionVerdict::Deny(lacks(needed)),
-            ActionVerdict::Allow if self.is_unwanted_analysis(&context.action) => ActionVerdict::Ignore,
+            ActionVerdict::Allow if self.is_unwanted_analysis(&context.action) => {
+                ActionVerdict::Ignore
+            }
             // SQLite reports `CREATE TABLE temp.t` as `CreateTable`, not as `CreateTempTable`.
-            ActionVerdict::Allow if context.database_name == Some("temp") && creates(&context.action) => {
+            ActionVerdict::Allow
+                if context.database_name == Some("temp") && creates(&context.action) =>
+            {
                 ActionVerdict::Own { keeps: true }
             }
             verdict => verdict,

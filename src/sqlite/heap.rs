@@ -276,7 +276,11 @@ struct AllocationHeader {
 
 /// Returns the layout of an allocation with `size` bytes after its header.
 fn layout(size: usize) -> Option<Layout> {
-    Layout::from_size_align(size.checked_add(size_of::<AllocationHeader>())?, align_of::<AllocationHeader>()).ok()
+    Layout::from_size_align(
+        size.checked_add(size_of::<AllocationHeader>())?,
+        align_of::<AllocationHeader>(),
+    )
+    .ok()
 }
 
 fn rounded(size: c_int) -> Option<usize> {

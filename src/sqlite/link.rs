@@ -172,7 +172,9 @@ impl VfsLink {
     }
 
     fn reads_head(&self) -> bool {
-        self.view == DatabaseView::Head && !self.is_private() && !self.reads_applied.load(Ordering::Relaxed)
+        self.view == DatabaseView::Head
+            && !self.is_private()
+            && !self.reads_applied.load(Ordering::Relaxed)
     }
 
     /// Returns the snapshot for a new transaction.

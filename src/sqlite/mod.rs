@@ -35,16 +35,16 @@ mod verdict;
 mod vfs;
 mod vtab;
 
-pub(crate) use concurrent::rowids::{RowidsGuard, Rowids};
+pub(crate) use concurrent::rowids::{Rowids, RowidsGuard};
 pub use connection::{
-    AllRows, BatchStatement, StepBudget, Columns, Connection, ConnectionOptions, Delivery, Invocation,
-    ExecSummary, OnceRequest, Retention, RowSink, SqlError, InvokedSql, ExtraParams,
+    AllRows, BatchStatement, Columns, Connection, ConnectionOptions, Delivery, ExecSummary,
+    ExtraParams, Invocation, InvokedSql, OnceRequest, Retention, RowSink, SqlError, StepBudget,
 };
 pub(crate) use connection::{CHANGES_TABLES, RequestClock};
 pub(crate) use heap::ensure_installed as install_allocator;
 pub use heap::fail_allocation;
 pub use link::DatabaseView;
-pub(crate) use link::{VfsLink, PublishedDelta, ReadVersion};
+pub(crate) use link::{PublishedDelta, ReadVersion, VfsLink};
 pub(crate) use quire_base::sql::classified::SqlText;
 pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};

@@ -119,13 +119,21 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> ActionVerd
         return ActionVerdict::Allow;
     }
     if name.eq_ignore_ascii_case("auto_vacuum") {
-        return if value.is_some() { ActionVerdict::Own { keeps: true } } else { ActionVerdict::Allow };
+        return if value.is_some() {
+            ActionVerdict::Own { keeps: true }
+        } else {
+            ActionVerdict::Allow
+        };
     }
     if name.eq_ignore_ascii_case("busy_timeout") {
         // The timeout differs between sessions, so reading it needs an unshared connection. A
         // new timeout takes effect through `replace`. A value that `replace` cannot parse arrives
         // here and is ignored.
-        return if value.is_some() { ActionVerdict::Ignore } else { ActionVerdict::Own { keeps: false } };
+        return if value.is_some() {
+            ActionVerdict::Ignore
+        } else {
+            ActionVerdict::Own { keeps: false }
+        };
     }
     let (decided, fixed, session) =
         (find(DECIDED, name).is_some(), find(FIXED, name), find(SESSION, name));
@@ -206,7 +214,8 @@ impl OptimizePragma {
 
     pub(super) fn parse(sql: &str) -> Option<OptimizePragma> {
         let pragma = Pragma::parse_exact(sql).filter(|pragma| pragma.is("optimize"))?;
-        let mask = pragma.argument.map_or(Some(OptimizePragma::DEFAULT), |_| pragma.unsigned_number())?;
+        let mask =
+            pragma.argument.map_or(Some(OptimizePragma::DEFAULT), |_| pragma.unsigned_number())?;
         let schema = pragma.schema.map(|name| quoted(name) + ".").unwrap_or_default();
         Some(OptimizePragma {
             head: format!("PRAGMA {schema}optimize"),

@@ -143,8 +143,9 @@ unsafe extern "C" fn collect(
     new_rowid: i64,
 ) {
     // SAFETY: `context` is the collector. SQLite passes two C strings that outlive this call.
-    let (collector, database, table) =
-        unsafe { (&*context.cast::<PreupdateCollector>(), CStr::from_ptr(database), CStr::from_ptr(table)) };
+    let (collector, database, table) = unsafe {
+        (&*context.cast::<PreupdateCollector>(), CStr::from_ptr(database), CStr::from_ptr(table))
+    };
     let mut records = collector.0.lock();
     let Some(records) = records.as_mut().filter(|it| database == c"main" && it.failure.is_none())
     else {

@@ -68,7 +68,13 @@ impl StoredResult {
     pub fn encode(&self) -> Result<Vec<u8>, SqlError> {
         let mut out = vec![LAYOUT];
         let put = match self {
-            StoredResult::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows } => {
+            StoredResult::Statement {
+                fingerprint,
+                last_insert_rowid,
+                changes,
+                total_changes,
+                rows,
+            } => {
                 out.push(STATEMENT);
                 out.extend_from_slice(&fingerprint.to_le_bytes());
                 out.extend_from_slice(&last_insert_rowid.to_le_bytes());
@@ -316,10 +322,16 @@ mod tests {
             "00",
         );
         assert_eq!(hex::encode(recorded()), rows);
-        let ran = ExecSummary { last_insert_rowid: -1, changes: 2, total_changes: 3, ..ExecSummary::default() };
+        let ran = ExecSummary {
+            last_insert_rowid: -1,
+            changes: 2,
+            total_changes: 3,
+            ..ExecSummary::default()
+        };
         let statement = StoredResult::statement(0x0102_0304_0506_0708, &ran, recorded());
         let head = "01010807060504030201ffffffffffffffff02000000000000000300000000000000";
-        let failure = StoredResult::Failure { fingerprint: 1, code: 1555, message: "UNIQUE".to_owned() };
+        let failure =
+            StoredResult::Failure { fingerprint: 1, code: 1555, message: "UNIQUE".to_owned() };
         let transaction =
             StoredResult::Transaction { last_insert_rowid: 9, changes: 1, outcome: b"ok".to_vec() };
         for (stored, golden) in [

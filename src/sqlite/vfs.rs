@@ -27,7 +27,7 @@ use quire_base::{Clock, limits};
 use quire_store::pages::{DirtyPages, FrozenDelta, PagesError, ReadAhead, Snapshot};
 
 use super::connection::SessionCounters;
-use super::link::{VfsLink, DatabaseView};
+use super::link::{DatabaseView, VfsLink};
 use super::temp::TempFile;
 use super::{heap, inputs};
 
@@ -86,7 +86,9 @@ pub(crate) fn set_last_insert_rowid(connection: &rusqlite::Connection, rowid: i6
 }
 
 /// Returns SQLite's own counters of the connection that calls an SQL function.
-pub(crate) fn counts_of(context: &rusqlite::functions::Context<'_>) -> rusqlite::Result<SessionCounters> {
+pub(crate) fn counts_of(
+    context: &rusqlite::functions::Context<'_>,
+) -> rusqlite::Result<SessionCounters> {
     // SAFETY: only the counters of the connection are read. Nothing is prepared, run or closed.
     let connection = unsafe { context.get_connection()? };
     Ok(SessionCounters::of_sqlite(&connection))
@@ -321,7 +323,10 @@ impl MainFile {
             }
             let Some(snapshot) = &self.snapshot else { return Err(ffi::SQLITE_IOERR_LOCK) };
             snapshot.check().map_err(|error| self.fail(error))?;
-            if self.link.view() == DatabaseView::Head && !self.link.is_private() && !snapshot.is_head() {
+            if self.link.view() == DatabaseView::Head
+                && !self.link.is_private()
+                && !snapshot.is_head()
+            {
                 return Err(ffi::SQLITE_BUSY_SNAPSHOT);
             }
             if !self.link.is_private() && !self.link.may_write() {

@@ -137,7 +137,10 @@ impl BrowserAuthority {
         complete_leaf(&mut params, "quire member", MEMBER_VALID_FOR);
         let key = KeyPair::generate()?;
         let leaf = params.signed_by(&key, &Issuer::from_params(&self.params, &self.key))?;
-        Ok(IssuedCert { certificate: leaf.pem() + &self.cross_certificate, key: key.serialize_pem() })
+        Ok(IssuedCert {
+            certificate: leaf.pem() + &self.cross_certificate,
+            key: key.serialize_pem(),
+        })
     }
 }
 

@@ -13,7 +13,7 @@ use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
-use super::configs::{TlsFile, TlsContents, provider};
+use super::configs::{TlsContents, TlsFile, provider};
 use super::names::{self, CertificateFields};
 
 /// Kind of a flaw, from the least severe to the most.
@@ -32,7 +32,11 @@ struct Flaw {
 }
 
 /// Fails if a file of `new` has a worse flaw than the same file of `present`.
-pub(super) fn check(new: &TlsContents, present: &TlsContents, now: SystemTime) -> Result<(), String> {
+pub(super) fn check(
+    new: &TlsContents,
+    present: &TlsContents,
+    now: SystemTime,
+) -> Result<(), String> {
     let is_worse = |(new, present): (Option<Flaw>, Option<Flaw>)| {
         new.filter(|new| Some(new.severity) > present.map(|it| it.severity))
     };
@@ -126,7 +130,7 @@ mod tests {
         IsCa, KeyPair, date_time_ymd,
     };
 
-    use super::super::{TlsFiles, Tls};
+    use super::super::{Tls, TlsFiles};
 
     type Authority = CertifiedIssuer<'static, KeyPair>;
 

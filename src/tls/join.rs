@@ -53,8 +53,9 @@ pub(crate) async fn ask(
     let config = ClientConfig::builder_with_provider(provider());
     let config = config.with_protocol_versions(&[&rustls::version::TLS13]);
     let config = config.map_err(io::Error::other)?.dangerous();
-    let mut config =
-        config.with_custom_certificate_verifier(Arc::new(PinnedCaVerifier(authority))).with_no_client_auth();
+    let mut config = config
+        .with_custom_certificate_verifier(Arc::new(PinnedCaVerifier(authority)))
+        .with_no_client_auth();
     config.alpn_protocols = vec![ALPN_JOIN.to_vec()];
     let name = ServerName::try_from(MEMBER_NAME).map_err(io::Error::other)?;
     let plain = dialer.dial(address).await?;

@@ -308,7 +308,8 @@ mod tests {
     #[test]
     fn certificates_carry_their_names_and_end() {
         let secret = Secret::parse(&Secret::draw()).unwrap();
-        let der = |it: IssuedCert| CertificateDer::from_pem_slice(it.certificate.as_bytes()).unwrap();
+        let der =
+            |it: IssuedCert| CertificateDer::from_pem_slice(it.certificate.as_bytes()).unwrap();
         let member = der(secret.issue_member(&["db1".into(), "::1".into()]).unwrap());
         assert_eq!(
             (names::host(&member).unwrap(), names::user(&member)),

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use quire_client::wire::{
-    ResponseDialect, Frame, FrameDecoder, Header, Request, Response, RowsDecoder, RowStep,
+    Frame, FrameDecoder, Header, Request, Response, ResponseDialect, RowStep, RowsDecoder,
 };
 use stats_alloc::Region;
 

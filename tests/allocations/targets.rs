@@ -11,8 +11,8 @@ use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
 use quire_schema::{Database, Level, Local, nodes, script};
 use quire_store::pages::{
-    AppliedState, ApplyOutcome, Catalog, DatabaseDescription, DeltaHeader, IncomingTransfer, LogPosition, Point,
-    TransferScope, Store, encode_whole, page_hash,
+    AppliedState, ApplyOutcome, Catalog, DatabaseDescription, DeltaHeader, IncomingTransfer,
+    LogPosition, Point, Store, TransferScope, encode_whole, page_hash,
 };
 use stats_alloc::Region;
 
@@ -212,7 +212,10 @@ fn a_copy_has_a_page_size_and_a_name_of_its_own() {
     }
     let twice = vec![described(1, "a", 512), described(2, "a", 512)];
     assert!(IncomingTransfer::begin(&catalog, whole(), twice).is_err());
-    assert!(IncomingTransfer::begin(&catalog, TransferScope::Part, vec![described(1, "a", 512)]).is_err());
+    assert!(
+        IncomingTransfer::begin(&catalog, TransferScope::Part, vec![described(1, "a", 512)])
+            .is_err()
+    );
     let mut good = vec![described(1, "a", 512), described(2, "b", 65_536)];
     good[0].position.point.page_count = 1;
     let mut incoming = IncomingTransfer::begin(&catalog, whole(), good).unwrap();

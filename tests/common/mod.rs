@@ -7,15 +7,16 @@ pub mod hook;
 use std::sync::Arc;
 
 use quire::internal::sqlite::{
-    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, ExecSummary, RowSink, SqlError,
-    ExtraParams, TempSpace, Value, ValueRef, DatabaseView,
+    Cancel, Columns, Connection, ConnectionOptions, DatabaseView, ExecSummary, ExtraParams,
+    Invocation, RowSink, SqlError, StepBudget, TempSpace, Value, ValueRef,
 };
 use quire_base::{DatabaseName, codec};
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
 use quire_store::log::LogId;
 use quire_store::pages::{
-    AppliedState, ApplyOutcome, Catalog, DeltaHeader, OutgoingDelta, PagesError, DeltaPart, LogPosition, Snapshot, Store,
+    AppliedState, ApplyOutcome, Catalog, DeltaHeader, DeltaPart, LogPosition, OutgoingDelta,
+    PagesError, Snapshot, Store,
 };
 
 pub const NAME: &str = "db";

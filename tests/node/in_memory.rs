@@ -25,7 +25,9 @@ use bytes::BytesMut;
 use futures::FutureExt;
 use quire::internal::member::{Failure, Member, Session};
 use quire::internal::raft::{ChangeTurn, CommandOutcome, WriteFailure, command};
-use quire::internal::sqlite::{Cancel, Connection, ConnectionOptions, ExecSummary, TempSpace, DatabaseView};
+use quire::internal::sqlite::{
+    Cancel, Connection, ConnectionOptions, DatabaseView, ExecSummary, TempSpace,
+};
 use quire_base::{NodeId, ReadLevel, RequestId, Role};
 use quire_client::wire::{FrameDecoder, Handshake, Header, Request, Response, Text, Value};
 use quire_client::{Client, DriverError};

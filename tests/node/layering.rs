@@ -87,7 +87,10 @@ fn some_code_is_allowed_in_one_module() {
         only("openraft::", top_module == "raft");
         let is_test = path.ends_with("tests.rs") || path.contains("/tests/");
         only("Instant::now()", top_module != "store" && top_module != "sqlite" || is_test);
-        only("tokio::", top_module != "store" && top_module != "sqlite" && !path.contains("/wire/"));
+        only(
+            "tokio::",
+            top_module != "store" && top_module != "sqlite" && !path.contains("/wire/"),
+        );
         only("rusqlite::", top_module != "raft");
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

@@ -1,11 +1,11 @@
 //! Nodes and their stores in one process, most of them on fake disks. Also checks the sources and
 //! the documents.
 
+mod checkpoint_cuts;
+mod checkpoints;
 #[path = "../common/mod.rs"]
 mod common;
 mod docs;
-mod fold_cuts;
-mod folds;
 mod in_memory;
 mod large_files;
 mod layering;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::common::{Collected, Replicas, apply, fails, one, query, run};
 use quire::internal::member::Failure;
 use quire::internal::sqlite::{
-    BatchStatement, StepBudget, Cancel, Connection, Invocation, ExecSummary, OnceRequest, Retention, SqlError,
-    InvokedSql, StoredResult, ExtraParams, Value, DatabaseView,
+    BatchStatement, Cancel, Connection, DatabaseView, ExecSummary, ExtraParams, Invocation,
+    InvokedSql, OnceRequest, Retention, SqlError, StepBudget, StoredResult, Value,
 };
 use quire_base::{RequestId, limits};
 use quire_store::pages::{ApplyOutcome, PagesError};
@@ -47,7 +47,11 @@ fn once_with(
     Ok((ran, rows))
 }
 
-fn once(connection: &Connection, request: &OnceRequest, sql: &str) -> Result<ExecSummary, SqlError> {
+fn once(
+    connection: &Connection,
+    request: &OnceRequest,
+    sql: &str,
+) -> Result<ExecSummary, SqlError> {
     once_with(connection, request, sql, &[]).map(|(ran, _)| ran)
 }
 
@@ -382,7 +386,8 @@ fn a_first_sending_that_comes_too_late_is_refused() {
         once(&writer, &at(id, u64::from(id)), sql).unwrap();
     }
     let head = replicas.leader.store.head();
-    let late = |id: u8, seconds: u64| OnceRequest { age: Duration::from_secs(seconds), ..at(id, 20) };
+    let late =
+        |id: u8, seconds: u64| OnceRequest { age: Duration::from_secs(seconds), ..at(id, 20) };
     let error = once(&writer, &late(1, 19), sql).unwrap_err();
     assert_eq!(error.code, OnceRequest::FORGOTTEN);
     assert_eq!(replicas.leader.store.head(), head);
@@ -574,13 +579,17 @@ fn the_nodes_bookkeeping_is_not_counted() {
     let (_replicas, writer) = replicas();
     let counters = "SELECT last_insert_rowid() || ' ' || changes() || ' ' || total_changes()";
     run(&writer, "INSERT INTO t VALUES(40, 1)");
-    let before =
-        quire::internal::sqlite::SessionCounters { last_insert_rowid: 40, changes: 1, total_changes: 1 };
+    let before = quire::internal::sqlite::SessionCounters {
+        last_insert_rowid: 40,
+        changes: 1,
+        total_changes: 1,
+    };
     let ran = once(&writer, &first(1), "INSERT INTO t VALUES(50, 2), (51, 3)").unwrap();
     assert_eq!((ran.last_insert_rowid, ran.changes, ran.total_changes), (51, 2, 2));
     let (last_insert_rowid, changes) = (ran.last_insert_rowid, ran.changes);
     let total_changes = before.total_changes + ran.total_changes;
-    let counted = quire::internal::sqlite::SessionCounters { last_insert_rowid, changes, total_changes };
+    let counted =
+        quire::internal::sqlite::SessionCounters { last_insert_rowid, changes, total_changes };
     writer.set_counters(&counted);
     assert_eq!(one(&writer, counters), "51 2 3");
     run(&writer, "UPDATE t SET b = b + 100 WHERE a = 50");

@@ -12,7 +12,8 @@ use quire_base::DeltaId;
 use quire_base::codec::Reader;
 use quire_fake_disk::FakeDisk;
 use quire_store::pages::{
-    ApplyOutcome, DeltaHeader, OutgoingDelta, PagesError, LogPosition, Resolution, Store, VersionWait,
+    ApplyOutcome, DeltaHeader, LogPosition, OutgoingDelta, PagesError, Resolution, Store,
+    VersionWait,
 };
 use rusqlite::ffi;
 

@@ -17,8 +17,8 @@ use bytes::BytesMut;
 use quire::internal::member::{Failure, Session};
 use quire::internal::sqlite::SessionCounters;
 use quire::internal::sqlite::{
-    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, ExecSummary, RowSink, SqlError,
-    ExtraParams, TimeLimit, Value, ValueRef, DatabaseView,
+    Cancel, Columns, Connection, ConnectionOptions, DatabaseView, ExecSummary, ExtraParams,
+    Invocation, RowSink, SqlError, StepBudget, TimeLimit, Value, ValueRef,
 };
 use quire_base::{Clock, RequestId, limits};
 use quire_client::wire::RowsEncoder;
@@ -128,12 +128,20 @@ fn seeded_counters_end_with_the_first_statement_that_counts() {
     let connection = replicas.writer();
     run(&connection, "CREATE TABLE t(id INTEGER PRIMARY KEY, v)");
     let asked = "SELECT last_insert_rowid(), changes(), total_changes()";
-    connection.set_counters(&SessionCounters { last_insert_rowid: 7, changes: 3, total_changes: 10 });
+    connection.set_counters(&SessionCounters {
+        last_insert_rowid: 7,
+        changes: 3,
+        total_changes: 10,
+    });
     run(&connection, "UPDATE t SET v = 1");
     assert_eq!(query(&connection, asked), [["7", "0", "10"]]);
     run(&connection, "INSERT INTO t VALUES(5, 5)");
     assert_eq!(query(&connection, asked), [["5", "1", "11"]]);
-    connection.set_counters(&SessionCounters { last_insert_rowid: 70, changes: 30, total_changes: 200 });
+    connection.set_counters(&SessionCounters {
+        last_insert_rowid: 70,
+        changes: 30,
+        total_changes: 200,
+    });
     assert_eq!(query(&connection, asked), [["70", "30", "200"]]);
     run(&connection, "DELETE FROM t");
     assert_eq!(query(&connection, asked), [["70", "1", "201"]]);
@@ -230,8 +238,10 @@ impl Clock for Leaping {
 fn a_statement_that_runs_for_too_long_is_stopped_and_says_why() {
     let mut replicas = Replicas::new();
     let time_limit = TimeLimit { clock: Arc::new(Leaping::default()), max: Duration::from_secs(5) };
-    let options =
-        ConnectionOptions { time_limit: Some(time_limit), ..replicas.options(DatabaseView::Head, false) };
+    let options = ConnectionOptions {
+        time_limit: Some(time_limit),
+        ..replicas.options(DatabaseView::Head, false)
+    };
     let writer = Connection::open(replicas.leader.store.clone(), &options).unwrap();
     writer.link().allow_write(true);
     run(&writer, "CREATE TABLE t(a)");

@@ -373,7 +373,11 @@ impl World {
             [] => label,
             others => format!("{label}, {}", list(others)),
         };
-        Ok(Fault { label, lost_leader: None, undo: ids.into_iter().map(UndoStep::Restart).collect() })
+        Ok(Fault {
+            label,
+            lost_leader: None,
+            undo: ids.into_iter().map(UndoStep::Restart).collect(),
+        })
     }
 
     /// Returns `count` random members, beginning with `first`.
@@ -415,7 +419,11 @@ impl World {
             self.relay.set(from, to, Link::CUT);
         }
         let label = if says { "cut all links from" } else { "cut all links to" };
-        Ok(Fault { label: format!("{label} {named}"), lost_leader: None, undo: vec![UndoStep::Links] })
+        Ok(Fault {
+            label: format!("{label} {named}"),
+            lost_leader: None,
+            undo: vec![UndoStep::Links],
+        })
     }
 
     fn make_ring(&self) -> String {
@@ -501,7 +509,11 @@ impl World {
             // the error is ignored.
             let _ = self.operator.transfer(None).await;
         }
-        Ok(Fault { label: format!("join {new}"), lost_leader: None, undo: vec![UndoStep::Shrink(new)] })
+        Ok(Fault {
+            label: format!("join {new}"),
+            lost_leader: None,
+            undo: vec![UndoStep::Shrink(new)],
+        })
     }
 
     /// Removes a member other than `new` and node 1. Clients know only the addresses of the initial

@@ -72,8 +72,11 @@ pub trait Workload: Send + Sync + 'static {
     fn draw(turn: &Turn<'_>) -> Self::Op;
     fn writes(op: &Self::Op) -> bool;
     /// Executes the operation and fills in its answer.
-    fn perform(on: &Database, op: &mut Self::Op, style: Style)
-    -> impl Future<Output = OpResult> + Send;
+    fn perform(
+        on: &Database,
+        op: &mut Self::Op,
+        style: Style,
+    ) -> impl Future<Output = OpResult> + Send;
     /// Returns the key and value of the register that the operation read or set, if there is one.
     fn seen(_: &Self::Op) -> Option<(u32, i64)> {
         None

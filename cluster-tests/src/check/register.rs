@@ -90,10 +90,14 @@ impl RegisterAccess {
     fn of(op: &RegisterOp) -> RegisterAccess {
         match *op {
             RegisterOp::Read { value, .. } => RegisterAccess::Saw(value),
-            RegisterOp::Write { value, .. } => RegisterAccess::Change { from: None, to: Some(value) },
+            RegisterOp::Write { value, .. } => {
+                RegisterAccess::Change { from: None, to: Some(value) }
+            }
             RegisterOp::Swap { from, swapped: false, .. } => RegisterAccess::SawOther(from),
             RegisterOp::Swap { from, to, .. } if from == to => RegisterAccess::Saw(from),
-            RegisterOp::Swap { from, to, .. } => RegisterAccess::Change { from: Some(from), to: Some(to) },
+            RegisterOp::Swap { from, to, .. } => {
+                RegisterAccess::Change { from: Some(from), to: Some(to) }
+            }
         }
     }
 
@@ -420,7 +424,9 @@ impl<'a> Register<'a> {
             let done = state.done | 1 << slot;
             let with = |value, used| State { value, done, used };
             match self.acts[at] {
-                RegisterAccess::Change { from: None, to } => found.push(with(to, state.used.clone())),
+                RegisterAccess::Change { from: None, to } => {
+                    found.push(with(to, state.used.clone()))
+                }
                 RegisterAccess::Change { from: Some(from), to } if state.value == Some(from) => {
                     found.push(with(to, state.used.clone()));
                 }

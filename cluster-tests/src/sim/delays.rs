@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::TICK;
-use super::place::SimDialer;
+use super::machine::SimDialer;
 
 /// The time of a sync on a stalled disk.
 pub const STALLED: Duration = Duration::MAX;

@@ -12,12 +12,12 @@ use std::time::Duration;
 use quire::internal::raft::machine::applied_members;
 use quire_base::{NodeId, Randomness as _, SplitMix};
 use quire_disk::Disk as _;
-use quire_fake_disk::{PowerCut, DiskFault};
+use quire_fake_disk::{DiskFault, PowerCut};
 use turmoil::Sim;
 
 use super::links::BlackHole;
 use super::load::{OperatorRequest, Shared};
-use super::place::{SimMachine, host};
+use super::machine::{SimMachine, host};
 use super::trace::Trace;
 use slow::Delay;
 
@@ -87,7 +87,12 @@ pub struct Faults {
 }
 
 impl Faults {
-    pub fn new(seed: u64, machines: &[Rc<SimMachine>], shared: &Rc<Shared>, trace: &Rc<Trace>) -> Faults {
+    pub fn new(
+        seed: u64,
+        machines: &[Rc<SimMachine>],
+        shared: &Rc<Shared>,
+        trace: &Rc<Trace>,
+    ) -> Faults {
         Faults {
             shared: shared.clone(),
             replaced: false,
@@ -225,8 +230,9 @@ impl Faults {
 
     /// Chooses a node, often the leader.
     fn pick(&self) -> NodeId {
-        let leads =
-            |machine: &&Rc<SimMachine>| machine.member().is_some_and(|member| member.leading_term().is_ok());
+        let leads = |machine: &&Rc<SimMachine>| {
+            machine.member().is_some_and(|member| member.leading_term().is_ok())
+        };
         let leader = self.machines.iter().find(leads).map(|machine| machine.number);
         match leader {
             Some(leader) if self.below(2) == 0 => leader,
@@ -396,7 +402,8 @@ impl Faults {
                 member.map(|member| applied_members(member.catalog())).unwrap_or_default();
             members.iter().filter(|member| member.votes()).count() == self.machines.len()
         };
-        self.machines.iter().all(|machine| last(machine) == Some(first)) && self.machines.iter().all(votes)
+        self.machines.iter().all(|machine| last(machine) == Some(first))
+            && self.machines.iter().all(votes)
     }
 
     /// Restarts a member with an older copy of its directory, a shorter log, or an empty disk.

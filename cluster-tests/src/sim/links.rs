@@ -10,7 +10,7 @@ use quire_base::NodeId;
 use turmoil::{Protocol, Segment, Sim};
 
 use super::faults::LATENCY;
-use super::place::{SimMachine, host};
+use super::machine::{SimMachine, host};
 use super::{CLIENTS, LATENCY_MIN};
 
 /// Gives each link between members the latency of its more distant end.
@@ -45,7 +45,12 @@ pub struct BlackHole {
 
 impl BlackHole {
     /// Puts a black hole around the machine `number`, in a cluster of `machines`.
-    pub fn begin(sim: &Sim<'_>, kind: BlackHoleKind, number: NodeId, machines: NodeId) -> BlackHole {
+    pub fn begin(
+        sim: &Sim<'_>,
+        kind: BlackHoleKind,
+        number: NodeId,
+        machines: NodeId,
+    ) -> BlackHole {
         let mut others: Vec<String> = (1..=machines).filter(|n| *n != number).map(host).collect();
         if kind == BlackHoleKind::Frozen {
             others.push(CLIENTS.to_owned());

@@ -16,7 +16,7 @@ use quire_client::wire::sessions::{SESSION_NO_TIME_LIMIT, SESSION_RUNNING};
 use quire_client::{Begin, Client, Database, DriverError, Options, ReadLevel, Role};
 use tokio::time::{Instant, sleep};
 
-use super::place::{SimDialer, address};
+use super::machine::{SimDialer, address};
 use super::trace::Trace;
 use crate::check::{BankOp, Event, ListOp, Outcome, RegisterOp, SetOp};
 
@@ -320,7 +320,9 @@ impl Worker {
             let Some(ask) = self.load.shared.asked.borrow_mut().pop_front() else { continue };
             let done = match ask {
                 OperatorRequest::Transfer(to) => self.cluster.transfer(Some(to)).await,
-                OperatorRequest::Assign(id, role) => self.cluster.assign(id, ROLES[role as usize]).await,
+                OperatorRequest::Assign(id, role) => {
+                    self.cluster.assign(id, ROLES[role as usize]).await
+                }
                 OperatorRequest::Remove(id) => self.cluster.remove(id).await,
                 OperatorRequest::EndIdleMigration => self.end_idle_migration().await,
             };
@@ -329,7 +331,9 @@ impl Worker {
                 (OperatorRequest::Remove(id), Ok(())) => {
                     self.load.shared.removed.borrow_mut().insert(id);
                 }
-                (OperatorRequest::Remove(_), Err(_)) => self.load.shared.asked.borrow_mut().push_back(ask),
+                (OperatorRequest::Remove(_), Err(_)) => {
+                    self.load.shared.asked.borrow_mut().push_back(ask)
+                }
                 _ => {}
             }
         }

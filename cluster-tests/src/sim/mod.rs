@@ -30,9 +30,9 @@ mod faults;
 pub mod invariants;
 mod links;
 mod load;
+mod machine;
 pub mod many;
 pub mod moments;
-mod place;
 mod trace;
 
 use std::collections::BTreeMap;
@@ -49,10 +49,10 @@ use turmoil::Sim;
 
 use crate::check::Violation;
 use faults::{Faults, LATENCY};
-use invariants::{Invariant, ClusterView};
+use invariants::{ClusterView, Invariant};
 pub use load::Histories;
-use load::{OperatorRequest, MIGRATION_IDLE_MAX, Mix, Shared};
-use place::{SimMachine, Program, SimClock, host};
+use load::{MIGRATION_IDLE_MAX, Mix, OperatorRequest, Shared};
+use machine::{Program, SimClock, SimMachine, host};
 use trace::Trace;
 
 /// The host of all clients.
@@ -244,7 +244,10 @@ impl Run {
     /// the connection. The simulated network does neither, so a migration can hang.
     fn end_migrations(&self) {
         self.shared.asked.borrow_mut().push_back(OperatorRequest::EndIdleMigration);
-        self.machines.iter().filter(|machine| machine.is_migrating()).for_each(|machine| machine.stop());
+        self.machines
+            .iter()
+            .filter(|machine| machine.is_migrating())
+            .for_each(|machine| machine.stop());
     }
 
     /// Runs one step and checks the invariants. Returns true when the clients have ended.
@@ -299,7 +302,8 @@ impl Run {
         };
         let leader = self.machines.iter().filter_map(|machine| machine.member());
         let leader = leader.into_iter().find(|member| member.leading_term().is_ok());
-        leader.is_some_and(|leader| votes(&leader) == self.machines.len()) && self.shared.ready.get()
+        leader.is_some_and(|leader| votes(&leader) == self.machines.len())
+            && self.shared.ready.get()
     }
 
     /// Returns true when all nodes run and have applied the same versions.
@@ -317,7 +321,11 @@ impl Run {
     fn versions(&self) -> String {
         let of = |machine: &Rc<SimMachine>| match machine.member() {
             None => {
-                format!("node {}: does not run {}", machine.node(), machine.ended().unwrap_or_default())
+                format!(
+                    "node {}: does not run {}",
+                    machine.node(),
+                    machine.ended().unwrap_or_default()
+                )
             }
             Some(member) => {
                 let view = member.core().view();

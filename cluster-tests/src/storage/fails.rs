@@ -13,10 +13,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quire_base::NodeId;
 use quire_client::Client;
-use quire_fake_disk::{FakeDisk, DiskFault};
+use quire_fake_disk::{DiskFault, FakeDisk};
 use tokio::time::timeout;
 
-use super::run::{self, Bounds, CHAINS, End, ContentVerdict, Ledger, Reader};
+use super::run::{self, Bounds, CHAINS, ContentVerdict, End, Ledger, Reader};
 use super::{Counts, Dice, RepeatHint, count, on_a_stopped_clock};
 use crate::memory::Trio;
 

@@ -421,7 +421,9 @@ impl<'a> Reader<'a> {
                 .into());
             };
             must!(prefix >= least, "{name}: {least} acknowledged, and lost from {prefix} on");
-            found.push(content.map_or(ContentVerdict::Absent, |_| ContentVerdict::Right(prefix as u64)));
+            found.push(
+                content.map_or(ContentVerdict::Absent, |_| ContentVerdict::Right(prefix as u64)),
+            );
         }
         let set = match self.set().await {
             Ok(set) => set,
@@ -436,7 +438,9 @@ impl<'a> Reader<'a> {
         let lost: Vec<&u64> = must.iter().filter(|tx| there.binary_search(tx).is_err()).collect();
         must!(lost.is_empty(), "{SET}: acknowledged, and lost: {lost:?}");
         must!(there.iter().all(|tx| tx < below), "{SET}: one that was never attempted");
-        found.push(set.map_or(ContentVerdict::Absent, |set| ContentVerdict::Right(set.len() as u64)));
+        found.push(
+            set.map_or(ContentVerdict::Absent, |set| ContentVerdict::Right(set.len() as u64)),
+        );
         Ok(found)
     }
 

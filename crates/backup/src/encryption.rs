@@ -19,7 +19,7 @@ use futures::stream::{self, BoxStream};
 use futures::{AsyncReadExt as _, StreamExt as _, TryStreamExt as _};
 use ring::digest::{SHA256, digest};
 
-use super::place::{DestinationError, StoragePath};
+use super::storage_path::{DestinationError, StoragePath};
 use super::threads::blocking;
 
 pub const SUFFIX: &str = ".age";
@@ -275,7 +275,11 @@ fn stored(file: &StoragePath, size: u64) -> ByteStream<'static> {
 }
 
 /// Reads the plain bytes of a file with `size` bytes.
-pub(super) async fn read(file: &StoragePath, size: u64, keys: &Identities) -> Result<ByteStream<'static>> {
+pub(super) async fn read(
+    file: &StoragePath,
+    size: u64,
+    keys: &Identities,
+) -> Result<ByteStream<'static>> {
     let mut rest = stored(file, size);
     let first = rest.try_next().await?.unwrap_or_default();
     let is_encrypted = first.starts_with(MAGIC);

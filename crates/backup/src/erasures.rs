@@ -17,7 +17,7 @@ use rusqlite::Connection;
 use quire_base::{DatabaseId, DatabaseName, phrases};
 
 use crate::encryption::Identities;
-use crate::history::{self, DatabaseOrigin, ArchiveSurvey, Timeline};
+use crate::history::{self, ArchiveSurvey, DatabaseOrigin, Timeline};
 use crate::listing;
 use crate::{BackupReader, Header, StoragePath};
 
@@ -113,7 +113,11 @@ impl SavedState {
     }
 
     /// `is_own` is true for the running cluster, and for those that it was recovered from.
-    pub fn known_to(&self, live: &LiveDatabase<'_>, is_own: impl Fn(&str) -> bool) -> ErasureCoverage {
+    pub fn known_to(
+        &self,
+        live: &LiveDatabase<'_>,
+        is_own: impl Fn(&str) -> bool,
+    ) -> ErasureCoverage {
         let has_name = live.name == self.name;
         let Some(source) = &self.source else {
             return match (has_name, live.is_imported) {
@@ -165,7 +169,12 @@ impl SavedState {
 
     /// Returns the last timeline of the database itself in each cluster, and the last timeline of
     /// the databases that have replaced it. Each has got the erasures of the one before it.
-    fn ends_in<'a>(&self, survey: &'a ArchiveSurvey, own: &str, read: &[DatabaseId]) -> Vec<&'a Timeline> {
+    fn ends_in<'a>(
+        &self,
+        survey: &'a ArchiveSurvey,
+        own: &str,
+        read: &[DatabaseId],
+    ) -> Vec<&'a Timeline> {
         let mut timelines = Vec::from_iter(&survey.timelines);
         timelines.retain(|it| it.cluster() != own || !read.contains(&it.id()));
         timelines.retain(|it| it.last_version() > 0);

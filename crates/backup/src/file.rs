@@ -12,9 +12,11 @@ use futures::future::BoxFuture;
 
 use quire_store::pages::page_hash;
 
-use super::encryption::{self, Identities, KeyError, ByteStream, Recipients};
-use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, FrameEntry, HEADER_BYTES_MAX, Header};
-use super::place::{DestinationError, StoragePath, Upload};
+use super::encryption::{self, ByteStream, Identities, KeyError, Recipients};
+use super::format::{
+    self, COMPRESSED_BYTES_MAX, FRAME_BYTES, FrameEntry, HEADER_BYTES_MAX, Header,
+};
+use super::storage_path::{DestinationError, StoragePath, Upload};
 use super::stream::{BackupDecoder, BackupEncoder};
 use super::threads::blocking;
 

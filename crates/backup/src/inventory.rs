@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use quire_base::{DatabaseId, DatabaseSet};
 
 use super::format::Header;
-use super::place::StoragePath;
+use super::storage_path::StoragePath;
 
 const FORMAT: u32 = 1;
 
@@ -139,7 +139,10 @@ mod tests {
     fn the_stored_sample_is_read() {
         let list = sample();
         assert_eq!(list.file_name(), "3af0bf3e3249e19a-t_all.json");
-        assert_eq!(list.databases[0], InventoryEntry { id: 4, name: "t_acme".to_owned(), version: 12 });
+        assert_eq!(
+            list.databases[0],
+            InventoryEntry { id: 4, name: "t_acme".to_owned(), version: 12 }
+        );
         assert!(list.archived_to.contains("s3://bucket/quire"));
         assert!(list.covers("t_new") && !list.covers("shop"));
     }

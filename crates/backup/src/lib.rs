@@ -3,7 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `format` | the bytes of a backup file |
-//! | `place` | a file or directory on this machine, or in an S3 bucket |
+//! | `storage_path` | a file or directory on this machine, or in an S3 bucket |
 //! | `bucket` | the shared clients of buckets, and the count of their requests |
 //! | `encryption` | public and private keys, and files in the format of `age` |
 //! | `file` | writes a backup file, and reads it with all checks |
@@ -35,13 +35,13 @@ pub mod history;
 pub mod inventory;
 pub mod listing;
 pub mod owner;
-mod place;
 pub mod retention;
 pub mod scratch;
+mod storage_path;
 pub mod stream;
 mod threads;
 
 pub use file::{BackupReader, is_sound, write_to};
 pub use format::{Header, MAGIC};
-pub use place::{DestinationError, StoragePath};
+pub use storage_path::{DestinationError, StoragePath};
 pub use threads::blocking;

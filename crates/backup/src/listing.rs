@@ -15,7 +15,7 @@ use quire_base::DatabaseName;
 
 use super::encryption::{self, ByteStream, Recipients};
 use super::format::Header;
-use super::place::{DestinationError, StoragePath};
+use super::storage_path::{DestinationError, StoragePath};
 
 use super::threads::blocking;
 
@@ -52,7 +52,7 @@ pub async fn databases(archive: &StoragePath) -> Result<Vec<DatabaseName>> {
 /// Returns the backups of a database, the oldest first.
 pub async fn backups(archive: &StoragePath, database: &DatabaseName) -> Result<Vec<Backup>> {
     let directory = archive.join(database.as_str());
-    let backup = |entry: super::place::StorageEntry| {
+    let backup = |entry: super::storage_path::StorageEntry| {
         let (taken, version) = parse_name(&entry.name)?;
         let file = directory.join(&entry.name);
         Some(Backup { file, taken, version, bytes: entry.bytes? })
@@ -76,7 +76,8 @@ pub fn survey<'a>(
         let mut found: Vec<ListedBackup> =
             futures::stream::iter(reads).buffered(READS_MAX).collect().await;
         // Another cluster may have removed one of its backups meanwhile. A broken link has no bytes.
-        let is_gone = |it: &ListedBackup| it.header.as_ref().is_err_and(DestinationError::is_missing);
+        let is_gone =
+            |it: &ListedBackup| it.header.as_ref().is_err_and(DestinationError::is_missing);
         found.retain(|it| it.backup.bytes == 0 || !is_gone(it));
         Ok(found)
     })

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 
 use super::file::is_sound;
 use super::format::Header;
-use super::place::DestinationError;
+use super::storage_path::DestinationError;
 use crate::listing::ListedBackup;
 
 /// Start of the error of a retention. The new backup is good in spite of this error.
@@ -45,7 +45,11 @@ impl Retention {
     /// Applies the retention to the backups before `newest`. Returns the number of backups that it
     /// has left alone, because they belong to another cluster or schedule, or to an unknown one.
     /// Those of the clusters that this one was restored from also stay, but are not counted.
-    pub fn apply(self, newest: &Header, earlier: Vec<ListedBackup>) -> BoxFuture<'_, Result<usize>> {
+    pub fn apply(
+        self,
+        newest: &Header,
+        earlier: Vec<ListedBackup>,
+    ) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move { self.remove_surplus(newest, earlier).await.context(NOT_REMOVED) })
     }
 

@@ -7,7 +7,9 @@ use anyhow::{Result, anyhow, bail, ensure};
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::{Stream, TryStreamExt as _};
 
-use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, FrameEntry, HEADER_BYTES_MAX, Header};
+use super::format::{
+    self, COMPRESSED_BYTES_MAX, FRAME_BYTES, FrameEntry, HEADER_BYTES_MAX, Header,
+};
 use super::threads::blocking;
 
 /// Collects the pieces of a stream, so that a reader can take any number of bytes.
@@ -44,7 +46,12 @@ impl<S: Stream<Item = Result<Bytes>> + Unpin> BackupEncoder<S> {
     pub fn new(header: &Header, pages: S) -> Result<BackupEncoder<S>> {
         let first = Some(header.encode()?);
         let bytes_left = usize::try_from(header.bytes())?;
-        Ok(BackupEncoder { pages: StreamBuffer::new(pages), first, bytes_left, frames: Some(vec![]) })
+        Ok(BackupEncoder {
+            pages: StreamBuffer::new(pages),
+            first,
+            bytes_left,
+            frames: Some(vec![]),
+        })
     }
 
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>> {
@@ -102,7 +109,8 @@ impl<S: Stream<Item = Result<Bytes>> + Unpin> BackupDecoder<S> {
             bail!("the backup is cut short or damaged in the frame at byte {offset}");
         };
         let compressed = input.bytes.split_to(length);
-        let frame = FrameEntry { bytes: u32::try_from(length)?, checksum: crc32c::crc32c(&compressed) };
+        let frame =
+            FrameEntry { bytes: u32::try_from(length)?, checksum: crc32c::crc32c(&compressed) };
         let bytes = usize::try_from(left)?.min(FRAME_BYTES);
         let pages = blocking(move || Ok(format::decompress(&compressed, frame, bytes))).await?;
         self.offset += length as u64;

@@ -123,7 +123,9 @@ pub fn check_listen(address: &str) -> Result<(), String> {
 /// Returns the host of an address, without brackets. A Unix socket has the host `localhost`.
 pub fn host(address: &str) -> &str {
     match address.rsplit_once(':') {
-        Some((host, _)) if AddressKind::of(address) == AddressKind::Tcp => host.trim_matches(['[', ']']),
+        Some((host, _)) if AddressKind::of(address) == AddressKind::Tcp => {
+            host.trim_matches(['[', ']'])
+        }
         _ => "localhost",
     }
 }

@@ -146,7 +146,8 @@ impl Api {
         ensure!(!self.addresses.is_empty(), "no address given");
         let is_read = method == Method::GET;
         let mut request = build(method, path, body)?;
-        let probe_path = if LOCAL_ROUTES.contains(&path) { PROBE_OF_MEMBER } else { PROBE_OF_LEADER };
+        let probe_path =
+            if LOCAL_ROUTES.contains(&path) { PROBE_OF_MEMBER } else { PROBE_OF_LEADER };
         let mut probe = build(Method::GET, probe_path, String::new())?;
         let ping = anonymous(PROBE_OF_MEMBER);
 
@@ -209,7 +210,9 @@ pub(crate) async fn probe(address: &str, path: &'static str, within: Duration) -
     ask::learn_name(address).await;
     match exchange(address, &request, Instant::now() + within).await {
         Ok(answer) => answer.into_body().map(drop).with_context(|| address.to_owned()),
-        Err(RequestMiss::NotSent(why) | RequestMiss::Unavailable(why) | RequestMiss::Lost(why)) => bail!("{why}"),
+        Err(RequestMiss::NotSent(why) | RequestMiss::Unavailable(why) | RequestMiss::Lost(why)) => {
+            bail!("{why}")
+        }
     }
 }
 
@@ -259,7 +262,11 @@ async fn wait_until_frozen(address: &str, probe: &ApiRequest) {
 
 /// Sends one request to one member. A node that refuses plain text gets no token, and no body,
 /// which may hold a password.
-async fn exchange(address: &str, request: &ApiRequest, deadline: Instant) -> Result<ApiResponse, RequestMiss> {
+async fn exchange(
+    address: &str,
+    request: &ApiRequest,
+    deadline: Instant,
+) -> Result<ApiResponse, RequestMiss> {
     let has_secret =
         request.headers().contains_key(AUTHORIZATION) || !request.body().is_end_stream();
     if has_secret && !credentials::apply(Options::default()).dial.is_encrypted() {
@@ -274,7 +281,11 @@ async fn exchange(address: &str, request: &ApiRequest, deadline: Instant) -> Res
 }
 
 /// Sends one request on a connection of its own.
-async fn transmit(address: &str, request: &ApiRequest, deadline: Instant) -> Result<ApiResponse, RequestMiss> {
+async fn transmit(
+    address: &str,
+    request: &ApiRequest,
+    deadline: Instant,
+) -> Result<ApiResponse, RequestMiss> {
     let options = credentials::apply(Options::default());
     if timeout_at(deadline, options.dial.learn_name(address)).await.is_err() {
         return Err(RequestMiss::NotSent(format!("{address}: its name was not resolved in time")));
@@ -310,7 +321,9 @@ async fn transmit(address: &str, request: &ApiRequest, deadline: Instant) -> Res
 fn describe(misses: &[RequestMiss]) -> UnansweredRequest {
     let has_answer = misses.iter().any(|miss| matches!(miss, RequestMiss::Unavailable(_)));
     let reasons = misses.iter().map(|miss| match miss {
-        RequestMiss::NotSent(why) | RequestMiss::Unavailable(why) | RequestMiss::Lost(why) => why.as_str(),
+        RequestMiss::NotSent(why) | RequestMiss::Unavailable(why) | RequestMiss::Lost(why) => {
+            why.as_str()
+        }
     });
     let reasons = reasons.collect::<Vec<_>>().join("; ");
     if has_answer {

@@ -12,7 +12,7 @@ use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use crate::output::escape::{EscapingWriter, one_line};
 use quire_config::{Log, LogFormat};
 
-use super::args::{LogFormatArg, LogArgs};
+use super::args::{LogArgs, LogFormatArg};
 use super::process::CommandError;
 
 /// Starts logging. The caller does this once, before anything logs.

@@ -82,7 +82,11 @@ impl Database {
         let members = lists.filter(|list| !list.is_empty()).flat_map(|list| list.split(','));
         let client = Client::new(members.map(with_port), options)?;
         if let Some(is_on) = settings.has_foreign_keys {
-            client.inner.pool.settings.record(name, &format!("PRAGMA foreign_keys = {is_on}"), false);
+            client.inner.pool.settings.record(
+                name,
+                &format!("PRAGMA foreign_keys = {is_on}"),
+                false,
+            );
         }
         let database = client.database(name);
         Ok(match settings.level {
@@ -185,7 +189,9 @@ fn invalid(why: impl Into<String>) -> DriverError {
 fn with_port(address: &str) -> String {
     let lacks_port = !address.contains(':') || address.ends_with(']');
     match AddressKind::of(address) {
-        AddressKind::Tcp if lacks_port && !address.is_empty() => format!("{address}:{DEFAULT_PORT}"),
+        AddressKind::Tcp if lacks_port && !address.is_empty() => {
+            format!("{address}:{DEFAULT_PORT}")
+        }
         _ => address.to_owned(),
     }
 }

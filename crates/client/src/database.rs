@@ -25,7 +25,7 @@ use super::retry::attempt::{CallEffect, unexpected};
 use super::retry::call::Call;
 use super::retry::op::Op;
 use super::statements::statement_methods;
-use super::types::rows::{ExecResult, RowStream, Rows, RowOrigin};
+use super::types::rows::{ExecResult, RowOrigin, RowStream, Rows};
 use super::{Client, sql};
 use crate::wire::{DatabaseVersion, EXTENSION_VERSION_WATCH, Params, Request, Response};
 use quire_base::{Freshness, ReadLevel, limits};

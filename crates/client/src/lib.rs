@@ -128,7 +128,7 @@ pub use transport::polling::Polling;
 #[cfg(feature = "tls")]
 pub use transport::tls::TlsDial;
 #[doc(hidden)]
-pub use transport::vote::{ClusterId, VoteVerdict, Vote};
+pub use transport::vote::{ClusterId, Vote, VoteVerdict};
 #[cfg(feature = "serde_json")]
 pub use types::json::{Json, from_json};
 pub use types::params::{IntoParams, NamedParams};
@@ -145,7 +145,7 @@ pub use quire_base::ReadLevel;
 use crate::wire::{Request, Response, ScheduleAction};
 use metrics::Counters;
 use retry::attempt::{CallEffect, unexpected};
-use retry::call::{Call, Inner, CallTarget};
+use retry::call::{Call, CallTarget, Inner};
 use retry::op::Op;
 use transport::address;
 use transport::background::{Background, callers_runtime};

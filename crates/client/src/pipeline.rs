@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::retry::attempt::{AttemptError, CallEffect, classify_failure};
 use crate::retry::op::Op;
 use crate::transport::pool::LentConnection;
-use crate::types::rows::{RowStream, RowOrigin};
+use crate::types::rows::{RowOrigin, RowStream};
 use crate::wire::{Params, Request, Response};
 use crate::{DriverError, Session, sql};
 use quire_base::limits::REQUESTS_AHEAD_MAX;

@@ -36,7 +36,7 @@ use super::sql::{self, Control};
 use super::statements::statement_methods;
 use super::transaction::batch::{self, BatchResult};
 use super::transport::pool::LentConnection;
-use super::types::rows::{ExecResult, RowStream, Rows, RowOrigin};
+use super::types::rows::{ExecResult, RowOrigin, RowStream, Rows};
 use crate::wire::{self, EXTENSION_VERSION_BATCH, Params, Request, Response, code};
 
 /// Transaction that the caller has begun and not ended. The variant says how it began.
@@ -312,7 +312,9 @@ impl Session {
             }
         };
         self.record_failed_begin(sql, &error);
-        if matches!(error, DriverError::Sqlite { .. }) && !(controls && effect == CallEffect::Script) {
+        if matches!(error, DriverError::Sqlite { .. })
+            && !(controls && effect == CallEffect::Script)
+        {
             self.open = Some(lent);
         }
         Err(error)

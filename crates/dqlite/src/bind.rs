@@ -40,9 +40,8 @@ impl BoundSocket {
         let bound: io::Result<_> = match address.strip_prefix('@') {
             Some("") => (0..NAMES_MAX).find_map(free).ok_or(io::ErrorKind::AddrInUse.into()),
             Some(name) => named(name),
-            None => {
-                TcpListener::bind(with_port(address)).map(|it| (BoundSocket::Tcp(it), address.into()))
-            }
+            None => TcpListener::bind(with_port(address))
+                .map(|it| (BoundSocket::Tcp(it), address.into())),
         };
         bound.map_err(|error| {
             let why = format!("cannot bind {address}: {error}");

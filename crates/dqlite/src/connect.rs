@@ -90,7 +90,10 @@ impl HostDialer {
         let of = queue.clone();
         let thread =
             Builder::new().name("quire-connect".into()).spawn(move || of.serve(&connect))?;
-        Ok((HostDialer { own, queue: Some(queue.clone()) }, Some(ConnectThread(queue, Some(thread)))))
+        Ok((
+            HostDialer { own, queue: Some(queue.clone()) },
+            Some(ConnectThread(queue, Some(thread))),
+        ))
     }
 }
 

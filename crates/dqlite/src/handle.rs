@@ -40,7 +40,10 @@ impl Handle {
             return Err(ApiFailure::misuse("no node has the id 0"));
         }
         if !self.dir.path().is_dir() {
-            return Err(ApiFailure::Error(format!("{} is no directory", self.dir.path().display())));
+            return Err(ApiFailure::Error(format!(
+                "{} is no directory",
+                self.dir.path().display()
+            )));
         }
         address::check_opaque(&self.config.address).map_err(ApiFailure::Misuse)
     }

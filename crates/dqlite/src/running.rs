@@ -43,7 +43,8 @@ impl NodeThread {
             let parked = ParkedListener::of(&bound, &bind_address);
             let own = (config.address.clone(), bind_address);
             // The program's connect function gets each address as the host has written it.
-            let lookup = connect.is_none().then(|| Arc::new(SystemNameService) as Arc<dyn NameService>);
+            let lookup =
+                connect.is_none().then(|| Arc::new(SystemNameService) as Arc<dyn NameService>);
             let (connector, _calls) = HostDialer::start(own, connect).map_err(text)?;
             runtime.map_err(text)?.block_on(async {
                 let listener = bound.into_listener().map_err(text)?;
@@ -60,7 +61,9 @@ impl NodeThread {
         let running = NodeThread { handovers, thread };
         match has_started.recv() {
             Ok(()) => Ok(running),
-            Err(_) => running.stop().and(Err(ApiFailure::Error("the node did not start".to_owned()))),
+            Err(_) => {
+                running.stop().and(Err(ApiFailure::Error("the node did not start".to_owned())))
+            }
         }
     }
 

@@ -37,7 +37,8 @@ pub(crate) trait GroupCommitter: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Vec<Self::Output>, Self::Error>> + Send;
 }
 
-type ResultSender<T> = oneshot::Sender<Result<<T as GroupCommitter>::Output, <T as GroupCommitter>::Error>>;
+type ResultSender<T> =
+    oneshot::Sender<Result<<T as GroupCommitter>::Output, <T as GroupCommitter>::Error>>;
 type WaitingWrite<T> = (Vec<<T as GroupCommitter>::Item>, ResultSender<T>);
 
 /// The queue of a task that writes. The task ends after the last clone is dropped.
@@ -90,7 +91,11 @@ fn group_size<T: GroupCommitter>(waiting: &[WaitingWrite<T>]) -> usize {
 }
 
 /// Commits a group, and answers its callers. An answer to a caller that has given up is dropped.
-async fn commit_group<T: GroupCommitter>(target: &T, writes: Vec<Vec<T::Item>>, answers: Vec<ResultSender<T>>) {
+async fn commit_group<T: GroupCommitter>(
+    target: &T,
+    writes: Vec<Vec<T::Item>>,
+    answers: Vec<ResultSender<T>>,
+) {
     match target.commit(&writes).await {
         Ok(outputs) => zip(answers, outputs).for_each(|(answer, it)| drop(answer.send(Ok(it)))),
         Err(error) if writes.len() > 1 && T::is_refusal(&error) => {

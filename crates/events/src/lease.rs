@@ -204,7 +204,8 @@ impl Lease {
             }
         };
         let outlasts_outages = AtomicBool::new(false);
-        let (renewed, loss) = (Mutex::new(LastRenewal { at, error: None }), watch::Sender::default());
+        let (renewed, loss) =
+            (Mutex::new(LastRenewal { at, error: None }), watch::Sender::default());
         let held = Arc::new(Ownership { db, fence, ttl, clock, renewed, outlasts_outages, loss });
         let renewals = tokio::spawn(held.clone().keep_renewed()).abort_handle();
         Ok(Some(Lease { held, renewals }))
@@ -338,7 +339,9 @@ impl Ownership {
     }
 
     fn loss(&self) -> Option<Loss> {
-        if !self.outlasts_outages.load(Ordering::Relaxed) && self.clock.monotonic() >= self.deadline() {
+        if !self.outlasts_outages.load(Ordering::Relaxed)
+            && self.clock.monotonic() >= self.deadline()
+        {
             let error = self.renewed.lock().error.clone();
             return Some(self.lose(error.map_or(Loss::Expired, Loss::RenewalFailed)));
         }

@@ -122,7 +122,10 @@ impl State {
 
     pub(super) fn list(&self, dir: &str) -> Vec<String> {
         let names = self.dirs.get(dir).into_iter().flat_map(|dir| &dir.names);
-        names.filter(|(_, n)| matches!(n, DirectoryEntry::File(_))).map(|(name, _)| name.clone()).collect()
+        names
+            .filter(|(_, n)| matches!(n, DirectoryEntry::File(_)))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     pub(super) fn paths(&self) -> Vec<String> {
@@ -299,7 +302,11 @@ impl State {
             // Runs for every file, even if the power cut has removed the file's name. So the random
             // choices for the other files do not depend on which names were lost.
             let content = inode.after_cut(&mut dice);
-            if left.dirs.values().any(|dir| dir.names.values().any(|n| *n == DirectoryEntry::File(*id))) {
+            if left
+                .dirs
+                .values()
+                .any(|dir| dir.names.values().any(|n| *n == DirectoryEntry::File(*id)))
+            {
                 let inode = Inode { durable: content.clone(), content, changes: Vec::new() };
                 left.inodes.insert(*id, inode);
             }
@@ -418,7 +425,9 @@ impl CutChoices {
         match self.cut {
             PowerCut::Lose => 0,
             PowerCut::Keep => n,
-            PowerCut::Random(_) => usize::try_from(self.random.next_u64() % (n as u64 + 1)).unwrap_or(n),
+            PowerCut::Random(_) => {
+                usize::try_from(self.random.next_u64() % (n as u64 + 1)).unwrap_or(n)
+            }
         }
     }
 }

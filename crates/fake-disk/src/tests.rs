@@ -2,7 +2,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{PowerCut, FakeDisk, DiskFault};
+use super::{DiskFault, FakeDisk, PowerCut};
 use quire_disk::{Disk, SqliteLock, read_all, replace};
 
 const SEEDS: u64 = 50;
@@ -149,7 +149,11 @@ fn blocks_of_elsewhere_and_files_that_end_early() {
     assert_eq!(disk.bytes("d/f").unwrap()[5799..], [&[2][..], &[1; 200]].concat());
     disk.truncate("d/f", 5999).unwrap();
     assert_eq!(file.len().unwrap(), 5999);
-    assert_eq!(disk.cut(PowerCut::Lose).bytes("e").unwrap_or_default(), b"", "a name that was lost");
+    assert_eq!(
+        disk.cut(PowerCut::Lose).bytes("e").unwrap_or_default(),
+        b"",
+        "a name that was lost"
+    );
     assert_eq!(disk.cut(PowerCut::Keep).bytes("d/f").unwrap().len(), 5999);
 }
 

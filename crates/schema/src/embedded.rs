@@ -5,7 +5,7 @@ use std::time::Duration;
 use include_dir::Dir;
 
 use crate::location::SourcePath;
-use crate::migrate::{StepAction, Folder, Migration, FolderOptions};
+use crate::migrate::{Folder, FolderOptions, Migration, StepAction};
 use crate::{Error, Module, Replicated};
 
 /// Limit of the wait for a leader, and for another instance that is migrating.
@@ -97,7 +97,8 @@ impl Migrations {
         for warning in folder.warnings.iter().chain(&report.warnings) {
             tracing::warn!(database = database.name(), "{warning}");
         }
-        let ran = report.steps.into_iter().filter(|step| !matches!(step.action, StepAction::Recorded));
+        let ran =
+            report.steps.into_iter().filter(|step| !matches!(step.action, StepAction::Recorded));
         Ok(ran.map(|step| step.file).collect())
     }
 

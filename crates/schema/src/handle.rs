@@ -25,7 +25,7 @@ use super::gate::join::Registration;
 use super::gate::level::{ApiExtensions, Level};
 use super::gate::status::Gate;
 use super::gate::wait::{Notify, WaitOptions, Watch, WhenBehind, pause};
-use super::gate::{OwnNode, GateResult, UNCLUSTERED, attempt, initial_row, lower_own_row};
+use super::gate::{GateResult, OwnNode, UNCLUSTERED, attempt, initial_row, lower_own_row};
 use super::nodes;
 use super::schema::{Module, Schema};
 use derived::DerivedIdentity;

@@ -75,9 +75,10 @@ impl SupervisedState {
         let number = |digits| u64::from_str_radix(digits, 16).ok();
         match text.split_whitespace().collect::<Vec<_>>()[..] {
             [] | ["1", "waiting", ..] => Some(SupervisedState::Waiting),
-            ["1", "running", history, socket, ..] => {
-                Some(SupervisedState::Running { history: number(history)?, socket: number(socket)? })
-            }
+            ["1", "running", history, socket, ..] => Some(SupervisedState::Running {
+                history: number(history)?,
+                socket: number(socket)?,
+            }),
             ["1", "ended", revision, ..] => Revision::parse(revision).map(SupervisedState::Ended),
             _ => None,
         }
@@ -154,8 +155,11 @@ impl ProgramFiles {
     }
 
     fn has_database(&self) -> bool {
-        let is_placeholder = || fs::read(&self.path).is_ok_and(|bytes| bytes == PLACEHOLDER.as_bytes());
-        self.path.metadata().is_ok_and(|file| file.len() != PLACEHOLDER.len() as u64 || !is_placeholder())
+        let is_placeholder =
+            || fs::read(&self.path).is_ok_and(|bytes| bytes == PLACEHOLDER.as_bytes());
+        self.path
+            .metadata()
+            .is_ok_and(|file| file.len() != PLACEHOLDER.len() as u64 || !is_placeholder())
     }
 
     /// Begins the standby's copy with the file of a clean end, which saves its download.
@@ -303,7 +307,8 @@ mod tests {
     #[test]
     fn each_stored_state_is_read_and_written_again() {
         let sample = include_str!("../../../cluster-tests/data/supervised-state-1.txt");
-        let states: Vec<_> = sample.lines().map(|line| SupervisedState::parse(line).unwrap()).collect();
+        let states: Vec<_> =
+            sample.lines().map(|line| SupervisedState::parse(line).unwrap()).collect();
         let revision =
             Revision { history: 0x3af0_bf3e_3249_e19a, version: 812, digest: 6 << 64 | 5 };
         let running = SupervisedState::Running { history: revision.history, socket: 258 };

@@ -29,7 +29,7 @@ use crate::barrier::Barrier;
 use crate::files::{self, SupervisedState};
 use crate::kernel::SeccompListener;
 use crate::process::{self, FilteredThread};
-use crate::{PrintLine, SignalForwarder, ProgramStopped};
+use crate::{PrintLine, ProgramStopped, SignalForwarder};
 
 const ADMITTED: u8 = 0;
 const REFUSED: u8 = 1;
@@ -153,7 +153,11 @@ async fn send_listener(file: &Path, listener: &SeccompListener) -> io::Result<Un
     }
 }
 
-async fn wait_for_supervisor(file: &Path, listener: &SeccompListener, say: PrintLine) -> Result<UnixStream> {
+async fn wait_for_supervisor(
+    file: &Path,
+    listener: &SeccompListener,
+    say: PrintLine,
+) -> Result<UnixStream> {
     let mut has_told = false;
     loop {
         match send_listener(file, listener).await {
@@ -169,7 +173,12 @@ async fn wait_for_supervisor(file: &Path, listener: &SeccompListener, say: Print
 }
 
 /// Runs a command under the barrier of the supervisor of `file`. Returns its exit code.
-pub async fn join(file: &Path, command: &[OsString], mut signals: SignalForwarder, say: PrintLine) -> Result<u8> {
+pub async fn join(
+    file: &Path,
+    command: &[OsString],
+    mut signals: SignalForwarder,
+    say: PrintLine,
+) -> Result<u8> {
     let file = files::resolve(file)?;
     let (filtered, listener) = FilteredThread::start()?;
     let mut supervisor = tokio::select! {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use quire_base::limits::SUPERVISOR_LEASE;
 use quire_base::{DatabaseName, Randomness as _, SplitMix, millis};
 use quire_client::wire::code;
-use quire_client::wire::supervisor::{SupervisorRequest, SupervisorResponse, SupervisorAction};
+use quire_client::wire::supervisor::{SupervisorAction, SupervisorRequest, SupervisorResponse};
 use quire_client::{Client, DriverError, SupervisorConnection};
 
 /// Time limit of a request about the lease. It leaves room for a second one before the lease ends.
@@ -45,12 +45,19 @@ impl Supervisor {
         Supervisor { client, id: SplitMix::from_system().next_u64(), databases }
     }
 
-    pub(crate) fn request(&self, of: &[DatabaseName], action: SupervisorAction) -> SupervisorRequest {
+    pub(crate) fn request(
+        &self,
+        of: &[DatabaseName],
+        action: SupervisorAction,
+    ) -> SupervisorRequest {
         let databases = of.iter().map(|name| name.as_str().into()).collect();
         SupervisorRequest { supervisor: self.id, databases, action }
     }
 
-    pub(crate) async fn ask(&self, action: SupervisorAction) -> Result<SupervisorResponse, DriverError> {
+    pub(crate) async fn ask(
+        &self,
+        action: SupervisorAction,
+    ) -> Result<SupervisorResponse, DriverError> {
         let request = self.request(&self.databases, action);
         SupervisorConnection::new(self.client.clone()).send(request, REQUEST_TIMEOUT).await
     }
@@ -79,7 +86,11 @@ pub(crate) struct ProgramLease {
 
 impl ProgramLease {
     /// Starts to renew the lease that was asked for at `asked`, and granted with `taken`.
-    pub(crate) fn keep(supervisor: &Supervisor, asked: Duration, taken: &SupervisorResponse) -> Arc<ProgramLease> {
+    pub(crate) fn keep(
+        supervisor: &Supervisor,
+        asked: Duration,
+        taken: &SupervisorResponse,
+    ) -> Arc<ProgramLease> {
         let lease = Arc::new(ProgramLease {
             until_ms: AtomicU64::new(end_ms(asked)),
             ended: watch::Sender::new(None),

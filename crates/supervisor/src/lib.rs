@@ -52,7 +52,7 @@ use quire_base::DatabaseName;
 
 pub use files::SupervisedState;
 pub use joined::join;
-pub use lease::{REQUEST_TIMEOUT, ProgramStopped};
+pub use lease::{ProgramStopped, REQUEST_TIMEOUT};
 pub use life::run;
 pub use process::SignalForwarder;
 

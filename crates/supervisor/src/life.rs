@@ -24,10 +24,10 @@ use crate::joined::JoinedCommands;
 use crate::kernel::SeccompListener;
 use crate::lease::{ProgramLease, Supervisor};
 use crate::process::{self, Child, FilteredThread};
-use crate::standby::{WaitingSupervisor, GrantedLease};
+use crate::standby::{GrantedLease, WaitingSupervisor};
 use crate::sync::{InstalledFile, SyncedFile};
 use crate::unopened::UnopenedFiles;
-use crate::{PrintLine, RunSettings, SignalForwarder, ProgramStopped, guard};
+use crate::{PrintLine, ProgramStopped, RunSettings, SignalForwarder, guard};
 
 /// Time that the program has to end at a handover.
 const HANDOVER_GRACE: Duration = Duration::from_secs(10);
@@ -56,7 +56,12 @@ enum ProgramEnd {
 
 /// Runs the program when this machine gets the lease, and returns its exit code. After the error
 /// [`ProgramStopped`], a service manager should run it again.
-pub async fn run(client: Client, settings: RunSettings, mut signals: SignalForwarder, say: PrintLine) -> Result<u8> {
+pub async fn run(
+    client: Client,
+    settings: RunSettings,
+    mut signals: SignalForwarder,
+    say: PrintLine,
+) -> Result<u8> {
     let (filtered, listener) = FilteredThread::start()?;
     let lock = |(_, path): &(_, std::path::PathBuf)| {
         ProgramFiles::lock(path, say).with_context(|| path.display().to_string())
@@ -71,8 +76,15 @@ pub async fn run(client: Client, settings: RunSettings, mut signals: SignalForwa
         taken = WaitingSupervisor::new(&supervisor, &files, say).take_lease(&settings.machine) => taken?,
     };
     let lease = ProgramLease::keep(&supervisor, taken.asked, &taken.answer);
-    let mut primary =
-        LeaseHolder { settings, supervisor, files, lease: lease.clone(), signals, say, barrier: None };
+    let mut primary = LeaseHolder {
+        settings,
+        supervisor,
+        files,
+        lease: lease.clone(),
+        signals,
+        say,
+        barrier: None,
+    };
     let end = lease.during(primary.run(taken, &filtered, listener)).await;
     primary.finish(end).await
 }

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use quire_client::wire::code;
-use quire_client::wire::supervisor::{SupervisorResponse, SupervisorAction};
+use quire_client::wire::supervisor::{SupervisorAction, SupervisorResponse};
 use quire_client::{DriverError, Replica};
 
 use crate::PrintLine;
@@ -40,7 +40,11 @@ pub(crate) struct GrantedLease {
 }
 
 impl<'a> WaitingSupervisor<'a> {
-    pub(crate) fn new(supervisor: &'a Supervisor, files: &'a [ProgramFiles], say: PrintLine) -> WaitingSupervisor<'a> {
+    pub(crate) fn new(
+        supervisor: &'a Supervisor,
+        files: &'a [ProgramFiles],
+        say: PrintLine,
+    ) -> WaitingSupervisor<'a> {
         WaitingSupervisor { supervisor, files, say, told: String::new() }
     }
 

@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use quire_base::DatabaseName;
 use quire_base::limits::SUPERVISOR_LEASE;
 use quire_client::wire::pull::Revision;
-use quire_client::wire::supervisor::{CommittedVersion, CommitPiece, SupervisorAction};
+use quire_client::wire::supervisor::{CommitPiece, CommittedVersion, SupervisorAction};
 use quire_client::{DriverError, SupervisorConnection};
 
 use crate::capture::wal::WalIndexHeader;
-use crate::capture::{PageBatch, Capture, FileHashes, WalFile};
+use crate::capture::{Capture, FileHashes, PageBatch, WalFile};
 use crate::lease::{Supervisor, is_permanent};
 
 /// Time limit of a piece. The last one gets more for each byte of the commit.

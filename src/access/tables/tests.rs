@@ -111,7 +111,8 @@ fn the_tables_of_an_earlier_build_are_read_whole_until_changes_are_tracked() {
 
 #[test]
 fn the_stored_sample_has_a_role_on_a_set_and_tracked_changes() {
-    let stored = SystemDatabase::with(include_str!("../../../cluster-tests/data/rule-changes-1.sql"));
+    let stored =
+        SystemDatabase::with(include_str!("../../../cluster-tests/data/rule-changes-1.sql"));
     stored.run(&schema().join(";"));
     let tables = stored.update(AccessTables::default(), 0);
     let roles =

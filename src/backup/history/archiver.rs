@@ -16,14 +16,19 @@ use anyhow::{Context as _, Result};
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::time::Instant;
 
-use super::cursor::{CommitCursor, LargeDelta, CursorStop, LoggedRename, Scan, name_before_next_change, read_part};
+use super::cursor::{
+    CommitCursor, CursorStop, LargeDelta, LoggedRename, Scan, name_before_next_change, read_part,
+};
 use super::upkeep::Upkeep;
 use super::waiting::ask;
 use crate::backup::job::recipients;
 use crate::member::archives::{self, EVERY_MIN};
 use crate::member::{ArchiveState, Failure, ParkedArchiver};
 use quire_backup::StoragePath;
-use quire_backup::history::{CommitBatch, RunCondition, ArchiveListing, ArchiveEnd, RunLink, PageUse, ArchivePosition, ArchiveRun};
+use quire_backup::history::{
+    ArchiveEnd, ArchiveListing, ArchivePosition, ArchiveRun, CommitBatch, PageUse, RunCondition,
+    RunLink,
+};
 use quire_backup::history::{CommitTime, SegmentWriter};
 use quire_base::DatabaseName;
 use quire_store::pages::{Point, Snapshot};
@@ -156,7 +161,9 @@ impl Archiver {
 
             // Go on after the last segment if that is possible. Otherwise a backup comes first.
             let open = match (link, end) {
-                (RunLink::Continues(_), Some(end)) => Some(self.resume_timeline(&run, &listed, end)),
+                (RunLink::Continues(_), Some(end)) => {
+                    Some(self.resume_timeline(&run, &listed, end))
+                }
                 _ => self.begin_timeline(&run).await?,
             };
             if matches!(link, RunLink::Gap(_)) {
@@ -184,7 +191,11 @@ impl Archiver {
     }
 
     /// Decides how a new run joins the files that are there.
-    async fn choose_link(&self, listed: &ArchiveListing, end: Option<&ArchiveEnd>) -> Result<RunLink> {
+    async fn choose_link(
+        &self,
+        listed: &ArchiveListing,
+        end: Option<&ArchiveEnd>,
+    ) -> Result<RunLink> {
         let Upkeep { member, archive, state, .. } = &self.upkeep;
 
         // Go on from a segment that was written since the archive was turned on. An older one does
@@ -222,7 +233,12 @@ impl Archiver {
     }
 
     /// Goes on after the last segment of an earlier run.
-    fn resume_timeline(&self, run: &ArchiveRun, listed: &ArchiveListing, end: ArchiveEnd) -> OpenRun {
+    fn resume_timeline(
+        &self,
+        run: &ArchiveRun,
+        listed: &ArchiveListing,
+        end: ArchiveEnd,
+    ) -> OpenRun {
         let ArchiveEnd { position, database, file, .. } = end;
         let condition = RunCondition::of(run, listed);
         self.upkeep.state.send_modify(|state| {
@@ -473,7 +489,8 @@ impl Archiver {
 
         // The log has not led to the database, so only a new backup can.
         if !is_complete {
-            let ending = if open.cursor.has_skipped { RunEnding::Gap } else { RunEnding::OtherHistory };
+            let ending =
+                if open.cursor.has_skipped { RunEnding::Gap } else { RunEnding::OtherHistory };
             return Ok(Some(ending));
         }
 
@@ -515,7 +532,11 @@ impl Archiver {
 
     /// Reads the log up to the goal, and writes each batch but the last one. Returns the last
     /// batch, and the time of the database's drop if the log has one.
-    async fn read_log(&self, open: &mut OpenRun, goal: &CatchUpGoal) -> Result<(CommitBatch, Option<u64>)> {
+    async fn read_log(
+        &self,
+        open: &mut OpenRun,
+        goal: &CatchUpGoal,
+    ) -> Result<(CommitBatch, Option<u64>)> {
         let Upkeep { member, state, mentions, .. } = &self.upkeep;
         loop {
             let mut batch = open.next_batch();
@@ -528,7 +549,9 @@ impl Archiver {
                 CursorStop::Large { delta, time_ms } => {
                     self.append_large(open, batch, delta, time_ms).await?;
                 }
-                CursorStop::Renamed(rename) => self.follow_rename(open, batch, rename, goal).await?,
+                CursorStop::Renamed(rename) => {
+                    self.follow_rename(open, batch, rename, goal).await?
+                }
                 CursorStop::End => return Ok((batch, None)),
                 CursorStop::Dropped { time_ms } => return Ok((batch, time_ms)),
             }
@@ -631,7 +654,11 @@ impl Archiver {
 
         let mut batch = open.next_batch();
         debug_assert!(batch.is_followed_by(&delta.header), "the cursor has checked the fence");
-        batch.add_without_record(&delta.header, &read_part(member.clone(), first_part).await?, time_ms);
+        batch.add_without_record(
+            &delta.header,
+            &read_part(member.clone(), first_part).await?,
+            time_ms,
+        );
         self.finish_batch(&mut batch, open.cursor.needs());
         let keys = recipients(&member).await?;
         self.check_last_file(open).await?;

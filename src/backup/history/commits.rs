@@ -18,7 +18,7 @@ use super::status;
 use super::waiting::{flush_all, listed};
 use crate::member::archives::Archive;
 use crate::member::{Failure, Member};
-use quire_backup::history::{WalkStep, Timeline, Walk, is_outdated, version_near};
+use quire_backup::history::{Timeline, Walk, WalkStep, is_outdated, version_near};
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseName;
 
@@ -113,7 +113,8 @@ pub(crate) async fn list(
         // The archiver has merged some of the listed files.
         found = read(member, archive, wanted, filter).await;
     }
-    let with_note = |error| CommitListing { note: Some(format!("{error:#}")), ..CommitListing::default() };
+    let with_note =
+        |error| CommitListing { note: Some(format!("{error:#}")), ..CommitListing::default() };
     Ok(CommitListing {
         archive: Some(health(member, archive)),
         version,

@@ -91,7 +91,8 @@ pub(super) async fn name_before_next_change(
             let DecodedCommand::Change(change) = decode(&entry.payload)? else { continue };
             match change {
                 CatalogChange::Rename { id, from, .. } if id == database => return Ok(Some(from)),
-                CatalogChange::Drop { id, name } | CatalogChange::Rename { replaces: Some(id), name, .. }
+                CatalogChange::Drop { id, name }
+                | CatalogChange::Rename { replaces: Some(id), name, .. }
                     if id == database =>
                 {
                     return Ok(Some(name));
@@ -180,14 +181,18 @@ impl CommitCursor {
     /// begins at its first part.
     pub(super) fn at(database: DatabaseId, moment: &DatabaseMoment) -> CommitCursor {
         let index = moment.staged_from.unwrap_or(moment.end);
-        CommitCursor::after(database, AppliedEnd { index, term: moment.term, time_ms: moment.time_ms })
+        CommitCursor::after(
+            database,
+            AppliedEnd { index, term: moment.term, time_ms: moment.time_ms },
+        )
     }
 
     /// Like [`CommitCursor::at`], for a database without a large delta on its way.
     pub(super) fn after(database: DatabaseId, end: AppliedEnd) -> CommitCursor {
         // The stamp of the next deltas may stand before `end`, where the cursor does not see it.
         // So assume the latest time that such a stamp can have.
-        let stamp = ClockStamp { term: end.term, index: end.index, ms: end.time_ms + STAMP_LEAD_MAX_MS };
+        let stamp =
+            ClockStamp { term: end.term, index: end.index, ms: end.time_ms + STAMP_LEAD_MAX_MS };
         CommitCursor { stamp: Some(stamp), ..CommitCursor::new(database, end.index) }
     }
 
@@ -257,7 +262,11 @@ impl CommitCursor {
         let next =
             if self.next < archive_needs { archive_needs.min(first_index) } else { first_index };
         let may_lack_commits = self.may_lack_commits || next > archive_needs;
-        *self = CommitCursor { has_skipped: true, may_lack_commits, ..CommitCursor::new(self.database, next) };
+        *self = CommitCursor {
+            has_skipped: true,
+            may_lack_commits,
+            ..CommitCursor::new(self.database, next)
+        };
     }
 
     /// Adds the commits of one entry to `batch`. Returns a pause if the caller must act.
@@ -314,7 +323,12 @@ impl CommitCursor {
     }
 
     /// Adds a small delta to `batch`, if it is the next commit of our database.
-    fn take_delta(&mut self, delta: &[u8], batch: &mut CommitBatch, time_ms: Option<u64>) -> Result<()> {
+    fn take_delta(
+        &mut self,
+        delta: &[u8],
+        batch: &mut CommitBatch,
+        time_ms: Option<u64>,
+    ) -> Result<()> {
         let header = DeltaHeader::decode(&mut Reader::new(delta))?;
         if header.database != self.database {
             return Ok(());
@@ -347,7 +361,12 @@ impl CommitCursor {
     }
 
     /// Returns a pause if a change of the catalog renames or removes our database.
-    fn take_change(&mut self, change: CatalogChange, time_ms: Option<u64>, scan: Scan) -> Option<CursorStop> {
+    fn take_change(
+        &mut self,
+        change: CatalogChange,
+        time_ms: Option<u64>,
+        scan: Scan,
+    ) -> Option<CursorStop> {
         match change {
             CatalogChange::Rename { id, from, name, .. } if id == self.database => {
                 self.last_name = Some(name.clone());
@@ -358,7 +377,8 @@ impl CommitCursor {
                 }
                 time_ms.map(|time_ms| CursorStop::Renamed(LoggedRename { from, to: name, time_ms }))
             }
-            CatalogChange::Drop { id, name } | CatalogChange::Rename { replaces: Some(id), name, .. }
+            CatalogChange::Drop { id, name }
+            | CatalogChange::Rename { replaces: Some(id), name, .. }
                 if id == self.database =>
             {
                 // The log also has the drops that were refused, and commits may follow those.

@@ -43,7 +43,8 @@ async fn fetch_entries(member: &Member, wanted: Range<u64>) -> Result<Vec<Entry>
     for other in member.core().view().members.into_iter().filter(|it| it.id != member.id()) {
         let body = encode_entries_wanted(&wanted);
         let network = member.network();
-        match network.call(other.id, &other.address, PeerQuestion::Entries, body, ANSWER_MAX).await {
+        match network.call(other.id, &other.address, PeerQuestion::Entries, body, ANSWER_MAX).await
+        {
             Ok(answer) => {
                 let entries = decode_entries(answer)?;
                 if entries.first().is_some_and(|first| first.id.index == wanted.start) {

@@ -30,7 +30,8 @@ pub(crate) async fn read(
 ) -> Result<(Vec<String>, bool)> {
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     if let Some(last) = archives.last().filter(|it| member.catalog().by_id(it.id).is_none()) {
-        let directory = directory_of(&StoragePath::parse(&last.destination).await?, &cluster, last.id);
+        let directory =
+            directory_of(&StoragePath::parse(&last.destination).await?, &cluster, last.id);
         let ended = async {
             while !ArchiveListing::list(directory.clone())
                 .await?
@@ -54,7 +55,8 @@ pub(crate) async fn read(
         let mut subjects = Vec::new();
         let mut is_complete = false;
         for destination in destinations {
-            let survey = ArchiveSurvey::read(&StoragePath::parse(&destination).await?, None).await?;
+            let survey =
+                ArchiveSurvey::read(&StoragePath::parse(&destination).await?, None).await?;
             is_complete |=
                 state.read_archived(&survey, (&cluster, &read), scratch, &mut subjects).await?;
         }

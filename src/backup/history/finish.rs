@@ -45,7 +45,10 @@ pub(crate) async fn finish(member: &Arc<Member>) {
 }
 
 /// Adds the archives of databases that are too new to have an archiver.
-async fn wake_new_archives(member: &Arc<Member>, behind: &mut Vec<LaggingArchive>) -> Result<(), Failure> {
+async fn wake_new_archives(
+    member: &Arc<Member>,
+    behind: &mut Vec<LaggingArchive>,
+) -> Result<(), Failure> {
     for archive in archives::follow_catalog(member).await? {
         let state = state_of(member, &archive).await?;
         if !behind.iter().any(|it| Arc::ptr_eq(&it.state, &state)) {

@@ -162,7 +162,9 @@ fn mentioned_in(entry: &Entry) -> Result<Vec<DatabaseId>> {
         DecodedCommand::Change(CatalogChange::Rename { id, replaces, .. }) => {
             [id].into_iter().chain(replaces).collect()
         }
-        DecodedCommand::Create { .. } | DecodedCommand::Change(CatalogChange::Create { .. }) => Vec::new(),
+        DecodedCommand::Create { .. } | DecodedCommand::Change(CatalogChange::Create { .. }) => {
+            Vec::new()
+        }
     })
 }
 

@@ -40,7 +40,7 @@
 //! | `pace`, `storage` | what the archives at one destination share |
 //! | `tenure` | the token that tells this leader's files from those of a copy of the cluster |
 //! | `origin` | finds out whether a client, an import, a copy or a restore has made a database |
-//! | `facts` | writes the cluster's name and its list of databases to each destination |
+//! | `manifest` | writes the cluster's name and its list of databases to each destination |
 //! | `status` | lag, gaps, forks and errors, for operators |
 //! | `waiting` | how a request waits for an archiver |
 //! | `upkeep`, `archiver`, `watch` | the tasks that write the archives |
@@ -57,8 +57,8 @@ pub(crate) mod commits;
 mod cursor;
 mod entries;
 pub(crate) mod erasures;
-pub(crate) mod facts;
 pub(crate) mod finish;
+pub(crate) mod manifest;
 mod mentions;
 pub(crate) mod origin;
 mod pace;

@@ -29,7 +29,8 @@ impl Provenance {
     ) -> Provenance {
         match record {
             Some(ImportOrigin { is_copy, lineage, .. }) => {
-                let origin = if is_copy { DatabaseOrigin::Copied } else { DatabaseOrigin::Imported };
+                let origin =
+                    if is_copy { DatabaseOrigin::Copied } else { DatabaseOrigin::Imported };
                 Provenance { origin: Some(origin), lineage }
             }
             None => Provenance { origin: origin_in_log(member, id).await, lineage: None },
@@ -49,7 +50,9 @@ async fn origin_in_log(member: &Member, id: DatabaseId) -> Option<DatabaseOrigin
         DecodedCommand::Change(CatalogChange::Create { name: None, .. }) => {
             origins::of_unrecorded_import(member, id).await
         }
-        DecodedCommand::Change(CatalogChange::Create { .. }) | DecodedCommand::Create { .. } => Some(DatabaseOrigin::Created),
+        DecodedCommand::Change(CatalogChange::Create { .. }) | DecodedCommand::Create { .. } => {
+            Some(DatabaseOrigin::Created)
+        }
         _ => None,
     }
 }

@@ -16,7 +16,9 @@ use crate::member::archives::{self, Archive, Intervals};
 use crate::member::{ArchiveState, Failure, Member};
 use quire_backup::StoragePath;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{ArchiveListing, Manifest, REPLAYED_BYTES_MAX, HistoryReport, Timeline};
+use quire_backup::history::{
+    ArchiveListing, HistoryReport, Manifest, REPLAYED_BYTES_MAX, Timeline,
+};
 use quire_backup::history::{add_details, check_mark, directory_of, report};
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, DatabaseSet};
@@ -37,7 +39,10 @@ fn flushed(member: &Member, all: Vec<Archive>) -> FlushedArchives {
 }
 
 /// Waits until the archive has all acknowledged commits, and knows that there are no others.
-pub(crate) async fn flush(member: &Arc<Member>, name: &DatabaseName) -> Result<FlushedArchives, Failure> {
+pub(crate) async fn flush(
+    member: &Arc<Member>,
+    name: &DatabaseName,
+) -> Result<FlushedArchives, Failure> {
     let all = named(member, name).await?;
     flush_all(member, &all).await?;
     Ok(flushed(member, all))
@@ -78,7 +83,10 @@ pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(
 }
 
 /// Like [`flush`], for the archives of a database set, and those of the users and settings.
-pub(crate) async fn flush_set(member: &Arc<Member>, set: &DatabaseSet) -> Result<FlushedArchives, Failure> {
+pub(crate) async fn flush_set(
+    member: &Arc<Member>,
+    set: &DatabaseSet,
+) -> Result<FlushedArchives, Failure> {
     let mut all = listed(member).await?;
     all.retain(|it| it.is_system() || set.contains(&it.database));
     flush_all(member, &all).await?;
@@ -223,7 +231,11 @@ pub(super) async fn timelines_of(
 
 /// `archive off` forgets the dropped databases of a name, although their files stay. Returns the
 /// directories of the newest ones, as the destination's manifest lists them.
-async fn forgotten_directories(member: &Member, cluster: &str, named: &[Archive]) -> Vec<StoragePath> {
+async fn forgotten_directories(
+    member: &Member,
+    cluster: &str,
+    named: &[Archive],
+) -> Vec<StoragePath> {
     const FORGOTTEN_MAX: usize = 100;
     let Some(Archive { destination, database, .. }) = named.last() else { return Vec::new() };
     let Ok(destination) = StoragePath::parse(destination).await else { return Vec::new() };

@@ -8,7 +8,7 @@ pub(crate) mod sets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::facts::wait_until_written;
+use super::manifest::wait_until_written;
 use super::waiting::{
     POLL_EVERY, check_all, flush_all, listed, named, refuse, running, while_leading,
 };
@@ -94,8 +94,9 @@ impl CheckedRequest {
     async fn stored_times(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
         let mut times = BTreeMap::new();
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
-        let read =
-            async { Manifest::read_all(&StoragePath::parse(&self.destination).await?, &cluster).await };
+        let read = async {
+            Manifest::read_all(&StoragePath::parse(&self.destination).await?, &cluster).await
+        };
         let stored = read.await.or_else(|error| refuse(format!("{error:#}")))?;
         for known in stored.iter().flat_map(|it| &it.databases) {
             let longest_ms = times.entry(known.id).or_insert(0);
@@ -170,7 +171,11 @@ impl CheckedRequest {
             is_shorter |= keep_ms < archive.keep_ms;
             if archive.keep_ms != keep_ms && !archive.is_system() {
                 let database = archive.database.clone();
-                edits.push(ArchiveEdit::Put { id: archive.id, database, target: self.target(None) });
+                edits.push(ArchiveEdit::Put {
+                    id: archive.id,
+                    database,
+                    target: self.target(None),
+                });
             }
         }
         if is_shorter {

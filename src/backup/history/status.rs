@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::facts::ManifestKeeper;
+use super::manifest::ManifestKeeper;
 use crate::member::archives::EVERY_MIN;
 use crate::member::{ArchiveKey, ArchiveState, Member};
 use quire_backup::history::show_time;

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::member::{Failure, Member, naming};
+use crate::member::{Failure, Member, cluster_info};
 use quire_backup::history::LeaderRecord;
 use quire_base::millis;
 use quire_store::log::Entry;
@@ -21,7 +21,7 @@ pub(super) struct LeaderTenure {
 impl LeaderTenure {
     pub(super) async fn begin(member: &Member, cluster: &str, term: u64) -> LeaderTenure {
         // Without the list, a token is still very unlikely to repeat.
-        let earlier = naming::leaders(member, cluster).await.unwrap_or_default();
+        let earlier = cluster_info::leaders(member, cluster).await.unwrap_or_default();
         loop {
             let tenure = LeaderTenure { term, random: member.env().random.next_u64() };
             if earlier.iter().all(|(_, it)| it.token != tenure.token()) {
@@ -40,7 +40,7 @@ impl LeaderTenure {
         member: &Arc<Member>,
         cluster: &str,
     ) -> Result<Vec<LeaderRecord>, Failure> {
-        let mut all = naming::leaders(member, cluster).await?;
+        let mut all = cluster_info::leaders(member, cluster).await?;
         if all.last().is_none_or(|(_, last)| last.token != self.token()) {
             let next_index = member.core().applied_index().unwrap_or(0) + 1;
             // A member that has lost its quorum for a moment leads again in the same term.
@@ -51,8 +51,8 @@ impl LeaderTenure {
             };
             let since_ms = millis(member.env().clock.unix());
             let leader = LeaderRecord { token: self.token(), first_index, since_ms };
-            naming::record_leader(member, cluster, self.term, leader).await?;
-            all = naming::leaders(member, cluster).await?;
+            cluster_info::record_leader(member, cluster, self.term, leader).await?;
+            all = cluster_info::leaders(member, cluster).await?;
         }
         Ok(all.into_iter().map(|(_, leader)| leader).collect())
     }

@@ -23,7 +23,7 @@ use crate::backup::job::{header_of, pieces, recipients};
 use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveSettings};
 use crate::member::{ArchiveState, Member, copies};
 use quire_backup::StoragePath;
-use quire_backup::history::{RunCondition, ArchiveListing, Manifest, ArchiveRun};
+use quire_backup::history::{ArchiveListing, ArchiveRun, Manifest, RunCondition};
 use quire_backup::history::{
     began_ms, check_storage, directory_of, remove_empty_directories, renew_mark,
 };
@@ -179,7 +179,11 @@ impl Upkeep {
 
     /// Checks the archive, renews its files, and removes the expired ones. Returns the number of
     /// files that it found.
-    async fn inspect(&self, run: &ArchiveRun, mark_renewed_at: &mut Option<Instant>) -> Result<usize> {
+    async fn inspect(
+        &self,
+        run: &ArchiveRun,
+        mark_renewed_at: &mut Option<Instant>,
+    ) -> Result<usize> {
         // Each destination has one archive of the node's own database, which looks after the mark.
         if self.archive.is_system() {
             self.keep_mark(mark_renewed_at).await?;

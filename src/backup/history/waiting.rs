@@ -59,7 +59,10 @@ pub(super) fn running(member: &Member, archive: &Archive) -> Option<SharedArchiv
 }
 
 /// Waits until this leader runs the archiver of `archive`. Returns its state.
-pub(super) async fn state_of(member: &Member, archive: &Archive) -> Result<SharedArchiveState, Failure> {
+pub(super) async fn state_of(
+    member: &Member,
+    archive: &Archive,
+) -> Result<SharedArchiveState, Failure> {
     loop {
         member.leading_term()?;
         let state = running(member, archive);

@@ -18,10 +18,10 @@ use super::storage::SharedDestination;
 use super::tenure::LeaderTenure;
 use super::upkeep::Upkeep;
 use super::waiting::SharedArchiveState;
-use super::{facts, status};
+use super::{manifest, status};
 use crate::backup::job::recipients;
-use crate::member::archives::{self, Archive, Intervals, ArchiveRules};
-use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Alarm, Member, ParkedArchiver};
+use crate::member::archives::{self, Archive, ArchiveRules, Intervals};
+use crate::member::{Alarm, AppliedEnd, ArchiveKey, ArchiveState, Member, ParkedArchiver};
 use crate::raft::messages::PeerQuestion;
 use quire_base::{DatabaseId, DatabaseName, millis};
 
@@ -88,7 +88,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
     let mut all = Vec::new();
     let mut common = CommonSettings::default();
     let mut running = BTreeMap::new();
-    let mut manifest = facts::ManifestKeeper::default();
+    let mut manifest = manifest::ManifestKeeper::default();
     // What the settings were last read for. While this differs, each round reads them again.
     let mut seen = None;
     loop {
@@ -300,8 +300,10 @@ pub(crate) fn answer(member: &Member) -> Bytes {
 /// Without an answer, both stay as they are.
 async fn ask_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };
-    let answer =
-        member.network().call(leader, &address, PeerQuestion::Archive, Bytes::new(), ANSWER_MAX).await;
+    let answer = member
+        .network()
+        .call(leader, &address, PeerQuestion::Archive, Bytes::new(), ANSWER_MAX)
+        .await;
     let Some((needs, alarm)) = answer.as_deref().ok().and_then(<[u8]>::split_first_chunk) else {
         return;
     };

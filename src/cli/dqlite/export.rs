@@ -35,7 +35,11 @@ pub(crate) struct ExportArgs {
 
 pub(crate) fn export(args: &ExportArgs) -> Result<(), CommandError> {
     let target = OutputDirectory::new(&args.to, &args.dirs)?;
-    let logs = args.dirs.iter().map(|dir| MemberDirectory::of_quire(dir)).collect::<Result<Vec<_>, _>>()?;
+    let logs = args
+        .dirs
+        .iter()
+        .map(|dir| MemberDirectory::of_quire(dir))
+        .collect::<Result<Vec<_>, _>>()?;
     let MemberDirectory { dir, members, .. } = &logs[newest::choose(&logs)?];
     let data = HostDir::new(dir).data();
     let opened = salvage::open(&data);

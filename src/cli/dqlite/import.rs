@@ -96,11 +96,16 @@ pub(super) fn open(dir: &Path, may_be_torn: bool) -> Result<DqliteDirectory, Com
         )));
     }
     DqliteDirectory::check_at_rest(dir)?;
-    Ok(DqliteDirectory::open(dir, may_be_torn).map_err(|error| anyhow!("{error:#}. {OTHER_MEMBERS}"))?)
+    Ok(DqliteDirectory::open(dir, may_be_torn)
+        .map_err(|error| anyhow!("{error:#}. {OTHER_MEMBERS}"))?)
 }
 
 /// Writes the chosen databases into `dir`, as SQLite files that this SQLite can use.
-fn extract(args: &ImportArgs, source: &DqliteDirectory, dir: &Path) -> Result<Vec<NamedDatabase>, CommandError> {
+fn extract(
+    args: &ImportArgs,
+    source: &DqliteDirectory,
+    dir: &Path,
+) -> Result<Vec<NamedDatabase>, CommandError> {
     let mut pages = PageFiles::new(dir);
     let extracted = source.extract(&mut pages);
     extracted.map_err(|error| anyhow!("{}: {error:#}. {OTHER_MEMBERS}", source.describe()))?;

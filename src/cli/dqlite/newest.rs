@@ -54,7 +54,13 @@ impl MemberDirectory {
         let Some(last) = last else {
             let last = LogId { term: 0, index: 0 };
             let members = Vec::new();
-            return Ok(MemberDirectory { dir: path.into(), last, rank: last, members, cluster: None });
+            return Ok(MemberDirectory {
+                dir: path.into(),
+                last,
+                rank: last,
+                members,
+                cluster: None,
+            });
         };
         let (cluster, members) = dir.cluster()?;
         let rank = dir.last_entry_after_start(last)?;

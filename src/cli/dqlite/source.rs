@@ -97,7 +97,8 @@ impl DqliteDirectory {
             let (_, name) = halves.iter().filter(|([_, index, _], _)| *index > after).max()?;
             Some(format!("{} is missing", shown(name)))
         };
-        let source = DqliteDirectory { dir: dir.to_owned(), last, members, names, snapshot, may_be_torn };
+        let source =
+            DqliteDirectory { dir: dir.to_owned(), last, members, names, snapshot, may_be_torn };
         let (mut last, mut members) = (source.last, source.members.clone());
         let read = source.each_entry(|index, Entry { term, kind, mut data }| {
             // dqlite's own recovery writes an entry of term 1.

@@ -19,7 +19,10 @@ pub(super) struct OutputDirectory<'a> {
 }
 
 impl OutputDirectory<'_> {
-    pub(super) fn new<'a>(path: &'a Path, sources: &[PathBuf]) -> Result<OutputDirectory<'a>, CommandError> {
+    pub(super) fn new<'a>(
+        path: &'a Path,
+        sources: &[PathBuf],
+    ) -> Result<OutputDirectory<'a>, CommandError> {
         let wrong = |why: &dyn std::fmt::Display| {
             CommandError::Usage(format!("--to {}: {why}", path.display()))
         };

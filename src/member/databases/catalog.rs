@@ -35,7 +35,8 @@ impl Databases {
         to: &DatabaseName,
     ) -> Result<(), Failure> {
         let id = self.existing(name).await?.id();
-        let rename = CatalogChange::Rename { id, from: name.clone(), name: to.clone(), replaces: None };
+        let rename =
+            CatalogChange::Rename { id, from: name.clone(), name: to.clone(), replaces: None };
         match self.change_catalog(&rename).await? {
             CommandOutcome::Exists(_) => Err(exists(to)),
             CommandOutcome::Missing => Err(Failure::NoDatabase(name.clone())),
@@ -48,7 +49,8 @@ impl Databases {
 
     pub(crate) async fn drop_database(&self, name: &DatabaseName) -> Result<(), Failure> {
         let id = self.existing(name).await?.id();
-        if self.change_catalog(&CatalogChange::Drop { id, name: name.clone() }).await? == CommandOutcome::Missing
+        if self.change_catalog(&CatalogChange::Drop { id, name: name.clone() }).await?
+            == CommandOutcome::Missing
         {
             return Err(Failure::NoDatabase(name.clone()));
         }
@@ -91,7 +93,10 @@ impl Databases {
         Ok(())
     }
 
-    pub(super) async fn change_catalog(&self, change: &CatalogChange) -> Result<CommandOutcome, Failure> {
+    pub(super) async fn change_catalog(
+        &self,
+        change: &CatalogChange,
+    ) -> Result<CommandOutcome, Failure> {
         self.change_catalog_in(self.leader.leading_term()?, change).await
     }
 
@@ -105,7 +110,8 @@ impl Databases {
 
         // The state machine would refuse a change that has lost a race with another one. But an
         // archive reads only the log, and could take that entry for the end of its database.
-        if let CatalogChange::Rename { id, from: name, .. } | CatalogChange::Drop { id, name } = change
+        if let CatalogChange::Rename { id, from: name, .. } | CatalogChange::Drop { id, name } =
+            change
             && self.shared.catalog.by_name(name).is_none_or(|store| store.id() != *id)
         {
             return Ok(CommandOutcome::Missing);

@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 use crate::sqlite::connection::statistics::StatisticsVersion;
 use crate::sqlite::link::schema_cookie;
 use crate::sqlite::{
-    AllRows, StepBudget, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, Invocation,
-    RequestClock, SqlError, ExtraParams, TempSpace, TimeLimit, Value, DatabaseView,
+    AllRows, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, DatabaseView, ExtraParams,
+    Invocation, RequestClock, SqlError, StepBudget, TempSpace, TimeLimit, Value,
 };
 use quire_base::memory::Account;
 use quire_base::{DatabaseId, DatabaseName, Env, Permission, ReadLevel, limits};
@@ -347,8 +347,8 @@ impl Database {
         let connection = match pool.take(epoch) {
             Some(connection) => connection,
             None => {
-                let opened =
-                    Connection::open(self.store.clone(), &options())?.with_statistics(&self.analyzed);
+                let opened = Connection::open(self.store.clone(), &options())?
+                    .with_statistics(&self.analyzed);
                 opened.with_idle_account(&self.idle).with_rowids(&self.concurrency.rowids)?.into()
             }
         };
@@ -412,7 +412,8 @@ impl Database {
         // settings of this one.
         let is_clean = connection.is_autocommit() && !connection.has_client_state();
         if epoch == self.store.epoch() && is_clean {
-            self.own.put(BorrowedConnection { connection, epoch }, limits::IDLE_OWN_CONNECTIONS_MAX);
+            self.own
+                .put(BorrowedConnection { connection, epoch }, limits::IDLE_OWN_CONNECTIONS_MAX);
         }
     }
 }
@@ -425,7 +426,8 @@ mod tests {
     #[test]
     fn a_set_is_empty_again_without_its_last_shape() {
         let (shapes, colliding) = (Shapes::new(), 7 + Shapes::COUNT as u64);
-        for (shape, is_member) in [(7, true), (7, true), (colliding, true), (7, false), (8, false)] {
+        for (shape, is_member) in [(7, true), (7, true), (colliding, true), (7, false), (8, false)]
+        {
             shapes.set(shape, is_member);
             assert!(!shapes.is_empty());
         }

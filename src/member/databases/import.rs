@@ -209,9 +209,14 @@ impl Databases {
             return Ok(());
         }
         let (from, name) = (DatabaseName::hidden(id), target.name.clone());
-        match self.change_catalog_in(term, &CatalogChange::Rename { id, from, name, replaces }).await? {
+        match self
+            .change_catalog_in(term, &CatalogChange::Rename { id, from, name, replaces })
+            .await?
+        {
             // The client repeats the call, which then judges the new database.
-            CommandOutcome::Exists(_) if target.replace == ReplacePolicy::Unwritten => Err(Failure::NotLeader),
+            CommandOutcome::Exists(_) if target.replace == ReplacePolicy::Unwritten => {
+                Err(Failure::NotLeader)
+            }
             CommandOutcome::Exists(_) => Err(Failure::Refused(format!(
                 "another client has created the database {} meanwhile: import again",
                 target.name
@@ -229,7 +234,9 @@ impl Databases {
         if self.find_confirmed(&DatabaseName::hidden(id)).await?.is_none() {
             return Ok(());
         }
-        self.change_catalog(&CatalogChange::Drop { id, name: DatabaseName::hidden(id) }).await.map(drop)
+        self.change_catalog(&CatalogChange::Drop { id, name: DatabaseName::hidden(id) })
+            .await
+            .map(drop)
     }
 
     /// Returns the database that the import would replace. Fails if it must not replace one.

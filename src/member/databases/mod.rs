@@ -172,7 +172,8 @@ impl Databases {
         database: &Database,
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
-        let slot = database.take_slot(WriterKind::Client, 0, self.shared.config.timeouts.busy, cancel);
+        let slot =
+            database.take_slot(WriterKind::Client, 0, self.shared.config.timeouts.busy, cancel);
         let slot = slot.await?;
         self.wait_for_head(database.store()).await?;
         Ok(slot)

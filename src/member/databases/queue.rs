@@ -19,7 +19,7 @@ use futures::channel::oneshot;
 
 use quire_base::limits;
 
-use super::write::{SlotGuard, SlotUse, SlotTurn};
+use super::write::{SlotGuard, SlotTurn, SlotUse};
 
 /// A holder is ended this long before a waiter would give up.
 const MARGIN: Duration = Duration::from_millis(100);

@@ -77,8 +77,9 @@ impl Databases {
 type Row = (String, Option<u64>, Option<String>, Option<u64>, Option<String>);
 
 fn parse((name, supervisor, machine, since_ms, alert): Row) -> (String, SupervisionRow) {
-    let primary =
-        || Some(PrimarySupervisor { supervisor: supervisor?, machine: machine?, since_ms: since_ms? });
+    let primary = || {
+        Some(PrimarySupervisor { supervisor: supervisor?, machine: machine?, since_ms: since_ms? })
+    };
     (name, SupervisionRow { primary: primary(), alert })
 }
 
@@ -95,7 +96,8 @@ mod tests {
             query(&connection, READ, Vec::new()).into_iter().map(parse).collect();
 
         let machine = "web-1".to_owned();
-        let primary = PrimarySupervisor { supervisor: u64::MAX - 6, machine, since_ms: 1_799_530_200_000 };
+        let primary =
+            PrimarySupervisor { supervisor: u64::MAX - 6, machine, since_ms: 1_799_530_200_000 };
         assert_eq!(read["shop"], SupervisionRow { primary: Some(primary), alert: None });
         let alert = Some("blog.db differs".to_owned());
         assert_eq!(read["blog"], SupervisionRow { primary: None, alert });

@@ -139,7 +139,11 @@ impl SlotGuard {
     }
 
     /// Returns when the holder must give way. It counts as idle until this future is dropped.
-    pub(crate) async fn idle_until_exceeded(&self, idle: HoldLimit, total: HoldLimit) -> ExceededLimit {
+    pub(crate) async fn idle_until_exceeded(
+        &self,
+        idle: HoldLimit,
+        total: HoldLimit,
+    ) -> ExceededLimit {
         let mut pause = GraceGuard { shared: &self.shared, ends_grace: false };
         let exceeded = loop {
             let contended = self.shared.contended.notified();
@@ -266,7 +270,8 @@ impl QueueGuard<'_> {
         let mut wait = timeout;
         loop {
             tokio::time::sleep(wait).await;
-            wait = self.shared.queue.lock().further_wait(self.number, self.shared.clock.monotonic());
+            wait =
+                self.shared.queue.lock().further_wait(self.number, self.shared.clock.monotonic());
             if wait.is_zero() {
                 return;
             }

@@ -142,8 +142,13 @@ impl Builds {
     async fn exchange_builds(&self) {
         let exchange = |MemberInfo { id, address, .. }| async move {
             let own = self.own_build();
-            let asked =
-                self.shared.network.call_address(id, &address, PeerQuestion::Build, own, ANSWER_MAX);
+            let asked = self.shared.network.call_address(
+                id,
+                &address,
+                PeerQuestion::Build,
+                own,
+                ANSWER_MAX,
+            );
             if let Ok(report) = asked.await {
                 self.record_report(id, &report);
             }

@@ -122,7 +122,8 @@ impl CommitWatch {
         let lease = self.shared.core.lease();
         for _ in 0..PINGS {
             let began = Instant::now();
-            let ping = self.shared.network.call(*id, address, PeerQuestion::Ping, Bytes::new(), lease);
+            let ping =
+                self.shared.network.call(*id, address, PeerQuestion::Ping, Bytes::new(), lease);
             if ping.await.is_ok() && began.elapsed() < lease {
                 return true;
             }

@@ -58,9 +58,13 @@ impl Contacts {
         let is_stalled = self.shared.disk_watch.is_stalled();
         let contacts = self.last.lock();
         let ping = |id: &NodeId| match contacts.get(id) {
-            _ if *id == self.shared.id && is_stalled => Reachability::Unreachable(STALLED.to_owned()),
+            _ if *id == self.shared.id && is_stalled => {
+                Reachability::Unreachable(STALLED.to_owned())
+            }
             _ if *id == self.shared.id => Reachability::Answers,
-            Some(Contact { trouble: Some(trouble), .. }) => Reachability::Unreachable(trouble.clone()),
+            Some(Contact { trouble: Some(trouble), .. }) => {
+                Reachability::Unreachable(trouble.clone())
+            }
             Some(Contact { answered: Some(_), .. }) => Reachability::Answers,
             _ => Reachability::Unreachable("was not asked yet".to_owned()),
         };

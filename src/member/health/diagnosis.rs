@@ -172,7 +172,9 @@ impl Diagnosis {
     /// A leader without a quorum still sends heartbeats at times. Its followers learn of the outage
     /// only by its pings, and then count the voters themselves.
     async fn check_leaders_quorum(&self, view: &CoreView) {
-        let Some(leader) = self.leader_without_quorum(view) else { return *self.quorumless_leader.lock() = None };
+        let Some(leader) = self.leader_without_quorum(view) else {
+            return *self.quorumless_leader.lock() = None;
+        };
         match self.shared.describe(leader).await {
             (_, Some(said)) if said.leads => *self.quorumless_leader.lock() = None,
             _ => self.contacts.ping_all(view).await,
@@ -353,7 +355,8 @@ impl Diagnosis {
     fn why_no_vote(&self) -> Option<String> {
         let high_water_marks = self.shared.network.high_water_marks();
         let advice = "If all members run and none leads, see `quire cluster recover`";
-        let recovering = || high_water_marks.check(self.shared.id).err().map(|why| format!("{why}. {advice}"));
+        let recovering =
+            || high_water_marks.check(self.shared.id).err().map(|why| format!("{why}. {advice}"));
         let removed = self.membership.check_belongs().err().map(|failure| failure.to_string());
         removed.or_else(recovering).or_else(|| high_water_marks.trust().waits_for())
     }

@@ -101,8 +101,7 @@ mod tests {
     fn the_advice_names_the_unreachable_pods() {
         let advice = outage("nna", 2).advice_for_kubernetes().unwrap();
         assert!(advice.ends_with("`kubectl delete pod --namespace shop db-0 db-1`"), "{advice}");
-        let servers =
-            Outage { pings: vec![("db1:9001".to_owned(), Outage::refusal())], needed: 1 };
+        let servers = Outage { pings: vec![("db1:9001".to_owned(), Outage::refusal())], needed: 1 };
         assert_eq!(servers.advice_for_kubernetes(), None);
     }
 }

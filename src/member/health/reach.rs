@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::contacts::trouble;
 use crate::member::{Leader, Shared};
 use crate::raft::calls::CallError;
-use crate::raft::messages::{PeerRefusal, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRefusal};
 use quire_base::codec::Reader;
 use quire_base::{MemberInfo, NodeId, address, quorum};
 
@@ -167,7 +167,8 @@ impl DialCheck {
     /// Returns the other members, without those that this leader knows to be absent.
     fn others_present(&self) -> Vec<MemberInfo> {
         let unheard = self.shared.core.answer_ages();
-        let is_absent = |unheard_for: &Option<Duration>| unheard_for.is_none_or(|it| it > UNRESPONSIVE_AFTER);
+        let is_absent =
+            |unheard_for: &Option<Duration>| unheard_for.is_none_or(|it| it > UNRESPONSIVE_AFTER);
         let mut others = self.shared.others();
         others.retain(|member| !unheard.get(&member.id).is_some_and(is_absent));
         others

@@ -22,12 +22,14 @@ use parking_lot::Mutex;
 
 use super::diagnosis::Diagnosis;
 use crate::member::{Leader, Shared};
-use crate::raft::messages::{PeerRefusal, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRefusal};
 use crate::raft::snapshot::{DatabaseOffer, PageRange};
 use crate::raft::view::{description_of, offer_of, ranges};
 use quire_base::codec::Reader;
 use quire_base::{DatabaseId, MemberInfo, NodeId, limits};
-use quire_store::pages::{DatabaseDescription, IncomingTransfer, PageNo, PagesError, TransferScope, Store, CatalogView};
+use quire_store::pages::{
+    CatalogView, DatabaseDescription, IncomingTransfer, PageNo, PagesError, Store, TransferScope,
+};
 
 /// Interval between two checks of the databases.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -241,7 +243,9 @@ impl RepairTask {
         if repair.shared.now() < self.compare_after {
             return;
         }
-        for store in repair.shared.catalog.changed().iter().filter(|store| store.take_maybe_diverged()) {
+        for store in
+            repair.shared.catalog.changed().iter().filter(|store| store.take_maybe_diverged())
+        {
             let compared = tokio::time::timeout(COMPARE_MAX, repair.compare_with_leader(store));
             if !matches!(compared.await, Ok(Some(()))) {
                 store.mark_maybe_diverged();
@@ -328,10 +332,17 @@ impl Repair {
             return Some(());
         }
         let leaders = self.borrow_view(store, id, &address).await.ok()?.1.position;
-        self.shared.core.wait_applied(leaders.log_position.index, COMPARE_MAX).await.then_some(())?;
+        self.shared
+            .core
+            .wait_applied(leaders.log_position.index, COMPARE_MAX)
+            .await
+            .then_some(())?;
         let store = store.clone();
         let compare = move || {
-            if store.log_position() < leaders.log_position && store.damage().is_none() && !store.is_retired() {
+            if store.log_position() < leaders.log_position
+                && store.damage().is_none()
+                && !store.is_retired()
+            {
                 store.set_damaged(format!(
                     "it differs from the leader's copy, and cannot apply version {}",
                     leaders.point.version
@@ -536,7 +547,8 @@ impl Repair {
         let body = [&database.to_le_bytes()[..], &page.to_le_bytes(), &hash.to_le_bytes()];
         let body = Bytes::from(body.concat());
         for member in members {
-            let asked = self.ask(member.id, &member.address, PeerQuestion::Page, body.clone()).await;
+            let asked =
+                self.ask(member.id, &member.address, PeerQuestion::Page, body.clone()).await;
             if let Some(content) = asked.ok().filter(|content| !content.is_empty()) {
                 return Ok(content);
             }

@@ -177,7 +177,9 @@ impl Leader {
                     Some(_) if lags.get(&id).is_none_or(|lag| *lag > SUCCESSOR_LAG_MAX) => {
                         behind = lags.get(&id).map(|lag| (id, *lag)).or(behind);
                     }
-                    Some(MemberDescription { may_lead: true, admits_clients: true, .. }) => return Ok(id),
+                    Some(MemberDescription { may_lead: true, admits_clients: true, .. }) => {
+                        return Ok(id);
+                    }
                     Some(MemberDescription { may_lead: true, .. }) => fit = fit.or(Some(id)),
                     Some(_) => {}
                     None => unreachable.push(id),

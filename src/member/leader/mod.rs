@@ -139,7 +139,11 @@ impl Leader {
     }
 
     /// Appends a command that is not a delta and waits until it is applied.
-    pub(crate) async fn propose(&self, command: Command, term: u64) -> Result<CommandOutcome, Failure> {
+    pub(crate) async fn propose(
+        &self,
+        command: Command,
+        term: u64,
+    ) -> Result<CommandOutcome, Failure> {
         self.stamp(term).await;
         let written = self.shared.core.write(command, term).await;
         let applied = async { written?.applied().await };

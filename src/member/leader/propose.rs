@@ -22,7 +22,7 @@ use crate::raft::command::DELTA_OVERHEAD_BYTES;
 use crate::raft::core::PendingWrite;
 use crate::raft::{Command, WriteFailure, command};
 use quire_base::{DeltaId, limits};
-use quire_store::pages::{OutgoingDelta, DeltaPart, Store};
+use quire_store::pages::{DeltaPart, OutgoingDelta, Store};
 
 struct Proposal {
     store: Arc<Store>,

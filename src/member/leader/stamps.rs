@@ -22,7 +22,11 @@ pub(super) struct LogTimestamp {
 
 /// Returns the stamp that must precede an entry, or `None` if `last` serves it too. `now` is the
 /// time since 1970.
-pub(super) fn next_stamp(last: Option<LogTimestamp>, term: u64, now: Duration) -> Option<LogTimestamp> {
+pub(super) fn next_stamp(
+    last: Option<LogTimestamp>,
+    term: u64,
+    now: Duration,
+) -> Option<LogTimestamp> {
     let rounded_up = quire_base::millis(now) + 1;
     let exact = LogTimestamp { term, ms: rounded_up };
     let Some(last) = last.filter(|last| last.term == term) else { return Some(exact) };
@@ -76,6 +80,9 @@ mod tests {
     #[test]
     fn a_new_term_needs_its_own_stamp() {
         let last = Some(LogTimestamp { term: 1, ms: 1005 });
-        assert_eq!(next_stamp(last, 2, Duration::from_secs(1)), Some(LogTimestamp { term: 2, ms: 1001 }));
+        assert_eq!(
+            next_stamp(last, 2, Duration::from_secs(1)),
+            Some(LogTimestamp { term: 2, ms: 1001 })
+        );
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::Membership;
 use crate::member::leader::handover::TRANSFER_MAX;
 use crate::raft::calls::CallError;
-use crate::raft::messages::{PeerRefusal, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRefusal};
 use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::codec::Reader;
 use quire_base::quorum::votes_needed;

@@ -66,7 +66,11 @@ impl Membership {
         let address = known.filter(|_| is_hosted).map_or(address, |it| &it.address);
 
         let changed = match known {
-            None if matches!(past, JoinerHistory::Member | JoinerHistory::Told | JoinerHistory::Forgot) => {
+            None if matches!(
+                past,
+                JoinerHistory::Member | JoinerHistory::Told | JoinerHistory::Forgot
+            ) =>
+            {
                 return self.is_certainly_not_member(id).await.then_some(JoinAnswer::Removed);
             }
             None if is_hosted => return None,

@@ -99,7 +99,8 @@ impl RoleManager {
         if self.leads.is_none_or(|(of, _)| of != term) {
             *self = RoleManager { leads: Some((term, now)), ..RoleManager::default() };
         }
-        let alarm = self.report_unreachable(&shared.core.view().members, &shared.core.answer_ages(), now);
+        let alarm =
+            self.report_unreachable(&shared.core.view().members, &shared.core.answer_ages(), now);
         shared.alarms.report(Alarm::Members, alarm);
 
         // A previous leader may have left a change half done.
@@ -164,7 +165,9 @@ impl RoleManager {
         self.listed_at.retain(|id, _| members.iter().any(|member| member.id == *id));
         let is_away = |of: &&MemberInfo| {
             let listed_for = now.saturating_sub(*self.listed_at.entry(of.id).or_insert(now));
-            unheard.get(&of.id).is_some_and(|unheard_for| unheard_for.unwrap_or(listed_for) > UNREACHABLE_AFTER)
+            unheard
+                .get(&of.id)
+                .is_some_and(|unheard_for| unheard_for.unwrap_or(listed_for) > UNREACHABLE_AFTER)
         };
         let away: Vec<&MemberInfo> = members.iter().filter(is_away).collect();
         let voters = members.iter().filter(|member| member.votes()).count();
@@ -327,7 +330,9 @@ impl Membership {
                 // Requires a description from this survey: a member that sent none may have just
                 // stopped.
                 ready: answers && described && lag.is_some_and(|lag| *lag <= READY_LAG_MAX),
-                admits_clients: descriptions.get(&member.id).is_some_and(|said| said.admits_clients),
+                admits_clients: descriptions
+                    .get(&member.id)
+                    .is_some_and(|said| said.admits_clients),
                 failure_domain: placement.map(|placement| placement.failure_domain),
                 weight: placement.map_or(0, |placement| placement.weight),
             }
@@ -402,7 +407,11 @@ mod tests {
         let mut manager = RoleManager::default();
         let joined = Duration::from_secs(60);
         assert_eq!(manager.report_unreachable(&members, &unheard, joined), None);
-        assert!(manager.report_unreachable(&members, &unheard, joined + UNREACHABLE_AFTER * 2).is_some());
+        assert!(
+            manager
+                .report_unreachable(&members, &unheard, joined + UNREACHABLE_AFTER * 2)
+                .is_some()
+        );
     }
 
     /// The only voter in failure domain 2 fails to send its description once. If the role manager

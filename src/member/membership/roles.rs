@@ -88,7 +88,11 @@ pub(crate) fn next_change(
     demoted.map(|member| RoleChange::Assign(member.id, Role::Spare))
 }
 
-fn swap_for_open_gate(leader: NodeId, members: &[RoleCandidate], voters: &RoleGroup) -> Option<RoleChange> {
+fn swap_for_open_gate(
+    leader: NodeId,
+    members: &[RoleCandidate],
+    voters: &RoleGroup,
+) -> Option<RoleChange> {
     if voters.online.iter().any(|voter| voter.admits_clients) {
         return None;
     }
@@ -189,7 +193,11 @@ impl RoleGroup {
 
 /// Returns the best ready member that has one of the roles in `from`. Prefers a failure domain that
 /// has no online member in `there`, then the lowest weight.
-fn best_candidate(members: &[RoleCandidate], from: &[Role], there: &RoleGroup) -> Option<RoleCandidate> {
+fn best_candidate(
+    members: &[RoleCandidate],
+    from: &[Role],
+    there: &RoleGroup,
+) -> Option<RoleCandidate> {
     let candidates = members.iter().filter(|member| member.ready && from.contains(&member.role));
     let key = |member: &&RoleCandidate| {
         (there.in_domain(member) > 0, member.weight, member.role, member.id)
@@ -325,7 +333,10 @@ mod tests {
         assert_eq!(next("VVVV"), Some(RoleChange::Assign(4, Role::Spare)), "an even number");
         assert_eq!(settled(members("VV"), TARGETS), "VV", "a third one was removed");
         assert_eq!(settled(members("VVVVV"), &targets(1, 1)), "VS---");
-        assert_eq!(next_change(4, &members("VVVV"), TARGETS), Some(RoleChange::Assign(3, Role::Spare)));
+        assert_eq!(
+            next_change(4, &members("VVVV"), TARGETS),
+            Some(RoleChange::Assign(3, Role::Spare))
+        );
     }
 
     #[test]

@@ -25,12 +25,12 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::{Failure, Leader, Shared};
 use crate::raft::config::without_drift;
-use crate::raft::messages::{PeerRefusal, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRefusal};
 use crate::raft::terms::{TermRounds, own_term};
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::planted::{Bug, planted};
 use quire_base::{Freshness, ReadLevel};
-use rounds::{SuspendWatch, QueuedRead, Rounds};
+use rounds::{QueuedRead, Rounds, SuspendWatch};
 pub(crate) use waivers::LeaseWaivers;
 
 /// Time limit of [`Reads::try_to_catch_up`], which takes up to four round trips.

@@ -112,8 +112,9 @@ mod tests {
         for (last, readers, waits) in [(1, 1, false), (8, 1, false), (60, 1, true), (4, 40, false)]
         {
             let (rounds, began) = (Rounds::default(), tokio::time::Instant::now());
-            (0..readers)
-                .for_each(|_| rounds.join(QueuedRead { reply: oneshot::channel().0, is_remote: false }));
+            (0..readers).for_each(|_| {
+                rounds.join(QueuedRead { reply: oneshot::channel().0, is_remote: false })
+            });
             assert_eq!(rounds.gather(last).await.len(), readers);
             assert_eq!(began.elapsed(), GATHER_MAX * u32::from(waits));
         }

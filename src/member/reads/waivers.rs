@@ -27,7 +27,7 @@ use super::super::shared::{ANSWER_MAX, Shared};
 use crate::raft::calls::CallError;
 use crate::raft::config::without_drift;
 use crate::raft::connection::ConnectError;
-use crate::raft::messages::{PeerRefusal, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRefusal};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::planted::{Bug, planted};
 use quire_base::{MemberInfo, NodeId, millis};

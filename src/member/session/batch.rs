@@ -21,7 +21,8 @@ impl Session {
         cancel: &Cancel,
         sink: S,
     ) -> Result<QueryAnswer<S>, Failure> {
-        let ending = if self.client_has_transaction() { RequestEnding::None } else { RequestEnding::Alone };
+        let ending =
+            if self.client_has_transaction() { RequestEnding::None } else { RequestEnding::Alone };
         let checked = self.check_batch(&statements);
         let request = self.request;
         let work = checked.map(|()| Work::batch(statements, request, cancel, sink));

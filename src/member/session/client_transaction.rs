@@ -274,7 +274,8 @@ impl Session {
     /// its database no longer has the session's name for it.
     pub(super) fn leave_old_epoch(&mut self) -> Result<(), Failure> {
         let epoch = self.database.store().epoch();
-        let is_old = |own: &OwnConnection| own.borrowed.epoch != epoch || self.database.is_outdated();
+        let is_old =
+            |own: &OwnConnection| own.borrowed.epoch != epoch || self.database.is_outdated();
         if self.own.as_ref().is_some_and(is_old) {
             self.drop_own();
         }
@@ -342,7 +343,9 @@ impl Session {
             RequestEnding::Commit => self.client_transaction.fail_commit(&failure),
             // A failed COMMIT is remembered until the client rolls back or begins again.
             RequestEnding::Alone if self.client_transaction.has_failed_commit() => {}
-            RequestEnding::Alone | RequestEnding::Rollback => self.client_transaction = ClientTransaction::None,
+            RequestEnding::Alone | RequestEnding::Rollback => {
+                self.client_transaction = ClientTransaction::None
+            }
         }
 
         if ending != RequestEnding::None {

@@ -131,7 +131,8 @@ impl Contention {
     pub(super) fn open(&mut self, sql: SqlText<'_>) -> bool {
         let is_begin = sql.verb == Verb::Begin;
         // A transaction that a SAVEPOINT opens can also end with a RELEASE.
-        let ends_in_request = self.lookahead.commits > 0 || (!is_begin && self.lookahead.releases > 0);
+        let ends_in_request =
+            self.lookahead.commits > 0 || (!is_begin && self.lookahead.releases > 0);
         // In libSQL's syntax, BEGIN READONLY promises not to write.
         let only_reads = is_begin && sql.has_any_word(&["READONLY"]);
 

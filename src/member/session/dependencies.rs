@@ -68,7 +68,8 @@ impl Dependencies {
         let is_fresh = self.checked != LevelCheck::Nothing;
         match self.reads.iter_mut().find(|read| read.seen.epoch == seen.epoch) {
             Some(read) => {
-                *read = VersionRead { seen: read.seen.max(seen), is_fresh: read.is_fresh && is_fresh };
+                *read =
+                    VersionRead { seen: read.seen.max(seen), is_fresh: read.is_fresh && is_fresh };
             }
             None => self.reads.push(VersionRead { seen, is_fresh }),
         }
@@ -209,7 +210,10 @@ mod tests {
     use super::*;
 
     fn read(dependencies: &mut Dependencies, version: u64, epoch: u64) {
-        dependencies.add(UsedVersions { published: Vec::new(), seen: Some(ReadVersion { version, epoch }) });
+        dependencies.add(UsedVersions {
+            published: Vec::new(),
+            seen: Some(ReadVersion { version, epoch }),
+        });
     }
 
     fn reads(dependencies: &Dependencies) -> Vec<(u64, u64, bool)> {

@@ -102,9 +102,10 @@ impl Session {
         let is_own = own.is_some();
         let lent = match own {
             Some(own) => own,
-            None => {
-                OwnConnection { borrowed: self.database.reader(&self.account, self.permission)?, slot: None }
-            }
+            None => OwnConnection {
+                borrowed: self.database.reader(&self.account, self.permission)?,
+                slot: None,
+            },
         };
 
         let tell = move || (lent.connection().describe_columns(&statement, &mut sink), sink, lent);

@@ -44,7 +44,10 @@ impl Session {
     /// Waits until the open transaction has delayed other sessions for too long, in total or while
     /// its client is idle. `waited_before` is the value that [`Session::waited`] had when the
     /// client's last statement ended.
-    pub(crate) async fn blocks_others_too_long(&mut self, waited_before: Duration) -> ExceededLimit {
+    pub(crate) async fn blocks_others_too_long(
+        &mut self,
+        waited_before: Duration,
+    ) -> ExceededLimit {
         let total = self.total_limit();
         let mut idle = self.idle_limit();
         idle.waited_max = idle.waited_max.saturating_add(waited_before);

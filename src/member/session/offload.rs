@@ -15,8 +15,8 @@ use super::super::Failure;
 use super::super::database::BorrowedConnection;
 use super::super::executor::{SqlJobKind, explain_displaced};
 use super::exit::{Draft, DraftResult};
-use super::work::{self, WriteSummary, SlicedQuery};
-use super::{QueryAnswer, OwnConnection, QueryConnection, Session};
+use super::work::{self, SlicedQuery, WriteSummary};
+use super::{OwnConnection, QueryAnswer, QueryConnection, Session};
 
 /// Result of reading a query until its sink was full.
 struct RowSlice<S> {

@@ -16,8 +16,8 @@ use quire_base::sql::Verb;
 use super::super::Failure;
 use super::exit::{Draft, DraftResult};
 use super::route::Route;
-use super::work::{WriteSummary, Work};
-use super::{QueryAnswer, OwnConnection, QueryConnection, Session};
+use super::work::{Work, WriteSummary};
+use super::{OwnConnection, QueryAnswer, QueryConnection, Session};
 
 impl Session {
     /// Runs one statement on the own connection. Takes the write slot first if the statement needs

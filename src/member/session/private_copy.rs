@@ -13,8 +13,8 @@ use rusqlite::ffi;
 use super::no_rows::NoRows;
 use super::work::{Work, bytes_of};
 use crate::sqlite::{
-    Cancel, Columns, Connection, ConnectionOptions, VfsLink, ExecSummary, RowSink, SqlError, SqlText, ExtraParams,
-    Value, ValueRef, DatabaseView,
+    Cancel, Columns, Connection, ConnectionOptions, DatabaseView, ExecSummary, ExtraParams,
+    RowSink, SqlError, SqlText, Value, ValueRef, VfsLink,
 };
 use quire_base::memory::{Account, Reservation};
 use quire_base::{Executor, Permission, phrases};

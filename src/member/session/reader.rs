@@ -10,7 +10,7 @@ use super::super::Failure;
 use super::super::database::BorrowedConnection;
 use super::exit::Draft;
 use super::work::Work;
-use super::{QueryAnswer, RouteResult, Route, Session};
+use super::{QueryAnswer, Route, RouteResult, Session};
 
 impl Session {
     pub(super) async fn run_on_reader<S: RowSink + Send + 'static>(

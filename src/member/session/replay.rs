@@ -37,7 +37,7 @@ use rusqlite::ffi;
 
 use crate::metrics::series;
 use crate::sqlite::connection::ReplayResult;
-use crate::sqlite::{StepBudget, Cancel, Connection, SqlError, SqlText};
+use crate::sqlite::{Cancel, Connection, SqlError, SqlText, StepBudget};
 use quire_base::Permission;
 use quire_base::sql::{Control, Verb};
 
@@ -45,7 +45,7 @@ use super::super::Failure;
 use super::super::executor::{SqlJobKind, explain_displaced};
 use super::Session;
 use super::client_transaction::ended_because;
-use super::contention::{Fallback, ConcurrencyMode};
+use super::contention::{ConcurrencyMode, Fallback};
 use super::work::{Work, if_within_budget};
 
 // Both reasons complete `phrases::CONFLICT`, so they begin with "another transaction".

@@ -85,7 +85,8 @@ impl Session {
         // A first read that is answered before COMMIT needs the read level checked. That takes a
         // round trip to a quorum, which should not be spent in the slot.
         let is_first_read = self.in_transaction() && !self.holds_snapshot();
-        let waits_at_commit = self.answers == AnswerMode::Held || self.contention.commits_in_request();
+        let waits_at_commit =
+            self.answers == AnswerMode::Held || self.contention.commits_in_request();
         if is_first_read && !waits_at_commit {
             self.dependencies.check_level(&self.member, self.level).await?;
         }

@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::sqlite::connection::ExtraParams;
 use crate::sqlite::connection::foreign_keys::{KeyActions, KeyRules, dropped_table};
 use crate::sqlite::{
-    BatchStatement, StepBudget, Cancel, Connection, Delivery, Invocation, ExecSummary, OnceRequest, RowSink,
-    SqlError, SqlText, InvokedSql, Value,
+    BatchStatement, Cancel, Connection, Delivery, ExecSummary, Invocation, InvokedSql, OnceRequest,
+    RowSink, SqlError, SqlText, StepBudget, Value,
 };
 use quire_base::sql::{self, Verb};
 
@@ -105,7 +105,9 @@ impl<S> Work<S> {
     /// True for a single INSERT, UPDATE or DELETE that a replay can repeat. A replay would not
     /// refuse the actions of foreign keys.
     pub(crate) fn changes_only_rows(&self) -> bool {
-        self.verb.counts_changes() && self.batch.is_empty() && self.keys.actions == KeyActions::AsSet
+        self.verb.counts_changes()
+            && self.batch.is_empty()
+            && self.keys.actions == KeyActions::AsSet
     }
 }
 
@@ -207,7 +209,11 @@ impl<S: RowSink> Work<S> {
         WriteSummary::collect(connection, result, changes_before)
     }
 
-    fn execute(&mut self, connection: &Connection, budget: StepBudget) -> Result<ExecSummary, SqlError> {
+    fn execute(
+        &mut self,
+        connection: &Connection,
+        budget: StepBudget,
+    ) -> Result<ExecSummary, SqlError> {
         let sql = SqlText { text: &self.sql, verb: self.verb };
         let statements = if !self.batch.is_empty() {
             InvokedSql::Batch(&self.batch)

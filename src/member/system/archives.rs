@@ -152,7 +152,8 @@ impl ArchiveEdit {
                     since FROM archives WHERE id = ? AND destination = ?";
                 let create = statement(&ARCHIVES_OFF.create_sql(), Vec::new());
                 let mut statements = vec![create, statement(copy, params![id, destination])];
-                statements.extend(ArchiveEdit::Remove { id, destination }.statements(system, since));
+                statements
+                    .extend(ArchiveEdit::Remove { id, destination }.statements(system, since));
                 statements
             }
             ArchiveEdit::Forget { id, destination } => {
@@ -208,7 +209,9 @@ fn rules_in(rows: Vec<(String, Option<String>, Option<u64>)>) -> ArchiveRules {
     let target = |destination: Option<String>, keep_ms: Option<u64>| {
         Some(ArchiveTarget { destination: destination?, keep_ms: keep_ms? })
     };
-    ArchiveRules(rows.into_iter().map(|(pattern, to, keep_ms)| (pattern, target(to, keep_ms))).collect())
+    ArchiveRules(
+        rows.into_iter().map(|(pattern, to, keep_ms)| (pattern, target(to, keep_ms))).collect(),
+    )
 }
 
 /// On the leader: the archives and the rules, which only the holder of this can change. Otherwise
@@ -225,7 +228,8 @@ impl<'a> ArchiveSettings<'a> {
     /// replaced.
     pub(crate) async fn lock(member: &'a Arc<Member>) -> Result<ArchiveSettings<'a>, Failure> {
         let _lock = member.archiving().settings.lock().await;
-        let mut settings = ArchiveSettings { member, archives: vec![], rules: ArchiveRules::default(), _lock };
+        let mut settings =
+            ArchiveSettings { member, archives: vec![], rules: ArchiveRules::default(), _lock };
         settings.edit(Vec::new()).await?;
         Ok(settings)
     }
@@ -300,7 +304,11 @@ impl<'a> ArchiveSettings<'a> {
                 if !name.is_hidden()
                     && let Some(target) = self.rules.target_of(name.as_str()).cloned()
                 {
-                    edits.push(ArchiveEdit::Put { id: store.id(), database: name.to_string(), target });
+                    edits.push(ArchiveEdit::Put {
+                        id: store.id(),
+                        database: name.to_string(),
+                        target,
+                    });
                 }
             }
         }
@@ -316,7 +324,10 @@ impl<'a> ArchiveSettings<'a> {
         let mut edits = Vec::new();
         let is_exception = self.rules.0.get(old).is_some_and(Option::is_none);
         if !is_exception && self.rules.target_of(old) != Some(&archive.target()) {
-            edits.push(ArchiveEdit::PutRule { pattern: old.clone(), target: Some(archive.target()) });
+            edits.push(ArchiveEdit::PutRule {
+                pattern: old.clone(),
+                target: Some(archive.target()),
+            });
         }
         edits.push(ArchiveEdit::Rename { id: *id, database: name.to_owned() });
 

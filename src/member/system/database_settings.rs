@@ -16,7 +16,10 @@ use quire_base::DatabaseName;
 use quire_cli::api::answers::SettingsInfo;
 
 /// On the leader.
-pub(crate) async fn read(member: &Arc<Member>, name: &DatabaseName) -> Result<SettingsInfo, Failure> {
+pub(crate) async fn read(
+    member: &Arc<Member>,
+    name: &DatabaseName,
+) -> Result<SettingsInfo, Failure> {
     member.confirm_by_quorum().await?;
     let database = member.open_existing(name).await?;
     let replicas = replicas::admits_readers(member, name).await?;

@@ -19,7 +19,8 @@ use rusqlite::ffi;
 use crate::member::Member;
 use crate::member::databases::database::Database;
 use crate::sqlite::{
-    StepBudget, Cancel, Columns, Delivery, Invocation, RowSink, SqlError, ExtraParams, Value, ValueRef,
+    Cancel, Columns, Delivery, ExtraParams, Invocation, RowSink, SqlError, StepBudget, Value,
+    ValueRef,
 };
 use quire_base::{Permission, ReadLevel};
 

@@ -3,14 +3,14 @@
 
 pub(crate) mod archives;
 pub(crate) mod builds;
+pub(crate) mod cluster_info;
 pub(crate) mod copies;
 pub(crate) mod database_settings;
 pub(crate) mod events;
+pub(crate) mod foreign_keys_off;
 pub(crate) mod gate_commits;
-pub(crate) mod keys_off;
 pub(crate) mod lease_reads;
 pub(crate) mod losses;
-pub(crate) mod naming;
 pub(crate) mod origins;
 mod recording;
 pub(crate) mod replicas;

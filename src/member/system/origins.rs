@@ -108,7 +108,10 @@ pub(crate) async fn lineage(member: &Member, id: DatabaseId) -> Result<String, F
 }
 
 /// Returns the origin of an import that an earlier release has made, if it is still known.
-pub(crate) async fn of_unrecorded_import(member: &Member, id: DatabaseId) -> Option<DatabaseOrigin> {
+pub(crate) async fn of_unrecorded_import(
+    member: &Member,
+    id: DatabaseId,
+) -> Option<DatabaseOrigin> {
     match tables::read_one(member, FIND_COPY, params![id, COPIES_MAX]).await.ok()? {
         Some((Some(true), _)) => Some(DatabaseOrigin::Copied),
         Some((_, Some(true))) => None,

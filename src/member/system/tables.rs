@@ -94,7 +94,7 @@ pub(super) const LEASE_READS: Table = Table("lease_reads(database INTEGER PRIMAR
 pub(super) const LOST_WRITES: Table =
     Table("lost_writes(node INTEGER PRIMARY KEY, term INTEGER, entry INTEGER, noticed INTEGER)");
 
-// `naming`
+// `cluster_info`
 pub(super) const CLUSTER_NAME: Table = Table("cluster_name(name TEXT)");
 pub(super) const CLUSTERS: Table = Table("clusters(cluster TEXT UNIQUE, since_ms INTEGER)");
 /// Unlike `clusters`, this is written without an archive too.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 
 use super::notice::{AwaitedNode, GateNotice};
-use super::{NodeGate, NOTIFY_TIMEOUT};
+use super::{NOTIFY_TIMEOUT, NodeGate};
 use crate::raft::messages::PeerQuestion;
 use quire_base::NodeId;
 use quire_schema::nodes::{NodeRow, name_of_member};
@@ -60,7 +60,13 @@ impl NodeGate {
         let others = members.iter().filter(|member| member.id != self.member.id());
         // A member that misses this still names the member that it waits for.
         let told = others.map(|to| {
-            network.call(to.id, &to.address, PeerQuestion::UpdateFailed, error.clone(), NOTIFY_TIMEOUT)
+            network.call(
+                to.id,
+                &to.address,
+                PeerQuestion::UpdateFailed,
+                error.clone(),
+                NOTIFY_TIMEOUT,
+            )
         });
         join_all(told).await;
     }

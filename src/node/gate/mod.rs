@@ -59,7 +59,7 @@ use quire_schema::{
 };
 use quire_store::pages::Store;
 
-use notice::{GateNotice, GateCheck};
+use notice::{GateCheck, GateNotice};
 pub(crate) use program::BuildSchema;
 
 /// Pause after which a closed gate checks again, although no row has changed.
@@ -538,7 +538,13 @@ impl Notify for MigrationNotifier {
         Box::pin(async move {
             let reply = self
                 .0
-                .call_address(peer.id, &peer.address, PeerQuestion::Upgraded, Bytes::new(), NOTIFY_TIMEOUT)
+                .call_address(
+                    peer.id,
+                    &peer.address,
+                    PeerQuestion::Upgraded,
+                    Bytes::new(),
+                    NOTIFY_TIMEOUT,
+                )
                 .await;
             reply.map(drop).map_err(|error| error.to_string())
         })

@@ -103,7 +103,9 @@ impl GateNotice {
 
         let awaited = Vec::from_iter(self.awaited.iter().map(AwaitedNode::to_string)).join(", ");
         match &self.rehearsal {
-            RehearsalState::Unfinished => format!("{gate}: {awaited}; this node rehearses the update"),
+            RehearsalState::Unfinished => {
+                format!("{gate}: {awaited}; this node rehearses the update")
+            }
             RehearsalState::GivenUp(why) => {
                 format!("{gate}: {awaited}; this node could not rehearse the update: {why}")
             }
@@ -112,7 +114,8 @@ impl GateNotice {
     }
 
     pub(super) fn lets_rollout_go_on(&self) -> bool {
-        let is_rehearsed = matches!(self.rehearsal, RehearsalState::Passed | RehearsalState::GivenUp(_));
+        let is_rehearsed =
+            matches!(self.rehearsal, RehearsalState::Passed | RehearsalState::GivenUp(_));
         self.verdict.waits_for_others && (is_rehearsed || !self.is_waiting())
     }
 

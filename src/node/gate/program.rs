@@ -17,7 +17,10 @@ pub(crate) struct BuildSchema {
 impl BuildSchema {
     /// Takes the module that an application has `given`, or else reads `schema.dir`. `None` if the
     /// node has no gate.
-    pub(crate) fn of(config: &Config, given: Option<Module>) -> Result<Option<BuildSchema>, NodeError> {
+    pub(crate) fn of(
+        config: &Config,
+        given: Option<Module>,
+    ) -> Result<Option<BuildSchema>, NodeError> {
         let dir = config.schema.dir.as_ref();
         let source = dir.map_or("the schema".into(), |dir| format!("schema.dir {}", dir.display()));
         let wrong = |why: &dyn Display| NodeError::Configuration(format!("{source}: {why}"));

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::NodeGate;
 use super::notice::RehearsalState;
 use crate::member::session::PrivateCopy;
-use crate::sqlite::{ConnectionOptions, TempSpace, TimeLimit, DatabaseView};
+use crate::sqlite::{ConnectionOptions, DatabaseView, TempSpace, TimeLimit};
 use quire_base::limits;
 use quire_base::planted::{Bug, planted};
 use quire_schema::{Gate, RehearsalReport};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{POLL_MAX, NodeGate, with_present_names};
+use super::{NodeGate, POLL_MAX, with_present_names};
 use quire_base::{MemberInfo, NodeId, address};
 use quire_client::ReadLevel;
 use quire_schema::nodes::{self, BACKGROUND_UPDATE, HEARTBEAT_EVERY, NodeRow, name_of_member};

@@ -28,7 +28,9 @@ pub(crate) async fn invite(member: Arc<Member>) {
         };
 
         let standing = FoundingState::Belongs;
-        let status = FoundingStatus { state: standing, cluster: 0, id: 0, address, list: Vec::new() }.encode();
+        let status =
+            FoundingStatus { state: standing, cluster: 0, id: 0, address, list: Vec::new() }
+                .encode();
         let refusing =
             leadership.members.iter().filter(|it| network.identity().is_refused_by(it.id));
         // An emptied voter refuses each call that has its id, so these have none.

@@ -135,8 +135,9 @@ pub(crate) async fn call(member: &Member) {
     for founder in members.iter().filter(|it| FOUNDERS.contains(&it.id) && it.id != member.id()) {
         let limit = limits::PEER_CONNECT_TIMEOUT;
         // The call has its effect there, so the answer does not matter.
-        let _ =
-            network.call(founder.id, &founder.address, PeerQuestion::Ping, Bytes::new(), limit).await;
+        let _ = network
+            .call(founder.id, &founder.address, PeerQuestion::Ping, Bytes::new(), limit)
+            .await;
     }
 }
 

@@ -18,7 +18,7 @@ use crate::member::Member;
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::{ConnectError, LocalIdentity, connect};
 use crate::raft::frames::Channel;
-use crate::raft::messages::{PeerRequest, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRequest};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{NodeId, limits};
 
@@ -71,7 +71,11 @@ pub(crate) fn old_member(cluster: u64, address: &str) -> String {
 
 /// Connects to `addresses`, so that a recovered node among them can say that this cluster has
 /// ended. Waits only a moment, because members may be starting too. A later answer still counts.
-pub(crate) async fn ask(addresses: &[String], identity: &Arc<LocalIdentity>, dialer: &Arc<dyn Dial>) {
+pub(crate) async fn ask(
+    addresses: &[String],
+    identity: &Arc<LocalIdentity>,
+    dialer: &Arc<dyn Dial>,
+) {
     let ask = |address: &String| {
         let connecting = connect(dialer, identity, 0, address, Channel::Requests);
         tokio::spawn(async move { drop(connecting.await) })
@@ -117,11 +121,17 @@ pub(crate) async fn notify_old_members(
 }
 
 /// Sends [`ClusterEndNotice`] to `member`, an entry of `old_members`. Returns true when no retry is needed.
-async fn notify_old_member(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dial>, member: &str) -> bool {
+async fn notify_old_member(
+    hooks: &Hooks,
+    id: NodeId,
+    dialer: &Arc<dyn Dial>,
+    member: &str,
+) -> bool {
     let Some((cluster, address)) = member.split_once(' ') else { return true };
     let Ok(old) = u64::from_str_radix(cluster, 16) else { return true };
     let (new, own) = hooks.cluster_and_address();
-    let client = CallClient::new(dialer.clone(), LocalIdentity::new(id, old), 0, address.to_owned());
+    let client =
+        CallClient::new(dialer.clone(), LocalIdentity::new(id, old), 0, address.to_owned());
     let end = ClusterEndNotice { old, new, address: own };
     match client.ask(PeerRequest::of(PeerQuestion::Ended, end.encode()), ANSWER_MAX).await {
         Ok(_) => {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::{Alarm, Member, losses};
-use crate::raft::divergence::{TermHistory, Suspect};
+use crate::raft::divergence::{Suspect, TermHistory};
 use crate::raft::messages::PeerQuestion;
 use quire_base::{DatabaseName, Executor, NodeId};
 use quire_disk::{self, Disk};
@@ -70,7 +70,11 @@ pub(crate) fn refuse_marked(disk: &dyn Disk) -> Result<(), NodeError> {
 }
 
 /// Reads the stored spans. A damaged file is ignored.
-pub(crate) fn load_history(disk: &dyn Disk, log: &Log, executor: Executor) -> io::Result<Arc<TermHistory>> {
+pub(crate) fn load_history(
+    disk: &dyn Disk,
+    log: &Log,
+    executor: Executor,
+) -> io::Result<Arc<TermHistory>> {
     let content = if disk.exists(TERMS)? { quire_disk::read_all(disk, TERMS)? } else { Vec::new() };
     let (spans, sum) = content.split_at(content.len().saturating_sub(4));
     let spans = if sum == crc32c::crc32c(spans).to_le_bytes() { spans } else { &[] };

@@ -4,6 +4,6 @@
 pub(super) mod ended;
 pub(super) mod losses;
 pub(crate) mod offline;
-pub(super) mod relist;
+pub(super) mod reconfigure;
+pub(super) mod recovering;
 pub(crate) mod salvage;
-pub(super) mod silence;

@@ -18,12 +18,13 @@ use quire_base::codec::Reader;
 use quire_base::{DatabaseId, DatabaseName, Executor, MemberInfo, NodeId, Randomness};
 use quire_disk::{self, Disk, RealDisk};
 use quire_store::log::{
-    self, LogCallback, Entry, EntryKind, Log, LogError, LogId, LogOptions, LogState, ReadOnlyLog, Vote,
+    self, Entry, EntryKind, Log, LogCallback, LogError, LogId, LogOptions, LogState, ReadOnlyLog,
+    Vote,
 };
 use quire_store::pages::{Catalog, CatalogChange, DeltaHeader};
 
 use super::ended::old_member;
-use super::{losses, silence};
+use super::{losses, recovering};
 use crate::node::startup::identity::StoredIdentity;
 use crate::node::startup::{moves, stamp};
 use crate::node::{NodeError, check_log_reaches, finish_install};
@@ -45,7 +46,7 @@ pub struct OfflineNode {
 
 /// With a pending recovery and a damaged log, a node cannot start, and so cannot repair that log.
 fn advice_on_damage(disk: &dyn Disk) -> &'static str {
-    if matches!(super::relist::pending(disk), Ok(Some(_))) {
+    if matches!(super::reconfigure::pending(disk), Ok(Some(_))) {
         "move this directory away, and put a copy of the newest member's in its place. A copy over \
          the old files mixes two logs"
     } else {
@@ -162,7 +163,7 @@ impl OfflineNode {
         let gone = members.addresses.iter().filter(|(id, _)| old != cluster && !stays(**id));
         stored.old_members.extend(gone.map(|(_, address)| old_member(old, address)));
         log::forget_end(&*disk).map_err(failed)?;
-        silence::forget_high_water_marks(&*disk).map_err(failed)?;
+        recovering::forget_high_water_marks(&*disk).map_err(failed)?;
         let (recorded, _) = Catalog::recorded_on(&*disk).map_err(failed)?;
         let options = LogOptions { covered: recorded.last, ..LogOptions::default() };
         let log = Log::open(disk.clone(), Executor::Inline, options).map_err(failed)?;
@@ -267,7 +268,9 @@ impl LoggedVersions {
             Ok(DecodedCommand::Change(
                 CatalogChange::Drop { id, name } | CatalogChange::Rename { id, from: name, .. },
             )) if self.known.get(&id).is_none_or(|(has, _)| has != name.as_str()) => {}
-            Ok(DecodedCommand::Change(CatalogChange::Drop { id, .. })) => drop(self.known.remove(&id)),
+            Ok(DecodedCommand::Change(CatalogChange::Drop { id, .. })) => {
+                drop(self.known.remove(&id))
+            }
             Ok(DecodedCommand::Change(CatalogChange::Rename { id, name, replaces, .. })) => {
                 let other = self.known.iter().find(|(_, (other, _))| other == name.as_str());
                 if other.is_none_or(|(other, _)| Some(*other) == replaces)

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use crate::raft::machine::replay;
 use crate::sqlite::{
-    AllRows, StepBudget, Cancel, Connection, ConnectionOptions, Invocation, ExtraParams, TempSpace, DatabaseView,
+    AllRows, Cancel, Connection, ConnectionOptions, DatabaseView, ExtraParams, Invocation,
+    StepBudget, TempSpace,
 };
 use quire_base::{DatabaseName, limits};
 use quire_disk::Disk;

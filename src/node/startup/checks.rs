@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::raft::connection::LocalIdentity;
 use crate::raft::machine::purge as purge_log;
-use crate::raft::names::{LOOKUP_MAX, HostNames};
+use crate::raft::names::{HostNames, LOOKUP_MAX};
 use crate::server::Listener;
 use quire_base::address::{has_host_name, is_local};
 use quire_base::{Env, limits, threads};

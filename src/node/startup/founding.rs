@@ -138,7 +138,8 @@ impl Founding {
                 let call = network.call_address(0, &address, PeerQuestion::Found, body, ANSWER_MAX);
                 let answer = call.await;
                 let obstacle = answer.as_ref().err().and_then(obstacle);
-                let reply = answer.as_ref().ok().and_then(|answer| FoundingStatus::decode(answer).ok());
+                let reply =
+                    answer.as_ref().ok().and_then(|answer| FoundingStatus::decode(answer).ok());
                 let reachability = trouble_of_call(answer.err())
                     .map_or(Reachability::Answers, Reachability::Unreachable);
                 ((address.clone(), reply), (obstacle, (address, reachability)))
@@ -276,7 +277,10 @@ pub(super) fn may_resolve_later(error: &io::Error) -> bool {
 }
 
 /// Resolves `address`, and returns the results that belong to this machine.
-pub(super) async fn addresses_here(address: &str, names: &HostNames) -> io::Result<Vec<SocketAddr>> {
+pub(super) async fn addresses_here(
+    address: &str,
+    names: &HostNames,
+) -> io::Result<Vec<SocketAddr>> {
     let mut found = names.addresses(address).await?;
     found.retain(|at| TcpListener::bind((at.ip(), 0)).is_ok());
     Ok(found)

@@ -20,19 +20,19 @@ use futures::future::BoxFuture;
 use crate::member::membership::{JoinAnswer, JoinerHistory};
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::LocalIdentity;
-use crate::raft::messages::{PeerRequest, PeerQuestion, decode_entries, encode_entries_wanted};
+use crate::raft::messages::{PeerQuestion, PeerRequest, decode_entries, encode_entries_wanted};
 use crate::server::{Callers, Listener};
 use crate::tls::Tls;
 use quire_base::{Env, NodeId, limits};
 use quire_disk::Disk;
-use quire_store::log::repair::{self, RepairVerdict, Gap, RepairReport};
+use quire_store::log::repair::{self, Gap, RepairReport, RepairVerdict};
 use quire_store::log::{self, Entry, Log, LogError, LogOptions};
 use quire_store::pages::Catalog;
 
 use super::identity::StoredIdentity;
 use crate::node::calls::{self, JoinResponse};
 use crate::node::recovery::offline::failed;
-use crate::node::recovery::silence;
+use crate::node::recovery::recovering;
 use crate::node::{NodeError, REJOIN_ADVICE, memory_limit};
 use quire_client::Dial;
 use quire_config::Config;
@@ -56,7 +56,7 @@ pub(crate) async fn open_log(
 ) -> Result<Log, NodeError> {
     // Ignores an unreadable checkpoint record. A later step of the start reports that error.
     let covered = Catalog::recorded_on(&**disk).ok().and_then(|(applied, _)| applied.last);
-    silence::accept_loss(&**disk, stored, config)?;
+    recovering::accept_loss(&**disk, stored, config)?;
     for _ in 0..DAMAGES_MAX {
         let segment_bytes = config.limits.log_segment_bytes;
         let memory = memory_limit::of_clients(&config.limits);
@@ -69,7 +69,7 @@ pub(crate) async fn open_log(
                 (segment, offset, first_index, last_index)
             }
             Err(error @ (LogError::EndLost { .. } | LogError::EndDamaged { .. })) => {
-                let marked = silence::begin(&**disk, stored, config, &error.to_string());
+                let marked = recovering::begin(&**disk, stored, config, &error.to_string());
                 match marked {
                     // `begin` returns a configuration error only if this node knows no other
                     // voter. Only then can `--accept-loss` start the node without the lost entries.
@@ -102,8 +102,16 @@ pub(crate) async fn open_log(
             RepairVerdict::Needs(gap) => {
                 let peers = peers(&**disk, config, stored)?;
                 let repair = LogRepair { disk, gap: &gap, damage, peers };
-                while_serving_entries(listener, tls, disk, config, stored, env, repair.run(stored, dialer))
-                    .await?
+                while_serving_entries(
+                    listener,
+                    tls,
+                    disk,
+                    config,
+                    stored,
+                    env,
+                    repair.run(stored, dialer),
+                )
+                .await?
             }
             RepairVerdict::Unprovable => {
                 Err(format!("{damage}, and the lost entries cannot be reconstructed"))
@@ -113,7 +121,7 @@ pub(crate) async fn open_log(
         let repaired = match repaired {
             Ok(repaired) => repaired,
             Err(why) => {
-                silence::begin(&**disk, stored, config, &why)?;
+                recovering::begin(&**disk, stored, config, &why)?;
                 // The damaged log may have an acknowledged entry that other members still need. So
                 // the node keeps the log, and sends its entries to peers that ask, until a leader
                 // has removed this node's vote.
@@ -176,7 +184,8 @@ async fn give_vote_up(
         let mut what = "this node knows no other member: name one with --join".to_owned();
         for address in peers.keys() {
             let client = CallClient::new(dialer.clone(), identity.clone(), 0, address.clone());
-            let body = calls::encode_join(stored.id, JoinerHistory::Forgot, &config.listed_address());
+            let body =
+                calls::encode_join(stored.id, JoinerHistory::Forgot, &config.listed_address());
             let request = PeerRequest::of(PeerQuestion::Join, body);
             what = match client.ask_patiently(request, limits::JOIN_TIMEOUT).await {
                 Ok(answer) => match calls::decode_join_response(&answer) {
@@ -206,7 +215,7 @@ fn peers(
     config: &Config,
     stored: &StoredIdentity,
 ) -> Result<BTreeMap<String, NodeId>, NodeError> {
-    let members = silence::members(disk)?;
+    let members = recovering::members(disk)?;
     let known = [config.known_addresses(), stored.others.clone()].concat();
     let mut peers: BTreeMap<String, NodeId> = known.into_iter().map(|at| (at, 0)).collect();
     peers.extend(members.addresses.into_iter().map(|(id, address)| (address, id)));

@@ -82,7 +82,8 @@ pub(crate) fn check_address(
 
 /// True if the directory certainly knows no other member, no archive and no schedule.
 fn touches_nothing(disk: &Arc<dyn Disk>) -> bool {
-    let is_alone = OfflineNode::look_at(disk.clone()).is_ok_and(|it| it.members.addresses.len() <= 1);
+    let is_alone =
+        OfflineNode::look_at(disk.clone()).is_ok_and(|it| it.members.addresses.len() <= 1);
     is_alone && salvage::finds_in_system(disk, &DESTINATIONS).is_ok_and(|is_found| !is_found)
 }
 

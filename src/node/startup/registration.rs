@@ -183,7 +183,9 @@ impl MembershipTask {
                     format!("{next} knows no leader")
                 }
                 Ok(Ok(JoinResponse::AskLeader(_))) => format!("{next} knows no leader"),
-                Ok(Ok(JoinResponse::Answered(answer))) => return self.handle_answer(past, answer).await,
+                Ok(Ok(JoinResponse::Answered(answer))) => {
+                    return self.handle_answer(past, answer).await;
+                }
                 Ok(Err(error)) => error.to_string(),
                 Err(_) if next == self.address => {
                     "the others have not elected a new leader yet".to_owned()
@@ -207,7 +209,10 @@ impl MembershipTask {
         let network = self.member.network();
         let found = search::find(self.member.config(), network.dialer(), ANSWER_MAX).await;
         let cluster = found.clone().ok().flatten().map(|found| found.cluster);
-        network.identity().other_clusters().seek(cluster.map_or(SoughtCluster::NotFound, SoughtCluster::Found));
+        network
+            .identity()
+            .other_clusters()
+            .seek(cluster.map_or(SoughtCluster::NotFound, SoughtCluster::Found));
         found.map(|found| found.is_some())
     }
 
@@ -233,7 +238,10 @@ impl MembershipTask {
                 // A recovering node may take part again only after the leader has removed its vote.
                 // The leader does that if `past` is `Forgot`, `Fresh` or `Told`. With another
                 // `past`, the node began to recover after it had asked, so it must ask again.
-                let has_no_vote = matches!(past, JoinerHistory::Forgot | JoinerHistory::Fresh | JoinerHistory::Told);
+                let has_no_vote = matches!(
+                    past,
+                    JoinerHistory::Forgot | JoinerHistory::Fresh | JoinerHistory::Told
+                );
                 if self.member.network().high_water_marks().is_recovering() && has_no_vote {
                     let noted = self.hooks.record_recovering(false).await;
                     noted.map_err(|error| format!("cannot write node.toml: {error}"))?;

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use crate::raft::calls::CallClient;
 use crate::raft::clusters::Fingerprint;
 use crate::raft::connection::LocalIdentity;
-use crate::raft::messages::{PeerRequest, PeerQuestion};
+use crate::raft::messages::{PeerQuestion, PeerRequest};
 use quire_base::NodeId;
 use quire_client::Dial;
 use quire_config::Config;
@@ -55,7 +55,8 @@ pub(crate) async fn ask(
         address: config.address.clone(),
         list: config.cluster.clone(),
     };
-    let client = CallClient::new(dialer.clone(), LocalIdentity::new(ASKER, 0), 0, address.to_owned());
+    let client =
+        CallClient::new(dialer.clone(), LocalIdentity::new(ASKER, 0), 0, address.to_owned());
     let answer = client.ask(PeerRequest::of(PeerQuestion::Found, own.encode()), limit).await;
     let answer = answer.map_err(|error| error.to_string())?;
     match FoundingStatus::decode(&answer).map_err(|error| error.to_string())? {
@@ -71,7 +72,8 @@ fn choose(mut answers: Vec<(String, FoundCluster)>) -> Result<Option<FoundCluste
         answers.retain(|(_, it)| it.id.is_some());
     }
     let mut seen = BTreeSet::new();
-    let mut told = answers.iter().filter(|(_, it)| it.cluster.is_known() && seen.insert(it.cluster));
+    let mut told =
+        answers.iter().filter(|(_, it)| it.cluster.is_known() && seen.insert(it.cluster));
     match (told.next(), told.next()) {
         (Some((one, _)), Some((other, _))) => Err(format!(
             "{one} and {other} belong to different clusters, so this empty node joins neither: \

@@ -7,7 +7,9 @@ use bytes::{BufMut as _, Bytes};
 
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName, DeltaId};
-use quire_store::pages::{CatalogChange, DeltaPart, put_bytes, put_len, put_name, read_name, read_page_size};
+use quire_store::pages::{
+    CatalogChange, DeltaPart, put_bytes, put_len, put_name, read_name, read_page_size,
+};
 
 use crate::raft::types::Command;
 
@@ -120,7 +122,12 @@ fn read_change(reader: &mut Reader<&[u8]>) -> Result<CatalogChange, Malformed> {
         }
         CHANGE_RENAME => {
             let (id, replaces) = (reader.u64()?, Some(reader.u64()?).filter(|id| *id != 0));
-            CatalogChange::Rename { id, from: read_name(reader)?, name: read_name(reader)?, replaces }
+            CatalogChange::Rename {
+                id,
+                from: read_name(reader)?,
+                name: read_name(reader)?,
+                replaces,
+            }
         }
         CHANGE_DROP => CatalogChange::Drop { id: reader.u64()?, name: read_name(reader)? },
         _ => return Err(Malformed::expected("a change of a known kind")),
@@ -161,7 +168,13 @@ pub fn decode(bytes: &[u8]) -> Result<DecodedCommand<'_>, Malformed> {
         PART => {
             let (database, id) = read_delta(&mut reader)?;
             let (number, last) = (reader.u32()?, reader.u8()? != 0);
-            DecodedCommand::Part(DeltaPart { database, id, number, last, bytes: reader.bytes_u32()? })
+            DecodedCommand::Part(DeltaPart {
+                database,
+                id,
+                number,
+                last,
+                bytes: reader.bytes_u32()?,
+            })
         }
         DISCARD => {
             let (database, id) = read_delta(&mut reader)?;
@@ -188,7 +201,9 @@ mod tests {
         let Ok(DecodedCommand::Deltas(all)) = decode(&bytes) else { panic!("deltas") };
         assert_eq!(all, [b"one", b"two"]);
         let Command(bytes) = create(&DatabaseName::new("shop").unwrap(), 4096);
-        let Ok(DecodedCommand::Create { name, page_size }) = decode(&bytes) else { panic!("create") };
+        let Ok(DecodedCommand::Create { name, page_size }) = decode(&bytes) else {
+            panic!("create")
+        };
         assert_eq!((name.as_str(), page_size), ("shop", 4096));
         let id = DeltaId { term: 3, sequence: 9 };
         let sent = DeltaPart { database: 7, id, number: 2, last: true, bytes: b"pages" };
@@ -196,7 +211,9 @@ mod tests {
         let Ok(DecodedCommand::Part(got)) = decode(&bytes) else { panic!("part") };
         assert_eq!(got, sent);
         let Command(bytes) = discard(7, id);
-        assert!(matches!(decode(&bytes), Ok(DecodedCommand::Discard { database: 7, id: of }) if of == id));
+        assert!(
+            matches!(decode(&bytes), Ok(DecodedCommand::Discard { database: 7, id: of }) if of == id)
+        );
     }
 
     /// The expected bytes are those of docs/format.md.
@@ -208,7 +225,8 @@ mod tests {
         assert_eq!(bytes, &b"\x02\x04\0\0\0shop\0\x10\0\0"[..]);
         let id = DeltaId { term: 3, sequence: 9 };
         let drawn_id = b"\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0";
-        let Command(bytes) = part(&DeltaPart { database: 7, id, number: 2, last: true, bytes: b"page" });
+        let Command(bytes) =
+            part(&DeltaPart { database: 7, id, number: 2, last: true, bytes: b"page" });
         let drawn = [&b"\x03"[..], drawn_id, b"\x02\0\0\0\x01\x04\0\0\0page"].concat();
         assert_eq!(bytes, drawn);
         let Command(bytes) = discard(7, id);

@@ -15,7 +15,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::fields::ReadFields as _;
 use super::fields::put_text;
-use crate::raft::promises::HighWaterMark;
+use crate::raft::high_water::HighWaterMark;
 use quire_base::codec::{Malformed, Reader};
 use quire_base::limits;
 
@@ -449,14 +449,11 @@ mod tests {
             assert_eq!(hello.channel(), Some(Channel::Append));
         }
         for answer in [
-            HelloAnswer::Admitted {
-                cluster: 9,
-                node: 3,
-                mark,
-                lease_ms: 450,
-                claim: "log".into(),
-            },
-            HelloAnswer::Refused(HelloRejection { cause: RejectionCause::WrongCluster, reason: "no".to_owned() }),
+            HelloAnswer::Admitted { cluster: 9, node: 3, mark, lease_ms: 450, claim: "log".into() },
+            HelloAnswer::Refused(HelloRejection {
+                cause: RejectionCause::WrongCluster,
+                reason: "no".to_owned(),
+            }),
             HelloAnswer::Refused("wrong cluster".to_owned().into()),
         ] {
             let (frame_kind, body) = parse(&answer.encode().to_bytes()).unwrap();

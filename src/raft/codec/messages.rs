@@ -11,7 +11,7 @@ use openraft::EntryPayload;
 
 use super::fields::ReadFields as _;
 use super::fields::{put_log_id, put_log_id_option, put_text, put_vote};
-use super::frames::{PeerFrame, FrameBuilder, SHARE_BYTES_MIN, kind};
+use super::frames::{FrameBuilder, PeerFrame, SHARE_BYTES_MIN, kind};
 use crate::raft::types::{
     AppendAnswer, AppendRequest, RaftEntry, RaftVote, TransferAnswer, TransferRequest, VoteAnswer,
     VoteRequest, log_entry, log_id, log_vote, raft_entry, raft_log_id, raft_vote,

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::raft::codec::fields::ReadFields as _;
 use crate::raft::codec::fields::{put_log_id_option, put_text, put_vote};
-use crate::raft::codec::frames::{PeerFrame, FrameBuilder, kind};
+use crate::raft::codec::frames::{FrameBuilder, PeerFrame, kind};
 use crate::raft::codec::membership::{put_stored_membership, read_stored_membership};
 use crate::raft::transport::connection::PeerConnection;
 use crate::raft::types::{RaftVote, SnapshotMeta, log_id, log_vote, raft_log_id, raft_vote};
@@ -187,7 +187,11 @@ impl Sender<'_> {
         Ok(())
     }
 
-    async fn send_chunk(&mut self, block: PageBlock, pages: PageRange) -> Result<(), TransferError> {
+    async fn send_chunk(
+        &mut self,
+        block: PageBlock,
+        pages: PageRange,
+    ) -> Result<(), TransferError> {
         let source = self.source.clone();
         let bytes = pages.count as usize * block.page_bytes as usize;
         let compressed = local(self.executor, move || {

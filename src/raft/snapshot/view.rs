@@ -19,7 +19,8 @@ use quire_base::DatabaseId;
 use quire_base::codec::Reader;
 use quire_store::log::LogId;
 use quire_store::pages::{
-    Catalog, DatabaseDescription, IncomingTransfer, PagesError, TransferScope, CatalogView, ViewedDatabase,
+    Catalog, CatalogView, DatabaseDescription, IncomingTransfer, PagesError, TransferScope,
+    ViewedDatabase,
 };
 
 pub(crate) struct ViewSource {
@@ -62,7 +63,8 @@ pub(crate) fn description_of(
 ) -> io::Result<(DatabaseDescription, Option<LogId>)> {
     let page_size = offer.page_bytes as usize;
     let mut reader = Reader::new(&offer.about);
-    let description = DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
+    let description =
+        DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
     let last_change = if reader.rest().is_empty() {
         None
     } else {
@@ -78,7 +80,8 @@ pub(crate) fn description_of(
 
 impl SnapshotSource for ViewSource {
     fn databases(&self) -> Vec<DatabaseOffer> {
-        let offer = |viewed: &ViewedDatabase| offer_of(viewed.description(), self.view.last_change());
+        let offer =
+            |viewed: &ViewedDatabase| offer_of(viewed.description(), self.view.last_change());
         self.view.databases().iter().map(offer).collect()
     }
 

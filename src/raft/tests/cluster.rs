@@ -25,7 +25,7 @@ use super::super::snapshot::SnapshotSink;
 use super::super::types::*;
 use super::toy::{Toy, ToySink};
 use crate::raft::codec::frames::PREAMBLE;
-use crate::raft::codec::messages::{PeerRefusal, PeerQuestion};
+use crate::raft::codec::messages::{PeerQuestion, PeerRefusal};
 use crate::raft::transport::connection::{LocalIdentity, NodeDial, prepare_tcp};
 use crate::raft::transport::network::Network;
 use crate::raft::transport::peers::{PeerHandler, PeerHooks, serve};
@@ -256,7 +256,8 @@ async fn writes_go_on_without_a_follower_which_catches_up() {
     assert_eq!(network.room_bytes(id), Some(1 << 30));
     let address = cluster.nodes[follower].address.to_string();
     let body = Bytes::from_static(b"hello");
-    let answer = network.call(id, &address, PeerQuestion::Ping, body.clone(), PATIENCE).await.unwrap();
+    let answer =
+        network.call(id, &address, PeerQuestion::Ping, body.clone(), PATIENCE).await.unwrap();
     assert_eq!(answer, body);
     cluster.stop().await;
 }

@@ -16,7 +16,8 @@ use quire_base::{DatabaseId, DatabaseName, Env, Executor, Randomness, SplitMix, 
 use quire_fake_disk::FakeDisk;
 use quire_store::log::{Log, LogId, LogOptions};
 use quire_store::pages::{
-    Catalog, DeltaHeader, DirtyPages, DeltaPart, DeltaParts, LogPosition, Point, Resolution, Store, VersionWait,
+    Catalog, DeltaHeader, DeltaPart, DeltaParts, DirtyPages, LogPosition, Point, Resolution, Store,
+    VersionWait,
 };
 
 const PAGE: usize = 4096;

@@ -13,7 +13,7 @@ use super::super::log_store::LogStore;
 use super::super::types::*;
 use super::toy::Toy;
 use quire_base::Executor;
-use quire_fake_disk::{FakeDisk, DiskFault};
+use quire_fake_disk::{DiskFault, FakeDisk};
 use quire_store::log::{Log, LogId, LogOptions, Vote};
 
 struct Builder(Executor, LogOptions);

@@ -33,7 +33,7 @@ use crate::raft::transport::calls::{CallClient, CallError};
 use crate::raft::transport::connection::{LocalIdentity, PeerConnection, connect};
 use crate::raft::transport::network::Network;
 use crate::raft::transport::pause::Pauses;
-use crate::raft::transport::peers::{PeerHandler, PeerHooks, PeerRaft, ConsensusStopped, serve};
+use crate::raft::transport::peers::{ConsensusStopped, PeerHandler, PeerHooks, PeerRaft, serve};
 use quire_base::{DatabaseId, Env, Executor, MemberInfo, Role};
 use quire_client::{Dial, Stream};
 use quire_fake_disk::FakeDisk;
@@ -57,7 +57,10 @@ struct FakeRaft {
 }
 
 impl PeerRaft for FakeRaft {
-    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>> {
+    fn append(
+        &self,
+        request: AppendRequest,
+    ) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>> {
         let index = request.entries.first().map_or(0, |entry| entry.log_id.index);
         self.handed.lock().push(index);
         let is_first = request.prev_log_id.is_none() && !request.entries.is_empty();
@@ -77,17 +80,26 @@ impl PeerRaft for FakeRaft {
         }
     }
 
-    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
+    fn vote(
+        &self,
+        request: VoteRequest,
+    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
         let behind = self.log_end.lock().map(|index| raft_log_id(LogId { term: 1, index }));
         let last = behind.or(request.last_log_id);
         Box::pin(async move { Ok(VoteAnswer::new(request.vote, last, true)) })
     }
 
-    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
+    fn pre_vote(
+        &self,
+        request: VoteRequest,
+    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
         self.vote(request)
     }
 
-    fn transfer(&self, _: TransferRequest) -> BoxFuture<'static, Result<TransferAnswer, ConsensusStopped>> {
+    fn transfer(
+        &self,
+        _: TransferRequest,
+    ) -> BoxFuture<'static, Result<TransferAnswer, ConsensusStopped>> {
         Box::pin(async { Ok(Ok(())) })
     }
 

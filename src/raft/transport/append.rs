@@ -42,7 +42,7 @@ use super::connection::{ConnectError, LocalIdentity, PeerAddress, PeerConnection
 use super::pause::{Pause, Pauses};
 use crate::raft::codec::frames::{Channel, kind};
 use crate::raft::codec::messages::{decode_appended, encode_append};
-use crate::raft::promises::HighWaterMark;
+use crate::raft::high_water::HighWaterMark;
 use crate::raft::types::{AppendAnswer, AppendRequest, AppendResult, RaftLogId, log_id, log_vote};
 use quire_base::{NodeId, limits};
 use quire_client::Dial;

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use super::connection::{ConnectError, LocalIdentity, PeerAddress, PeerConnection, connect};
 use crate::raft::codec::frames::{Channel, kind};
 use crate::raft::codec::messages::{
-    PeerRefusal, PeerRequest, PeerQuestion, decode_answer, encode_request,
+    PeerQuestion, PeerRefusal, PeerRequest, decode_answer, encode_request,
 };
 use quire_base::limits;
 use quire_client::Dial;

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::listening::ListeningPeriod;
-use crate::raft::codec::frames::{RejectionCause, Hello, HelloRejection, ListedRole};
+use crate::raft::codec::frames::{Hello, HelloRejection, ListedRole, RejectionCause};
 use quire_backup::owner::cluster_name;
 use quire_base::NodeId;
 use quire_base::phrases::CLUSTER_ENDED;
@@ -113,7 +113,10 @@ impl OtherClusters {
             *self.listed_at.lock() = Some((Instant::now(), hello.cluster));
         }
         if self.ancestors.lock().contains(&Fingerprint::of(hello.cluster)) {
-            return Err(HelloRejection { cause: RejectionCause::WrongCluster, reason: DESCENDANT.to_owned() });
+            return Err(HelloRejection {
+                cause: RejectionCause::WrongCluster,
+                reason: DESCENDANT.to_owned(),
+            });
         }
         Ok(())
     }

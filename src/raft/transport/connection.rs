@@ -25,14 +25,14 @@ use tokio::net::TcpStream;
 use super::clusters::{Fingerprint, OtherClusters};
 pub(crate) use super::dialing::CONNECT_MAX;
 use super::dialing::{AbandonedDials, first_to_end};
-use super::names::{NameFailure, HostNames};
+use super::names::{HostNames, NameFailure};
 use crate::raft::codec::frames::{
-    HelloAnswer, RejectionCause, Channel, PeerFrame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello,
-    PREAMBLE, HelloRejection, ListedRole, VERSION, kind,
+    Channel, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello, HelloAnswer, HelloRejection,
+    ListedRole, PREAMBLE, PeerFrame, RejectionCause, VERSION, kind,
 };
 use crate::raft::config::RaftTimeouts;
 use crate::raft::divergence::TermHistory;
-use crate::raft::promises::{HighWaterMarks, RecoveringError};
+use crate::raft::high_water::{HighWaterMarks, RecoveringError};
 use crate::raft::trust::{Certainty, UnverifiedCopy};
 use quire_base::{MemberInfo, NodeId, address, limits};
 use quire_client::{Dial, PlainDial, Stream};
@@ -118,7 +118,8 @@ struct KnownMembers {
 impl LocalIdentity {
     /// Creates the identity of `node`. `cluster` is 0 until the node joins a cluster.
     pub fn new(node: u64, cluster: u64) -> Arc<LocalIdentity> {
-        let identity = LocalIdentity { node, cluster: AtomicU64::new(cluster), ..LocalIdentity::default() };
+        let identity =
+            LocalIdentity { node, cluster: AtomicU64::new(cluster), ..LocalIdentity::default() };
         identity.set_lease(RaftTimeouts::default().lease());
         Arc::new(identity)
     }
@@ -134,7 +135,10 @@ impl LocalIdentity {
     /// Shortest lease of the other voters; `None` if one of them has not reported its lease.
     pub(crate) fn shortest_lease(&self) -> Option<Duration> {
         let members = self.members.lock();
-        let voters = members.listed_roles.iter().filter(|(_, listed_role)| **listed_role == ListedRole::Votes);
+        let voters = members
+            .listed_roles
+            .iter()
+            .filter(|(_, listed_role)| **listed_role == ListedRole::Votes);
         let others = voters.filter(|(id, _)| **id != self.node);
         let mut leases = others.map(|(id, _)| members.leases.get(id).filter(|ms| **ms > 0));
         let shortest = leases.try_fold(u32::MAX, |shortest, ms| Some(shortest.min(*ms?)))?;
@@ -464,7 +468,8 @@ pub fn connect(
 
         let limited = tokio::time::timeout(CONNECT_MAX, attempts).await;
         let greeted = limited.unwrap_or_else(|_| Err(timed_out(&identity, &address)));
-        let is_admitted = matches!(greeted, Ok(PeerHandshake { answer: HelloAnswer::Admitted { .. }, .. }));
+        let is_admitted =
+            matches!(greeted, Ok(PeerHandshake { answer: HelloAnswer::Admitted { .. }, .. }));
         if !is_admitted && let Some(names) = identity.names.get() {
             names.mark_not_admitted(&address);
         }
@@ -498,7 +503,10 @@ pub fn connect(
                 }
                 Ok(connection)
             }
-            HelloAnswer::Refused(HelloRejection { cause: RejectionCause::WrongCluster, reason }) => {
+            HelloAnswer::Refused(HelloRejection {
+                cause: RejectionCause::WrongCluster,
+                reason,
+            }) => {
                 identity.other_clusters.record_refusal(&reason);
                 Err(ConnectError::WrongCluster { address })
             }
@@ -613,7 +621,10 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     }
     // The cluster is checked before the node ids, because other clusters may use the same ids.
     if hello.cluster != 0 && local != 0 && hello.cluster != local {
-        return Err(HelloRejection { cause: RejectionCause::WrongCluster, reason: WRONG_CLUSTER.to_owned() });
+        return Err(HelloRejection {
+            cause: RejectionCause::WrongCluster,
+            reason: WRONG_CLUSTER.to_owned(),
+        });
     }
     // The caller may remember a dead member at this address. Founders name no receiver.
     let is_sought = || identity.other_clusters.is_sought(Fingerprint::of(hello.cluster));
@@ -661,7 +672,10 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     }
     if appends && identity.high_water_marks.trust().certainty() == Certainty::Unsure {
         // This cause is not logged, because the state usually ends within a moment.
-        return Err(HelloRejection { cause: RejectionCause::NotListedYet, reason: UnverifiedCopy.to_string() });
+        return Err(HelloRejection {
+            cause: RejectionCause::NotListedYet,
+            reason: UnverifiedCopy.to_string(),
+        });
     }
     if hello.listed_role == ListedRole::Unknown && local == 0 && channel != Channel::Requests {
         return Err(not_listed_yet());
@@ -680,7 +694,7 @@ pub(crate) async fn read_hello(connection: &mut PeerConnection) -> io::Result<He
 mod tests {
     use super::*;
     use crate::raft::codec::frames::FrameBuilder;
-    use crate::raft::promises::HighWaterMark;
+    use crate::raft::high_water::HighWaterMark;
     use quire_base::Role;
 
     fn hello(cluster: u64, from: u64, to: u64, channel: u8) -> Hello {

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
     use crate::raft::connection::{LocalIdentity, MemberDial, PeerConnection, read_hello};
     use crate::raft::frames::HelloAnswer;
-    use crate::raft::promises::HighWaterMark;
+    use crate::raft::high_water::HighWaterMark;
     use quire_client::Dial;
 
     const SECOND: Duration = Duration::from_secs(1);

@@ -256,7 +256,11 @@ impl HostName {
     }
 
     /// The name's task. It ends when the name is unused, or the node has ended.
-    async fn keep_fresh(self: Arc<HostName>, lookup: Arc<dyn NameService>, table: Weak<Mutex<Table>>) {
+    async fn keep_fresh(
+        self: Arc<HostName>,
+        lookup: Arc<dyn NameService>,
+        table: Weak<Mutex<Table>>,
+    ) {
         let mut logged = None;
         loop {
             let began = Instant::now();

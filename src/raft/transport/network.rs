@@ -36,10 +36,10 @@ use super::pause::Pauses;
 use crate::raft::campaigns::Campaigns;
 use crate::raft::codec::frames::Channel;
 use crate::raft::codec::messages::{
-    PeerRequest, PeerQuestion, decode_transfer_answer, decode_vote_answer,
+    PeerQuestion, PeerRequest, decode_transfer_answer, decode_vote_answer,
 };
+use crate::raft::high_water::HighWaterMarks;
 use crate::raft::lease::LeaseGuard;
-use crate::raft::promises::HighWaterMarks;
 use crate::raft::quiet::QuietPeriod;
 use crate::raft::snapshot::{SnapshotHandle, transfer};
 use crate::raft::types::{
@@ -348,7 +348,11 @@ impl PeerClient {
     async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, RpcError> {
         let identity = &self.shared.identity;
         identity.check_not_recovering().map_err(NetworkError::from_string)?;
-        identity.high_water_marks().trust().check_election(&request).map_err(NetworkError::from_string)?;
+        identity
+            .high_water_marks()
+            .trust()
+            .check_election(&request)
+            .map_err(NetworkError::from_string)?;
         self.shared.lease.check().map_err(NetworkError::from_string)?;
         self.known.calls.ask(request, limit).await.map_err(|error| match error {
             CallError::Unreachable(_) => unreachable(error).into(),

@@ -29,14 +29,16 @@ use super::connection::{
     LocalIdentity, PeerConnection, admit, lost_its_data, not_listed_yet, read_hello,
 };
 use crate::raft::campaigns::Campaigns;
-use crate::raft::codec::frames::{HelloAnswer, RejectionCause, Channel, Hello, HelloRejection, ListedRole, kind};
+use crate::raft::codec::frames::{
+    Channel, Hello, HelloAnswer, HelloRejection, ListedRole, RejectionCause, kind,
+};
 use crate::raft::codec::messages::{
-    PeerRefusal, PeerRequest, PeerQuestion, decode_append, decode_request, encode_answer,
+    PeerQuestion, PeerRefusal, PeerRequest, decode_append, decode_request, encode_answer,
     encode_appended, encode_transfer_answer, encode_vote_answer,
 };
-use crate::raft::contact::{quorum_answer_age, answer_age_max};
+use crate::raft::contact::{answer_age_max, quorum_answer_age};
+use crate::raft::high_water::HighWaterMark;
 use crate::raft::lease::LeaseGuard;
-use crate::raft::promises::HighWaterMark;
 use crate::raft::snapshot::transfer::{self, TransferError};
 use crate::raft::snapshot::{ReadySnapshot, SnapshotHandle, SnapshotSink};
 use crate::raft::types::{
@@ -60,12 +62,21 @@ pub trait PeerRaft: Send + Sync + 'static {
     /// Appends entries. The first poll of the future passes the request to consensus. So the caller
     /// keeps requests in order by polling each future once, in order. The answer comes when the
     /// entries are on disk.
-    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>>;
+    fn append(
+        &self,
+        request: AppendRequest,
+    ) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>>;
 
-    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>>;
+    fn vote(
+        &self,
+        request: VoteRequest,
+    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>>;
 
     /// Returns the answer that [`PeerRaft::vote`] would give, without casting the vote.
-    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>>;
+    fn pre_vote(
+        &self,
+        request: VoteRequest,
+    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>>;
 
     /// Handles the leader's request to transfer leadership. If this node is the target, it starts
     /// an election. Otherwise it gets ready to vote for the target.
@@ -86,12 +97,18 @@ impl<M> PeerRaft for RaftOf<M>
 where
     M: RaftStateMachine<TypeConfig, SnapshotData = SnapshotHandle>,
 {
-    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>> {
+    fn append(
+        &self,
+        request: AppendRequest,
+    ) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>> {
         let raft = self.clone();
         Box::pin(async move { raft.append_entries(request).await.map(Into::into).map_err(stopped) })
     }
 
-    fn vote(&self, mut request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
+    fn vote(
+        &self,
+        mut request: VoteRequest,
+    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
         // The frame implies only the term of the leader that hands over. A term has one leader. So
         // this node has the same term only if it follows that leader.
         if let Some(from) = &mut request.leadership_transfer_from {
@@ -102,13 +119,17 @@ where
         Box::pin(async move { raft.vote(request).await.map_err(stopped) })
     }
 
-    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
+    fn pre_vote(
+        &self,
+        request: VoteRequest,
+    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
         let raft = self.clone();
         Box::pin(async move {
             let mut answer = raft.pre_vote(request).await.map_err(stopped)?;
             // openraft's leader helps to replace itself whenever its lease has lapsed.
             let answer_age = quorum_answer_age(&raft.metrics().borrow_watched());
-            let has_quorum = answer_age.is_some_and(|answer_age| answer_age < answer_age_max(raft.config()));
+            let has_quorum =
+                answer_age.is_some_and(|answer_age| answer_age < answer_age_max(raft.config()));
             answer.vote_granted &= !has_quorum;
             Ok(answer)
         })
@@ -293,7 +314,11 @@ impl PeerHandler {
     /// Checks that this node may follow the leader with this vote.
     fn check_leader(&self, from: NodeId, vote: &RaftVote) -> io::Result<()> {
         self.check_term(from, vote)?;
-        self.identity.high_water_marks().trust().check_leader(log_vote(vote).term).map_err(io::Error::other)
+        self.identity
+            .high_water_marks()
+            .trust()
+            .check_leader(log_vote(vote).term)
+            .map_err(io::Error::other)
     }
 
     /// Checks that this node can take the entries of `request`. A node with a full disk still takes
@@ -522,7 +547,9 @@ pub(crate) async fn lend_entries(
     while let Some((kind::REQUEST, body)) = connection.reader.next().await? {
         let (id, request) = decode_request(body)?;
         let answer = match request {
-            PeerRequest::Call { kind, body } if kind == PeerQuestion::Entries as u8 => read(body).await,
+            PeerRequest::Call { kind, body } if kind == PeerQuestion::Entries as u8 => {
+                read(body).await
+            }
             _ => Err(PeerRefusal::new("this node repairs its log: try again later")),
         };
         connection.send(encode_answer(id, &answer)).await?;
@@ -552,7 +579,12 @@ async fn answer(
         return Err(PeerRefusal::new("this node has no log yet"));
     }
     handler.identity.check_not_recovering().map_err(PeerRefusal::new)?;
-    handler.identity.high_water_marks().trust().check_election(&request).map_err(PeerRefusal::new)?;
+    handler
+        .identity
+        .high_water_marks()
+        .trust()
+        .check_election(&request)
+        .map_err(PeerRefusal::new)?;
     handler.lease.check().map_err(PeerRefusal::new)?;
     let vote = match &request {
         PeerRequest::Vote(asked) | PeerRequest::PreVote(asked) => Some(&asked.vote),

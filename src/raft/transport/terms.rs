@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::calls::CallClient;
 use super::network::Network;
-use crate::raft::codec::messages::{PeerRequest, PeerQuestion};
+use crate::raft::codec::messages::{PeerQuestion, PeerRequest};
 use quire_base::NodeId;
 use quire_store::log::Log;
 
@@ -49,7 +49,8 @@ impl Voter {
         // Set before asking, so that the voter counts as slow if the round is cancelled.
         self.took = ANSWER_MAX;
         let began = Instant::now();
-        let asked = self.calls.ask(PeerRequest::of(PeerQuestion::Term, Bytes::new()), ANSWER_MAX).await;
+        let asked =
+            self.calls.ask(PeerRequest::of(PeerQuestion::Term, Bytes::new()), ANSWER_MAX).await;
         let is_in = asked.is_ok_and(|answer| answer[..] == term.to_le_bytes());
         if is_in {
             self.took = began.elapsed();

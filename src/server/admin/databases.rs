@@ -25,7 +25,8 @@ pub(crate) struct DatabaseRange {
 }
 
 impl DatabaseRange {
-    pub(crate) const ALL: DatabaseRange = DatabaseRange { prefix: String::new(), after: None, limit: usize::MAX };
+    pub(crate) const ALL: DatabaseRange =
+        DatabaseRange { prefix: String::new(), after: None, limit: usize::MAX };
 
     /// Returns the databases that `client` may read. Only those count for the limit.
     pub(crate) fn read(&self, client: &Client) -> Vec<(DatabaseName, Arc<Store>)> {
@@ -44,7 +45,8 @@ impl DatabaseRange {
                 if found.len() == self.limit || !name.as_str().starts_with(&self.prefix) {
                     return found;
                 }
-                if !name.is_hidden() && client.has(AccessNeed::On(name.as_str(), Permission::Read)) {
+                if !name.is_hidden() && client.has(AccessNeed::On(name.as_str(), Permission::Read))
+                {
                     found.push((name, store));
                 }
             }
@@ -54,7 +56,8 @@ impl DatabaseRange {
 
 /// Returns the names of the databases that `client` may read, in the order of their creation.
 pub(crate) fn readable(client: &Client) -> Vec<DatabaseName> {
-    let may_read = |name: &DatabaseName| client.has(AccessNeed::On(name.as_str(), Permission::Read));
+    let may_read =
+        |name: &DatabaseName| client.has(AccessNeed::On(name.as_str(), Permission::Read));
     let names = client.member().catalog().all().into_iter().map(|store| store.name());
     names.filter(|name| !name.is_hidden() && may_read(name)).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::access::{Caller, Denial, AccessNeed};
+use crate::access::{AccessNeed, Caller, Denial};
 use crate::member::{Failure, Member};
 use crate::server::SchemaReporter;
 use crate::server::admin::AdminAction;
@@ -56,7 +56,8 @@ impl Client {
     /// Requires any role, for the request by which a client learns whether it may send its token in
     /// plain text. The metrics do not count that this token is missing.
     pub(crate) async fn require_before_token(&self) -> Result<(), Denial> {
-        if self.context.access.rules().check(&self.caller, AccessNeed::AnyRole) == Err(Denial::Anonymous)
+        if self.context.access.rules().check(&self.caller, AccessNeed::AnyRole)
+            == Err(Denial::Anonymous)
         {
             return Err(Denial::Anonymous);
         }
@@ -93,7 +94,8 @@ impl Client {
     pub(crate) fn check_gate(&self, database: &str) -> Result<(), ClientError> {
         let Some(why) = self.member().refusal_reason() else { return Ok(()) };
         let is_other = |gate: &Arc<SchemaReporter>| !gate.database.eq_ignore_ascii_case(database);
-        if self.origin == CallerOrigin::Member || self.context.schema.as_ref().is_some_and(is_other) {
+        if self.origin == CallerOrigin::Member || self.context.schema.as_ref().is_some_and(is_other)
+        {
             return Ok(());
         }
         let node = self.member().id();
@@ -111,7 +113,8 @@ impl Client {
 
     /// Adds the client to the list of sessions, with a new memory account.
     pub(crate) fn register(&self) -> Arc<SessionRecord> {
-        let (is_member, is_http) = (self.origin == CallerOrigin::Member, self.protocol == Protocol::Http);
+        let (is_member, is_http) =
+            (self.origin == CallerOrigin::Member, self.protocol == Protocol::Http);
         self.context.sessions.add(self.member(), self.caller.from.clone(), is_member, is_http)
     }
 }

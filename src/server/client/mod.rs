@@ -8,12 +8,14 @@
 
 mod admission;
 mod listing;
-pub(super) mod lone;
 pub(super) mod memory;
+pub(super) mod one_shot;
 pub(super) mod records;
 mod session;
 mod statistics;
 mod timing;
 
 pub(super) use admission::{Client, ClientError, Protocol};
-pub(super) use session::{BY_OPERATOR, ClientSession, ClientRequestId, ReplicaChoice, SessionOptions};
+pub(super) use session::{
+    BY_OPERATOR, ClientRequestId, ClientSession, ReplicaChoice, SessionOptions,
+};

@@ -10,9 +10,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::access::{Denial, AccessNeed};
+use crate::access::{AccessNeed, Denial};
 use crate::member::database::Database;
-use crate::member::session::{QueryAnswer, Lookahead, only_statement};
+use crate::member::session::{Lookahead, QueryAnswer, only_statement};
 use crate::member::{Failure, Session, lease_reads};
 use crate::server::admin::AdminAction;
 use crate::sqlite::Retention;
@@ -25,7 +25,7 @@ use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, phrases
 use super::admission::{Client, ClientError};
 use super::listing::without_request_ids;
 use super::records::{EndedPart, SessionRecord};
-use super::statistics::{CountedCall, CallSample, text_of_batch};
+use super::statistics::{CallSample, CountedCall, text_of_batch};
 
 /// Reason in the client's errors after an operator has ended its session.
 pub(crate) const BY_OPERATOR: &str = "an operator ended it";
@@ -222,7 +222,8 @@ impl ClientSession {
 
     /// True when the session needs the leader, and the term in which it began is over.
     pub(crate) fn has_lost_leader(&self) -> bool {
-        self.replica == ReplicaChoice::Leader && self.client.member().leading_term().ok() != self.term
+        self.replica == ReplicaChoice::Leader
+            && self.client.member().leading_term().ok() != self.term
     }
 
     // ---- statements
@@ -310,7 +311,10 @@ impl ClientSession {
     }
 
     /// Describes the first statement of `sql`, and returns its length.
-    pub(crate) async fn describe(&mut self, sql: &str) -> Result<(StatementInfo, usize), ClientError> {
+    pub(crate) async fn describe(
+        &mut self,
+        sql: &str,
+    ) -> Result<(StatementInfo, usize), ClientError> {
         self.check_role()?;
         self.follow_level_of_database();
         let is_plain = self.is_plain();
@@ -342,7 +346,11 @@ impl ClientSession {
     }
 
     /// Returns the time at which the statement begins.
-    fn before_statement(&mut self, sql: &str, once: Option<ClientRequestId>) -> Result<Duration, ClientError> {
+    fn before_statement(
+        &mut self,
+        sql: &str,
+        once: Option<ClientRequestId>,
+    ) -> Result<Duration, ClientError> {
         self.check_role()?;
         self.check_gate()?;
         self.roll_back_if_overdue();
@@ -383,7 +391,9 @@ impl ClientSession {
     }
 
     fn set_request_id(&mut self, once: Option<ClientRequestId>) {
-        let Some(ClientRequestId { id, age, sent_after, position, retention }) = once else { return };
+        let Some(ClientRequestId { id, age, sent_after, position, retention }) = once else {
+            return;
+        };
         let since = |sent| self.now().saturating_sub(sent);
         let age = age.saturating_add(sent_after.map_or(Duration::ZERO, since));
         self.session.set_request_within(id, age, position, retention);

@@ -101,7 +101,12 @@ impl StatementStatistics {
         StatementStatistics { table: Mutex::default(), clock }
     }
 
-    pub(super) fn count(&self, database: DatabaseId, sql: &str, sample: &CallSample) -> Option<CountedCall> {
+    pub(super) fn count(
+        &self,
+        database: DatabaseId,
+        sql: &str,
+        sample: &CallSample,
+    ) -> Option<CountedCall> {
         let sql = &sql[..sql.floor_char_boundary(READ_BYTES_MAX)];
         let shape = (database, shape_of(sql));
         let known = {
@@ -137,7 +142,10 @@ impl StatementStatistics {
                 table.make_room();
             }
             let since = self.clock.unix().as_secs();
-            table.totals.insert(key, StatementTotals { statement: shown(text), since, ..StatementTotals::default() });
+            table.totals.insert(
+                key,
+                StatementTotals { statement: shown(text), since, ..StatementTotals::default() },
+            );
         }
         table.count(key, sample)
     }

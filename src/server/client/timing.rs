@@ -57,7 +57,13 @@ impl StatementTimer {
         self.requests.observe(took.as_secs_f64());
     }
 
-    pub(crate) fn observe_statement(&self, is_http: bool, database: &str, text: &str, took: Duration) {
+    pub(crate) fn observe_statement(
+        &self,
+        is_http: bool,
+        database: &str,
+        text: &str,
+        took: Duration,
+    ) {
         let sql = SqlText::new(text);
         let kind = match sql.verb {
             // The node describes its own long requests in brackets, as in "(an import)".

@@ -426,7 +426,10 @@ impl Gateway {
     /// Answers a request that is above the size limit. Returns true if the connection goes on: the
     /// node then skips the request. So an open transaction continues, as after any other failed
     /// statement.
-    async fn answer_too_long(&mut self, OversizedFrame { bytes, bytes_max }: OversizedFrame) -> io::Result<bool> {
+    async fn answer_too_long(
+        &mut self,
+        OversizedFrame { bytes, bytes_max }: OversizedFrame,
+    ) -> io::Result<bool> {
         self.socket.peek.is_wanted = false;
         self.socket.peek.take(&self.socket.stream)?;
         let (is_raised, mut out) =

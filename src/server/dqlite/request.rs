@@ -23,7 +23,9 @@ use bytes::BytesMut;
 
 use crate::member::supervisors::PartialCommit;
 use crate::server::client::records::SessionRecord;
-use crate::server::client::{BY_OPERATOR, Client, ClientSession, ClientRequestId, ReplicaChoice, SessionOptions};
+use crate::server::client::{
+    BY_OPERATOR, Client, ClientRequestId, ClientSession, ReplicaChoice, SessionOptions,
+};
 use crate::server::net::accepted::GaugeGuard;
 use crate::server::net::sockets::ConnectionPermit;
 use crate::sqlite::{Cancel, Retention};
@@ -189,7 +191,9 @@ impl DqliteConnection {
         let request = match request {
             Ok(request) => request,
             Err(error) => match error.answer() {
-                ErrorReaction::Close => return SendState::Failed(io::Error::new(InvalidData, error)),
+                ErrorReaction::Close => {
+                    return SendState::Failed(io::Error::new(InvalidData, error));
+                }
                 ErrorReaction::Failure { code, text } => {
                     self.once = None;
                     return self.refuse(Refusal::new(code, text), out);
@@ -287,7 +291,8 @@ impl DqliteConnection {
                 let (id, age) = (RequestId(id), Duration::from_millis(age_ms));
                 let sent_after = Some(self.answered);
                 let retention = Retention::default();
-                self.once = Some(ClientRequestId { id, age, sent_after, position: None, retention });
+                self.once =
+                    Some(ClientRequestId { id, age, sent_after, position: None, retention });
                 Response::Empty
             }
             Request::Outcome { outcome, .. } => {

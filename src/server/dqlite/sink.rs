@@ -13,7 +13,7 @@ use rusqlite::ffi;
 use crate::server::client::memory::{charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
 use quire_base::memory::{Account, Reservation};
-use quire_client::wire::{self, MessageFill, DeclaredType, RowsEnd, RowsEncoder};
+use quire_client::wire::{self, DeclaredType, MessageFill, RowsEncoder, RowsEnd};
 
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;

@@ -7,7 +7,7 @@
 //! *Invariant*: a new stream runs a statement only if the lost stream would have given the same
 //! result.
 
-use crate::server::client::lone::unused::makes_temporary;
+use crate::server::client::one_shot::unused::makes_temporary;
 use crate::sqlite::pragma::{self, SessionSetting};
 use quire_base::sql::{self, Verb, counters};
 
@@ -73,7 +73,8 @@ impl BatonState {
 
     /// Returns the PRAGMAs that give a new session these settings.
     pub(super) fn pragmas(self) -> Vec<String> {
-        let changed = SessionSetting::all_changed().filter(|setting| self.settings & setting.bit() != 0);
+        let changed =
+            SessionSetting::all_changed().filter(|setting| self.settings & setting.bit() != 0);
         let chosen = self.chose_foreign_keys.then(|| "PRAGMA foreign_keys = true".to_owned());
         changed.map(|it| format!("PRAGMA {} = {}", it.name(), it.is_on)).chain(chosen).collect()
     }

@@ -20,7 +20,7 @@ use crate::server::client::{ClientError, ClientRequestId};
 use crate::server::http::once::{RequestKey, reused};
 use crate::server::http::problem::{Problem, TRANSACTION_LOST};
 use crate::server::http::relay::attempt::runner::AttemptRunner;
-use crate::server::http::relay::repeat::{SqlEffect, RepeatRule};
+use crate::server::http::relay::repeat::{RepeatRule, SqlEffect};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::statement::JsonSession;
 use crate::sqlite::tokens::tokens;
@@ -80,7 +80,13 @@ impl KeyedRequest {
                 _ => RequestShape::Other,
             },
         };
-        Ok(Some(KeyedRequest { call: call.clone(), key, kind, is_claimed: false, has_sent_commit: false }))
+        Ok(Some(KeyedRequest {
+            call: call.clone(),
+            key,
+            kind,
+            is_claimed: false,
+            has_sent_commit: false,
+        }))
     }
 
     pub(super) fn is_in_transaction(&self) -> bool {
@@ -171,8 +177,10 @@ impl KeyedRequest {
             return Ok(KeyStatus::Nothing);
         }
 
-        let age = if let RequestShape::InTransaction { age } = kind { *age } else { Duration::ZERO };
-        session.once = Some(ClientRequestId { age, ..key.once(call, session.session.database_id())? });
+        let age =
+            if let RequestShape::InTransaction { age } = kind { *age } else { Duration::ZERO };
+        session.once =
+            Some(ClientRequestId { age, ..key.once(call, session.session.database_id())? });
         let stored = async {
             session.run("BEGIN IMMEDIATE").await?;
             session.session.set_outcome(outcome)?;

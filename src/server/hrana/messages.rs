@@ -9,7 +9,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 
-use crate::server::client::lone::unused::{Leftover, unused};
+use crate::server::client::one_shot::unused::{Leftover, unused};
 use crate::sqlite::Value;
 use quire_base::sql::{self, Control};
 

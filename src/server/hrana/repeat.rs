@@ -39,7 +39,8 @@ impl<'a> SqlList<'a> {
 
     fn add_batch(&mut self, batch: &'a Batch) -> Option<()> {
         for (at, step) in batch.steps.iter().enumerate() {
-            let needs = step.condition.as_ref().map_or(Precondition::Nothing, |it| needs_of(it, at));
+            let needs =
+                step.condition.as_ref().map_or(Precondition::Nothing, |it| needs_of(it, at));
             self.add(self.text(step.stmt.sql.as_deref(), step.stmt.sql_id)?, needs)?;
         }
         Some(())
@@ -56,7 +57,8 @@ impl<'a> SqlList<'a> {
                 RequestKind::Sequence => {
                     let script = self.text(request.sql.as_deref(), request.sql_id)?;
                     for (at, piece) in sql::pieces(script).enumerate() {
-                        let needs = if at == 0 { Precondition::Nothing } else { Precondition::Success };
+                        let needs =
+                            if at == 0 { Precondition::Nothing } else { Precondition::Success };
                         self.add(piece.text, needs)?;
                     }
                 }
@@ -99,11 +101,16 @@ impl<'a> SqlList<'a> {
 fn needs_of(condition: &BatchCond, at: usize) -> Precondition {
     match condition {
         BatchCond::Ok { step } if at.checked_sub(1) == Some(*step) => Precondition::Success,
-        BatchCond::Not { cond } if matches!(**cond, BatchCond::IsAutocommit) => Precondition::Transaction,
+        BatchCond::Not { cond } if matches!(**cond, BatchCond::IsAutocommit) => {
+            Precondition::Transaction
+        }
         BatchCond::And { conds } => {
             let all: Vec<Precondition> = conds.iter().map(|cond| needs_of(cond, at)).collect();
             let strongest_first = [Precondition::Transaction, Precondition::Success];
-            strongest_first.into_iter().find(|needs| all.contains(needs)).unwrap_or(Precondition::Nothing)
+            strongest_first
+                .into_iter()
+                .find(|needs| all.contains(needs))
+                .unwrap_or(Precondition::Nothing)
         }
         _ => Precondition::Nothing,
     }

@@ -154,7 +154,8 @@ pub(in crate::server) async fn single(call: HttpRequest) -> HttpResult {
     let single: Arc<SingleBody> = Arc::new(call.read_json().await?);
     let judge = || repeat::of_single(&single);
     let controls = &Controls::default;
-    let wanted = WantedStream { baton: None, only_closes: false, closes: true, judge: &judge, controls };
+    let wanted =
+        WantedStream { baton: None, only_closes: false, closes: true, judge: &judge, controls };
     let answer = with_stream(&call, wanted, JSON, |run, out| {
         let single = single.clone();
         async move { run.single(&single, out).await }

@@ -8,7 +8,7 @@
 //! *Invariant*: no statement runs on a broken stream.
 
 mod batch;
-mod outlook;
+mod lookahead;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use hyper::http::StatusCode;
 
 use crate::member::Failure;
 use crate::member::session::QueryAnswer;
-use crate::server::client::lone::unused::UnusedStatements;
+use crate::server::client::one_shot::unused::UnusedStatements;
 use crate::server::client::{Client, ClientError};
 use crate::server::http::output::Output;
 use crate::server::http::problem::{

@@ -29,10 +29,10 @@ use quire_base::wake_self::polled_again;
 use quire_base::{Permission, limits};
 
 use super::messages::{RequestKind, StreamRequest};
-use crate::server::client::lone::late::{StreamLeftover, LostLeftover};
-use crate::server::client::lone::order::{RequestOrder, RequestTurn};
-use lane::{LaneJob, Lane};
-use transport::{SocketEnd, Reader, Reply};
+use crate::server::client::one_shot::late::{LostLeftover, StreamLeftover};
+use crate::server::client::one_shot::order::{RequestOrder, RequestTurn};
+use lane::{Lane, LaneJob};
+use transport::{Reader, Reply, SocketEnd};
 
 /// Limit of the unanswered requests of a socket. Each [`PERMIT_BYTES`] of a request count as one.
 const PERMITS: usize = 1024;
@@ -140,7 +140,11 @@ impl HranaSocket {
     }
 
     /// Serves until the socket must close. Its streams then end, and roll back.
-    async fn serve(mut self, mut reader: Reader, replies: mpsc::UnboundedSender<Reply>) -> SocketEnd {
+    async fn serve(
+        mut self,
+        mut reader: Reader,
+        replies: mpsc::UnboundedSender<Reply>,
+    ) -> SocketEnd {
         let call = self.call.clone();
         let permits = self.permits.clone();
 
@@ -276,7 +280,8 @@ impl HranaSocket {
         permit: OwnedSemaphorePermit,
     ) -> Result<Reply, SocketEnd> {
         let envelope = self.call.parse_message::<RequestEnvelope>(json).await;
-        let Ok((RequestEnvelope { kind: MessageKind::Request, request_id, request: head }, _)) = envelope
+        let Ok((RequestEnvelope { kind: MessageKind::Request, request_id, request: head }, _)) =
+            envelope
         else {
             return Err(SocketEnd::Wrong(problem.message));
         };

@@ -392,7 +392,15 @@ impl HranaStream {
     pub(super) fn new(session: JsonSession, ticket: Option<StreamTicket>) -> HranaStream {
         let texts_held = session.session.record.account().hold_nothing();
         let (texts, carried) = (BTreeMap::new(), BatonState::default());
-        HranaStream { session, texts, texts_held, ticket, carried, lost: None, has_lost_counters: false }
+        HranaStream {
+            session,
+            texts,
+            texts_held,
+            ticket,
+            carried,
+            lost: None,
+            has_lost_counters: false,
+        }
     }
 
     /// Gives this new stream the state of a stream that is gone.

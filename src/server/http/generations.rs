@@ -34,7 +34,7 @@ use quire_base::DatabaseName;
 use quire_client::wire::pull::Revision;
 use quire_store::pages::Store;
 
-pub(super) use self::log::{PartContent, FrameGap, FrameLog, LogPart};
+pub(super) use self::log::{FrameGap, FrameLog, LogPart, PartContent};
 
 /// Distances from the current generation.
 const BRIDGE: u32 = 2;

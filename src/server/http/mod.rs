@@ -56,9 +56,9 @@ use quire_base::limits;
 
 use super::context::ConnectionContext;
 use super::hrana::Streams;
-use super::net::accepted::{NewConnection, GaugeGuard, CallerOrigin};
+use super::net::accepted::{CallerOrigin, GaugeGuard, NewConnection};
 use super::net::sockets::{CLOSED_FOR_ANOTHER, WatchedStream};
-use request::{RequestSource, HttpConnection, Services, UnreadBody};
+use request::{HttpConnection, RequestSource, Services, UnreadBody};
 use router::{FinalSlashes, SqlMarker};
 
 /// Bytes of a request that a client of HTTP/2 may send before the node reads them.

@@ -111,11 +111,19 @@ impl RequestKey {
         // The user is part of the id, because a repeat gets the stored answer.
         let id = format!("{}\0{key}", call.context().access.rules().user_of(&call.client.caller));
         let after = key.split_once('.').and_then(|(position, _)| TablePosition::parse(position));
-        Ok(Some(RequestKey { id: RequestId(hash(id.as_bytes())), after, retention: Retention::default() }))
+        Ok(Some(RequestKey {
+            id: RequestId(hash(id.as_bytes())),
+            after,
+            retention: Retention::default(),
+        }))
     }
 
     /// Returns the key as a request id for `database`.
-    pub(crate) fn once(&self, call: &HttpRequest, database: DatabaseId) -> Result<ClientRequestId, Problem> {
+    pub(crate) fn once(
+        &self,
+        call: &HttpRequest,
+        database: DatabaseId,
+    ) -> Result<ClientRequestId, Problem> {
         let history = || TablePosition::new(call, database, 0, 0).history;
         if self.after.is_some_and(|after| after.history != history()) {
             return Err(OnceRequest::forgotten().into());

@@ -108,7 +108,10 @@ pub(super) async fn break_off() -> io::Result<Bytes> {
 }
 
 /// Answers with what `work` writes. `work` returns its output when it is done.
-pub(crate) async fn respond<F>(content_type: &'static str, work: impl FnOnce(Output) -> F) -> HttpResult
+pub(crate) async fn respond<F>(
+    content_type: &'static str,
+    work: impl FnOnce(Output) -> F,
+) -> HttpResult
 where
     F: Future<Output = Result<Output, Problem>> + Send + 'static,
 {

@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::access::Denial;
 use crate::member::Failure;
 use crate::server::client::ClientError;
-use crate::server::client::lone::unused::LostStateError;
+use crate::server::client::one_shot::unused::LostStateError;
 use crate::sqlite::{OnceRequest, SqlError};
 use quire_base::memory::MemoryExhausted;
 

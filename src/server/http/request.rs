@@ -32,7 +32,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
-use crate::access::{Access, Caller, AccessNeed};
+use crate::access::{Access, AccessNeed, Caller};
 use crate::member::events::lags::Lags;
 use crate::member::{Failure, Member};
 use crate::metrics::series;
@@ -262,7 +262,12 @@ impl HttpRequest {
 }
 
 impl RequestParts {
-    fn new(arrival: RequestSource, head: Parts, client: Client, name: Option<String>) -> RequestParts {
+    fn new(
+        arrival: RequestSource,
+        head: Parts,
+        client: Client,
+        name: Option<String>,
+    ) -> RequestParts {
         RequestParts {
             unread: arrival.body,
             connection: arrival.connection,
@@ -561,7 +566,10 @@ impl RequestParts {
     }
 
     /// Decodes a body that begins with a byte order mark.
-    pub(crate) async fn decode_if_bom<'a>(&self, body: &'a Bytes) -> Result<Cow<'a, Bytes>, Problem> {
+    pub(crate) async fn decode_if_bom<'a>(
+        &self,
+        body: &'a Bytes,
+    ) -> Result<Cow<'a, Bytes>, Problem> {
         if quire_base::text::Encoding::for_bom(body).is_none() {
             return Ok(Cow::Borrowed(body));
         }

@@ -149,7 +149,10 @@ impl FinalSlashes {
 }
 
 /// Removes the empty parts of a path. libSQL's Rust client sends `/db/NAME//v3/pipeline`.
-pub(super) fn skip_empty_parts(uri: &mut Uri, routes: fn() -> Vec<HttpRoute>) -> Result<(), Problem> {
+pub(super) fn skip_empty_parts(
+    uri: &mut Uri,
+    routes: fn() -> Vec<HttpRoute>,
+) -> Result<(), Problem> {
     let path = uri.path();
     if !path.contains("//") && (path == "/" || !path.ends_with('/')) {
         return Ok(());

@@ -30,7 +30,7 @@ mod supervised;
 use crate::server::hrana;
 
 use super::options::{self, Options};
-use super::router::{RouteMethod, HttpRoute, delete, get, post, put};
+use super::router::{HttpRoute, RouteMethod, delete, get, post, put};
 
 const DATABASE: &str = "/db/{name}";
 

@@ -12,7 +12,9 @@ use serde::de::DeserializeOwned;
 
 use crate::member::Failure;
 use crate::member::session::QueryAnswer;
-use crate::server::client::{Client, ClientError, ClientSession, ClientRequestId, ReplicaChoice, SessionOptions};
+use crate::server::client::{
+    Client, ClientError, ClientRequestId, ClientSession, ReplicaChoice, SessionOptions,
+};
 use crate::sqlite::connection::foreign_keys::KeyActions;
 use crate::sqlite::{BatchStatement, Cancel, ExecSummary, RowSink, SqlError, Value};
 use quire_base::sql::{self, Verb};
@@ -24,8 +26,8 @@ use super::relay::attempt::runner::AttemptRunner;
 use super::request::HttpRequest;
 use super::sink::{Excerpt, JsonSink, RowForm};
 use super::value_sink::ValueSink;
-use crate::server::client::lone::counters::CounterCheck;
-use crate::server::client::lone::foreign_keys::{ClientKeys, TableNaming};
+use crate::server::client::one_shot::counters::CounterCheck;
+use crate::server::client::one_shot::foreign_keys::{ClientKeys, TableNaming};
 
 /// The next rows of a statement.
 pub(super) type NextRows<S = JsonSink> = Result<QueryAnswer<S>, ClientError>;

@@ -33,7 +33,7 @@ use quire_base::{address, limits};
 use quire_client::wire::Handshake;
 use quire_config::local::TUNNEL;
 
-use super::accepted::{NewConnection, GaugeGuard, CallerOrigin};
+use super::accepted::{CallerOrigin, GaugeGuard, NewConnection};
 use super::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream, unbox};
 
 const PROTOCOLS: &str = "This is Quire. This port speaks HTTP and the dqlite protocol, with TLS if \
@@ -203,12 +203,16 @@ impl Dispatcher {
         self.serve_client(accepted, word).await
     }
 
-    async fn serve_client(self: Arc<Dispatcher>, mut accepted: NewConnection, word: Word) -> Option<()> {
+    async fn serve_client(
+        self: Arc<Dispatcher>,
+        mut accepted: NewConnection,
+        word: Word,
+    ) -> Option<()> {
         // The upgrade fails if the node is stopping and no longer waits for clients.
         let serving = self.serving.upgrade()?;
         // dqlite has no HTTP, so a host program does not guard against web pages.
-        let has_http =
-            accepted.origin != CallerOrigin::Client || self.context.member.config().hosted.is_none();
+        let has_http = accepted.origin != CallerOrigin::Client
+            || self.context.member.config().hosted.is_none();
         if let Some(handshake) = Handshake::from_word(u64::from_le_bytes(word)) {
             let (context, stopping) = (self.context.clone(), self.stopping.clone());
             gateway::serve(accepted, handshake, context, stopping, serving).await;

@@ -37,7 +37,7 @@ use quire_client::Stream;
 use quire_client::wire::Handshake;
 use quire_config::Config;
 
-use super::accepted::{NewConnection, CallerOrigin};
+use super::accepted::{CallerOrigin, NewConnection};
 use super::dispatch::Dispatcher;
 use super::own_name::{self, NameWatcher};
 use super::sockets::WatchedStream;
@@ -140,7 +140,9 @@ impl Listener {
                 }
                 Ok(Listener::Unix(UnixListener::bind(path)?))
             }
-            AddressKind::Abstract(name) => Ok(Listener::Unix(UnixListener::bind(format!("\0{name}"))?)),
+            AddressKind::Abstract(name) => {
+                Ok(Listener::Unix(UnixListener::bind(format!("\0{name}"))?))
+            }
         }
     }
 
@@ -265,7 +267,10 @@ pub(crate) struct Listeners {
     pub control: Option<UnixListener>,
 }
 
-async fn accept_if_any(listener: &mut Option<Listener>, callers: Callers) -> io::Result<IncomingSocket> {
+async fn accept_if_any(
+    listener: &mut Option<Listener>,
+    callers: Callers,
+) -> io::Result<IncomingSocket> {
     let Some(listener) = listener else { return std::future::pending().await };
     listener.accept(callers).await
 }

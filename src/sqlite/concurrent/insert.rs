@@ -96,7 +96,8 @@ impl<'a, T: Iterator<Item = &'a str>> Reader<'a, T> {
         while self.takes(if rows.is_empty() { "VALUES" } else { "," }) {
             rows.push(self.takes("(").then(|| self.list())??);
         }
-        (!rows.is_empty() && self.ends_or_has(&["ON", "RETURNING"])).then_some(InsertSource::Values(rows))
+        (!rows.is_empty() && self.ends_or_has(&["ON", "RETURNING"]))
+            .then_some(InsertSource::Values(rows))
     }
 }
 

@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 
 use super::footprint::{Footprint, Rowid, TableId};
 use crate::sqlite::{Value, ValueRef};
-use keys::KeyUse;
 pub(crate) use keys::KeySearch;
+use keys::KeyUse;
 
 /// Limit of each of the two generations of rows.
 const ROWS_MAX: usize = 4096;
@@ -83,7 +83,12 @@ impl Uses {
 }
 
 impl RecentUse {
-    pub(crate) fn record_statement(&mut self, footprint: &Footprint, params: &[Value], version: u64) {
+    pub(crate) fn record_statement(
+        &mut self,
+        footprint: &Footprint,
+        params: &[Value],
+        version: u64,
+    ) {
         // An addition that has found no row may have missed one that an overtaken transaction
         // inserts.
         if let Some((table, version)) = self.unmatched_addition {
@@ -158,7 +163,8 @@ impl RecentUse {
         let seen_writer = if reads.last == version { writes.earlier } else { 0 };
         let contender = reads.other_than(version).max(seen_writer);
         let used = self.table(table, version);
-        used.contender = if used.writer == version { used.contender.max(contender) } else { contender };
+        used.contender =
+            if used.writer == version { used.contender.max(contender) } else { contender };
         used.writer = version;
     }
 
@@ -223,7 +229,12 @@ impl RecentUse {
 
 fn search_of(footprint: &Footprint, params: &[Value], version: u64) -> Option<KeySearch> {
     let keyed = footprint.keyed.as_ref()?;
-    Some(KeySearch { table: keyed.table, test: keyed.test.clone(), key: keyed.key(params)?, version })
+    Some(KeySearch {
+        table: keyed.table,
+        test: keyed.test.clone(),
+        key: keyed.key(params)?,
+        version,
+    })
 }
 
 /// Returns the rows that a statement reads or overwrites. `None` stands for any row of the table.

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use rusqlite::ffi;
 
 use super::footprint::Footprint;
-use super::rowids::{BusyPeriod, Rowids, RowWrite};
+use super::rowids::{BusyPeriod, RowWrite, Rowids};
 use crate::sqlite::Value;
 use crate::sqlite::link::VfsLink;
 

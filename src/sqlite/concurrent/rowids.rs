@@ -192,7 +192,12 @@ impl Rowids {
         let counter = state.counter(table)?;
         let numbers = counter.draw(largest, count)?;
         counter.free.extend(numbers.clone());
-        Some(ReservedRowids { rowids: self.clone(), table: table.into(), numbers, is_claimed: false })
+        Some(ReservedRowids {
+            rowids: self.clone(),
+            table: table.into(),
+            numbers,
+            is_claimed: false,
+        })
     }
 
     pub(crate) fn record_statement(
@@ -217,7 +222,11 @@ impl Rowids {
             state.recent.record_read(table, write.rowid, write.version);
         }
         state.recent.record_write(table, write.rowid, write.version);
-        state.recent.keys.record_write(table, write.is_insert.then_some(write.rowid), write.version);
+        state.recent.keys.record_write(
+            table,
+            write.is_insert.then_some(write.rowid),
+            write.version,
+        );
         if let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) {
             counter.mark_written(write.rowid);
         }

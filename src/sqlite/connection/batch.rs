@@ -7,8 +7,8 @@ use quire_client::wire::code;
 use rusqlite::ffi;
 
 use super::{
-    Column, Columns, Connection, ExecSummary, OnceRequest, RowSink, SqlError, SqlText, Statement, ExtraParams,
-    Value, ValueRef, check_may_block,
+    Column, Columns, Connection, ExecSummary, ExtraParams, OnceRequest, RowSink, SqlError, SqlText,
+    Statement, Value, ValueRef, check_may_block,
 };
 
 /// Columns of the answer, which has a row for each statement. The last one exists only in a batch

@@ -17,11 +17,12 @@ use std::sync::Arc;
 use rusqlite::{OptionalExtension as _, ffi, params};
 
 use super::super::guard::{is_key_table, is_reserved};
-use super::super::preupdate::{self, PreupdateCollector, ChangedRow, ChangedRows};
+use super::super::preupdate::{self, ChangedRow, ChangedRows, PreupdateCollector};
 use super::super::tokens::is_any;
 use super::super::{SqlText, json};
 use super::{
-    Connection, ExecSummary, WatchedSink, RowSink, SqlError, Statement, Verb, DatabaseView, insert_bounded,
+    Connection, DatabaseView, ExecSummary, RowSink, SqlError, Statement, Verb, WatchedSink,
+    insert_bounded,
 };
 use quire_base::{Permission, sql};
 

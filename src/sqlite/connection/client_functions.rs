@@ -43,7 +43,10 @@ impl Signature {
 impl Connection {
     /// If `sql` names a function of the client, remembers that, and returns the text to prepare
     /// instead.
-    pub(super) fn declare_client_function(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
+    pub(super) fn declare_client_function(
+        &self,
+        sql: &str,
+    ) -> Result<Option<&'static str>, SqlError> {
         let pragma = Pragma::parse_exact(sql).filter(|it| it.is("quire_client_function"));
         let Some(signature) = pragma.and_then(|it| Signature::parse(it.argument?)) else {
             return Ok(None);

@@ -26,7 +26,11 @@ impl SeededCounters {
         let is_own = has_written || self.counted.load(Ordering::Relaxed);
         let changes = if is_own { own.changes } else { self.changes.load(Ordering::Relaxed) };
         let earlier = self.total_changes.load(Ordering::Relaxed);
-        SessionCounters { changes, total_changes: own.total_changes.saturating_add_signed(earlier), ..own }
+        SessionCounters {
+            changes,
+            total_changes: own.total_changes.saturating_add_signed(earlier),
+            ..own
+        }
     }
 }
 

@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use rusqlite::ffi;
 
-use super::super::query::{OpenQuery, CachedStatement, Row};
+use super::super::query::{CachedStatement, OpenQuery, Row};
 use super::rows::send_columns;
-use super::{Cancel, Connection, ExecSummary, RowSink, SqlError, SqlText, ExtraParams, Value, check_may_block};
+use super::{
+    Cancel, Connection, ExecSummary, ExtraParams, RowSink, SqlError, SqlText, Value,
+    check_may_block,
+};
 
 /// A query that has begun, and how far it has come.
 pub(super) struct Cursor {
@@ -31,7 +34,11 @@ impl Cursor {
             }
             if !found {
                 let parameters = statement.parameters();
-                return Ok(Some(ExecSummary { parameters, rows: self.rows, ..ExecSummary::default() }));
+                return Ok(Some(ExecSummary {
+                    parameters,
+                    rows: self.rows,
+                    ..ExecSummary::default()
+                }));
             }
 
             let mut row = Row::new();

@@ -8,7 +8,9 @@ use super::super::CONCURRENT_TABLE;
 use super::super::guard::{defines_reserved, is_reserved};
 use super::changes::CHANGES_TABLES;
 use super::once::{COLUMNS, ID_TABLES};
-use super::{Cancel, Columns, Connection, RowSink, SqlError, SqlText, ExtraParams, Value, ValueRef};
+use super::{
+    Cancel, Columns, Connection, ExtraParams, RowSink, SqlError, SqlText, Value, ValueRef,
+};
 use quire_base::phrases::{ADVICE_NO_CHECK, ADVICE_RECOVER, NAMES_RESERVED};
 use quire_base::sql::lexer::quoted;
 
@@ -171,7 +173,8 @@ impl Connection {
     ) -> Result<Vec<Vec<String>>, SqlError> {
         let mut rows = AllRows::default();
         // The time limit for clients' statements does not apply: a large file takes long to check.
-        let run = || self.prepare_and_step(SqlText::new(sql), params, ExtraParams::Refused, &mut rows);
+        let run =
+            || self.prepare_and_step(SqlText::new(sql), params, ExtraParams::Refused, &mut rows);
         self.stop.watch_until(std::time::Duration::MAX, cancel, run)?;
         let text = |value| match value {
             Value::Integer(integer) => integer.to_string(),

@@ -6,8 +6,10 @@ use rusqlite::ffi;
 use rusqlite::limits::Limit;
 
 use super::error::timed_out;
-use super::{BatchStatement, Cancel, Connection, Delivery, ExecSummary, OnceRequest, RowSink, SqlError};
-use super::{SqlText, ExtraParams, Value, limits};
+use super::{
+    BatchStatement, Cancel, Connection, Delivery, ExecSummary, OnceRequest, RowSink, SqlError,
+};
+use super::{ExtraParams, SqlText, Value, limits};
 
 #[derive(Clone, Copy)]
 pub struct Invocation<'a> {

@@ -118,17 +118,19 @@ impl Connection {
         parent: &str,
         drop: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        let children = self.keeping_deferral(|| self.hidden_from_client(|| self.find_children(parent)))?;
+        let children =
+            self.keeping_deferral(|| self.hidden_from_client(|| self.find_children(parent)))?;
         if children.is_empty() {
             return drop();
         }
         let counters = self.counters();
         let dropped = self.in_savepoint(|| {
-            let dropped = self.hidden_from_client(|| self.save_rows(parent, &children)).and_then(|losses| {
-                let done = drop()?;
-                self.hidden_from_client(|| self.keep_lost_rows(losses, children.values()))?;
-                Ok(done)
-            });
+            let dropped =
+                self.hidden_from_client(|| self.save_rows(parent, &children)).and_then(|losses| {
+                    let done = drop()?;
+                    self.hidden_from_client(|| self.keep_lost_rows(losses, children.values()))?;
+                    Ok(done)
+                });
             let has_failed = dropped.is_err();
             (dropped, has_failed)
         });
@@ -377,7 +379,10 @@ impl Connection {
     }
 
     /// Runs the node's own SQL, so that the client's counters and budget of steps do not show it.
-    fn hidden_from_client<T>(&self, work: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
+    fn hidden_from_client<T>(
+        &self,
+        work: impl FnOnce() -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
         let counters = self.counters();
         let done = self.stop.uncounted(|| self.unguarded(work));
         self.set_counters(&counters);

@@ -37,7 +37,7 @@ use super::super::stored::{RowEncoder, StoredResult, from_malformed, replay};
 use super::super::{MARK, ValueRef, heap};
 use super::error::ErrorDetail;
 use super::rows::hash_value;
-use super::{Columns, Connection, ExecSummary, RowSink, SqlError, SqlText, ExtraParams, Value};
+use super::{Columns, Connection, ExecSummary, ExtraParams, RowSink, SqlError, SqlText, Value};
 pub use retention::Retention;
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
@@ -209,9 +209,11 @@ impl RecordingSink<'_> {
                 StoredResult::statement(fingerprint, ran, rows)
             }
             // The row still prevents a second execution.
-            _ => {
-                StoredResult::Failure { fingerprint, code: OnceRequest::FORGOTTEN, message: UNSTORED.into() }
-            }
+            _ => StoredResult::Failure {
+                fingerprint,
+                code: OnceRequest::FORGOTTEN,
+                message: UNSTORED.into(),
+            },
         }
     }
 }
@@ -304,7 +306,11 @@ impl Connection {
                     && !self.raw.is_autocommit()
                     && self.raw.total_changes() > before =>
             {
-                StoredResult::Failure { fingerprint, code: error.code, message: error.message.clone() }
+                StoredResult::Failure {
+                    fingerprint,
+                    code: error.code,
+                    message: error.message.clone(),
+                }
             }
             Err(_) => return result.map(Ok),
         };
@@ -405,7 +411,11 @@ impl Connection {
 
     /// Stores the result of a client's open transaction, just before the client's COMMIT runs. An
     /// error leaves the transaction unchanged.
-    pub fn remember_transaction(&self, request: &OnceRequest, stored: &StoredResult) -> Result<(), SqlError> {
+    pub fn remember_transaction(
+        &self,
+        request: &OnceRequest,
+        stored: &StoredResult,
+    ) -> Result<(), SqlError> {
         self.begin_statement();
         self.check_valid()?;
         let saved = self.execute_internal("SAVEPOINT quire_request");
@@ -519,7 +529,11 @@ fn last(statement: &mut Statement<'_>) -> rusqlite::Result<Option<NewestRow>> {
     Ok(row.map(|(position, at, bytes)| NewestRow { position, at, bytes }))
 }
 
-fn answer_again(stored: StoredResult, fingerprint: u64, sink: &mut dyn RowSink) -> Result<ExecSummary, SqlError> {
+fn answer_again(
+    stored: StoredResult,
+    fingerprint: u64,
+    sink: &mut dyn RowSink,
+) -> Result<ExecSummary, SqlError> {
     match stored {
         StoredResult::Statement {
             fingerprint: of,

@@ -12,7 +12,7 @@ use quire_store::pages::Store;
 
 use super::super::guard::Guard;
 use super::super::heap::Heap;
-use super::super::link::{VfsLink, DatabaseView};
+use super::super::link::{DatabaseView, VfsLink};
 use super::super::stop::{STEPS_BETWEEN_CHECKS, StopCheck};
 use super::super::{functions, inputs, vfs};
 use super::changes::ChangeRecorder;

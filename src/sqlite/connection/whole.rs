@@ -6,7 +6,10 @@
 use quire_base::sql;
 
 use super::once::fingerprint;
-use super::{Connection, ExecSummary, OnceRequest, RowSink, SqlError, SqlText, ExtraParams, Value, check_may_block};
+use super::{
+    Connection, ExecSummary, ExtraParams, OnceRequest, RowSink, SqlError, SqlText, Value,
+    check_may_block,
+};
 
 fn has_fail(sql: &str) -> bool {
     sql::words(sql).any(|word| word.eq_ignore_ascii_case("FAIL"))

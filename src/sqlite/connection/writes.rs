@@ -6,7 +6,9 @@ use rusqlite::ffi;
 
 use super::rows::{WatchedSink, step_all, step_rows};
 use super::schema::FORGET_SCHEMA;
-use super::{Connection, SessionCounters, ExecSummary, RowSink, SqlError, SqlText, Statement, Verb};
+use super::{
+    Connection, ExecSummary, RowSink, SessionCounters, SqlError, SqlText, Statement, Verb,
+};
 
 impl Connection {
     /// Steps a statement that writes to its end, and records the counters, also if it fails.
@@ -109,7 +111,8 @@ impl Connection {
             return done;
         }
 
-        let undone = if undo { self.execute_internal("ROLLBACK TO quire_internal") } else { Ok(()) };
+        let undone =
+            if undo { self.execute_internal("ROLLBACK TO quire_internal") } else { Ok(()) };
         // If the savepoint is the whole transaction, RELEASE commits. RELEASE can fail and leave
         // the savepoint open, so the changes are then undone below.
         let released = undone.and_then(|()| self.execute_internal("RELEASE quire_internal"));

@@ -115,7 +115,9 @@ fn encode(elements: &[f64], kind: VectorType) -> Vec<u8> {
         VectorType::F64 => elements.iter().flat_map(|it| it.to_le_bytes()).collect(),
         VectorType::F16 => narrow().flat_map(|it| f16::from_f32(it).to_le_bytes()).collect(),
         // libSQL cuts the lower bits off, and does not round.
-        VectorType::Bf16 => narrow().flat_map(|it| ((it.to_bits() >> 16) as u16).to_le_bytes()).collect(),
+        VectorType::Bf16 => {
+            narrow().flat_map(|it| ((it.to_bits() >> 16) as u16).to_le_bytes()).collect()
+        }
         VectorType::Bits => {
             let byte =
                 |eight: &[f64]| eight.iter().rfold(0, |all, it| all << 1 | u8::from(*it > 0.0));

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quire::internal::node::StoredIdentity;
-use quire::internal::sqlite::{Connection, ConnectionOptions, TempSpace, DatabaseView};
+use quire::internal::sqlite::{Connection, ConnectionOptions, DatabaseView, TempSpace};
 use quire::node::{Config, Node};
 use quire_base::threads::consensus_blocked;
 use quire_base::{DatabaseName, Randomness as _, SplitMix};

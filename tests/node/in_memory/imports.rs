@@ -37,7 +37,8 @@ async fn at_most_eight_parts_of_one_mib_stand_before_another_write() {
     let (member, shop) = (trio.member(leader).clone(), trio.store(leader));
     let (name, pages) =
         (DatabaseName::new("new").unwrap(), (file.len() / 4096).try_into().unwrap());
-    let target = ImportTarget { name, page_size: 4096, pages, replace: ReplacePolicy::None, check: true };
+    let target =
+        ImportTarget { name, page_size: 4096, pages, replace: ReplacePolicy::None, check: true };
     let mut ids = Vec::new();
     for _ in 0..7 {
         ids.push(member.begin_import(&target).await.unwrap());

@@ -9,7 +9,7 @@ use std::time::Duration;
 use quire_client::params;
 use quire_client::{MemoryStore, Options, ServerStore, Value};
 use quire_disk::Disk;
-use quire_fake_disk::{FakeDisk, DiskFault};
+use quire_fake_disk::{DiskFault, FakeDisk};
 use quire_schema::{
     Cluster, Database, DatabaseErrorKind, Error, Local, Opener, RETRIES_MAX, RETRY_DELAY, Schema,
     SchemaProvider, StandardSchema, Status, Update, count,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quire_disk::{Disk, replace};
-use quire_fake_disk::{FakeDisk, DiskFault};
+use quire_fake_disk::{DiskFault, FakeDisk};
 use quire_schema::{Cluster, Database, DatabaseErrorKind, Local, Status};
 
 use super::support::{On, Scripted, add_node, builder, dir, execute, migrate, module, select};

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quire_disk::Disk;
-use quire_fake_disk::{FakeDisk, DiskFault};
+use quire_fake_disk::{DiskFault, FakeDisk};
 use quire_schema::{
     Change, Check, Database, DatabaseErrorKind, Error, Hook, Local, Module, Schema, SchemaProvider,
     StandardSchema, Update, fresh_schema,

@@ -18,7 +18,7 @@ use super::oracle::Oracle;
 use super::writer::Writer;
 use super::{KillOccasion, NODES, Report};
 use crate::sim::invariants::gate::query_applied;
-use crate::sim::place::{SimMachine, host};
+use crate::sim::machine::{SimMachine, host};
 use crate::sim::trace::Trace;
 
 /// Time limit of each wait. A failed gate also tries again on a timer. This limit is shorter, so
@@ -118,8 +118,11 @@ impl Fleet {
                 let gate = member.refusal_reason().unwrap_or("open".to_owned());
                 format!("leads: {}, gate: {gate}", member.leading_term().is_ok())
             });
-            text +=
-                &format!("\nnode {}: {build}, {state}, probe: {:?}", machine.node(), machine.probe());
+            text += &format!(
+                "\nnode {}: {build}, {state}, probe: {:?}",
+                machine.node(),
+                machine.probe()
+            );
         }
         text
     }
@@ -198,7 +201,8 @@ impl Fleet {
         let other = (node + 1 + self.below(2)) % self.installations.len();
         self.kill(other, KillOccasion::BesideFailedGate);
         let applied = |fleet: &Fleet| fleet.machine(node).member()?.core().applied_index();
-        let logged = self.installations.iter().filter_map(|installation| installation.machine.member());
+        let logged =
+            self.installations.iter().filter_map(|installation| installation.machine.member());
         let before = logged.filter_map(|member| member.core().applied_index()).max();
         self.wait("a commit that needs the node with the failed gate", |fleet| {
             applied(fleet) > before && fleet.leader().is_some()
@@ -268,8 +272,9 @@ impl Fleet {
 
     /// At some point of a migration, kills the node that runs it, or the leader.
     fn hunt_migration(&mut self) {
-        let migrates =
-            |installation: &Installation| installation.machine.member().is_some() && installation.machine.is_migrating();
+        let migrates = |installation: &Installation| {
+            installation.machine.member().is_some() && installation.machine.is_migrating()
+        };
         let Some(migrating) = self.installations.iter().position(migrates) else { return };
         if self.below(60) == 0 {
             let victim = self.pick(&[migrating, self.leader().unwrap_or(migrating)]);

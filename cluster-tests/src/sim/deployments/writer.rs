@@ -11,7 +11,7 @@ use quire_base::SplitMix;
 use quire_client::{Client, Options, Transaction};
 
 use super::{DATABASE, NODES};
-use crate::sim::place::{SimDialer, address};
+use crate::sim::machine::{SimDialer, address};
 
 const PAUSE: Duration = Duration::from_millis(150);
 const CALL_MAX: Duration = Duration::from_secs(3);

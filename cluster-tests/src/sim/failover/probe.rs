@@ -10,7 +10,7 @@ use quire_base::{NodeId, SplitMix};
 use quire_client::{Client, Database, DriverError, Options, ReadLevel};
 use tokio::time::sleep;
 
-use crate::sim::place::{SimDialer, address};
+use crate::sim::machine::{SimDialer, address};
 use crate::sim::trace::Trace;
 
 const DATABASE: &str = "probe";
@@ -68,7 +68,11 @@ impl Probe {
     async fn write(&self, database: &Database, trace: &Trace) {
         loop {
             self.pause().await;
-            if self.record_result("write", database.execute("INSERT INTO t VALUES(1)", ()).await, trace) {
+            if self.record_result(
+                "write",
+                database.execute("INSERT INTO t VALUES(1)", ()).await,
+                trace,
+            ) {
                 self.writes.set(self.writes.get() + 1);
             }
         }

@@ -12,9 +12,9 @@ use quire_fake_disk::PowerCut;
 
 use super::{Case, Probe, Setting, Story};
 use crate::sim::delays::{Delays, STALLED};
-use crate::sim::links::{BlackHoleKind, BlackHole, apply_distances};
+use crate::sim::links::{BlackHole, BlackHoleKind, apply_distances};
 use crate::sim::load::{self, Mix, Shared};
-use crate::sim::place::{SimMachine, host};
+use crate::sim::machine::{SimMachine, host};
 use crate::sim::trace::Trace;
 use crate::sim::{CLIENTS, Run, invariants, simulation};
 
@@ -248,7 +248,8 @@ impl Stage {
             self.pass(down_for)?;
             let started = self.now();
             self.machine(follower).set_vacant(false);
-            let applied = |stage: &Stage, node| stage.machine(node).member()?.core().applied_index();
+            let applied =
+                |stage: &Stage, node| stage.machine(node).member()?.core().applied_index();
             let target = applied(self, leader.node);
             self.until("the follower to catch up", |stage| applied(stage, follower) > target)?;
             self.measure("caught up", started);
@@ -382,10 +383,11 @@ impl Stage {
             self.unnamed_at = Some(self.now());
         }
 
-        let term = |machine: &Rc<SimMachine>| match machine.member().map(|member| member.core().view()) {
-            Some(view) => format!("{}{}", view.term, if view.leads { " (leads)" } else { "" }),
-            None => "down".to_owned(),
-        };
+        let term =
+            |machine: &Rc<SimMachine>| match machine.member().map(|member| member.core().view()) {
+                Some(view) => format!("{}{}", view.term, if view.leads { " (leads)" } else { "" }),
+                None => "down".to_owned(),
+            };
         let terms = self.run.machines.iter().map(term).collect::<Vec<_>>().join(", ");
         if terms != self.traced {
             self.run.trace.record(|| format!("terms: {terms}"));

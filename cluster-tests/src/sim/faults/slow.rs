@@ -8,7 +8,7 @@ use turmoil::Sim;
 
 use super::{Faults, Repair};
 use crate::sim::delays::STALLED;
-use crate::sim::links::{BlackHoleKind, BlackHole, apply_distances};
+use crate::sim::links::{BlackHole, BlackHoleKind, apply_distances};
 
 /// A delay lasts up to so much longer than other faults, so that elections happen during it, and a
 /// stalled disk is noticed.

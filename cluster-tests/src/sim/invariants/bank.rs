@@ -6,7 +6,7 @@ use super::Invariant;
 use crate::check::Violation;
 use crate::check::bank::{self, Rules};
 use crate::sim::load::{ACCOUNTS, BALANCE, Histories};
-use crate::sim::place::SimMachine;
+use crate::sim::machine::SimMachine;
 
 pub struct Bank;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use quire_base::NodeId;
 
-use super::{Invariant, ClusterView};
+use super::{ClusterView, Invariant};
 use crate::check::Violation;
 
 /// Applied entries, as seen on the nodes.

@@ -3,7 +3,7 @@
 
 use quire_base::NodeId;
 
-use super::{Invariant, ClusterView};
+use super::{ClusterView, Invariant};
 use crate::check::Violation;
 
 /// Beginning of the message with which the gate refuses a node's schema.

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use quire::internal::member::Member;
 use quire::internal::sqlite::{
-    StepBudget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, ExtraParams,
-    TempSpace, ValueRef, DatabaseView,
+    Cancel, Columns, Connection, ConnectionOptions, DatabaseView, ExtraParams, Invocation, RowSink,
+    SqlError, StepBudget, TempSpace, ValueRef,
 };
 use quire_base::{DatabaseName, NodeId};
 use quire_fake_disk::FakeDisk;
 
-use super::{Invariant, ClusterView};
+use super::{ClusterView, Invariant};
 use crate::check::Violation;
 
 /// Interval between two checks. A check runs SQL, so it does not run at every step.

@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use quire_base::NodeId;
 
-use super::{Invariant, ClusterView};
+use super::{ClusterView, Invariant};
 use crate::check::Violation;
 use crate::sim::load::Histories;
-use crate::sim::place::SimMachine;
+use crate::sim::machine::SimMachine;
 
 /// For each pair of database id and version: the first digest seen, and the node that had it.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quire_base::NodeId;
 
-use super::{Invariant, ClusterView};
+use super::{ClusterView, Invariant};
 use crate::check::Violation;
 
 /// Time after which a stopped node counts as down.
@@ -71,7 +71,9 @@ impl Membership {
         let there: BTreeSet<NodeId> = look
             .machines
             .iter()
-            .filter(|machine| machine.down_since().is_none_or(|since| look.now < since + KNOWN_AFTER))
+            .filter(|machine| {
+                machine.down_since().is_none_or(|since| look.now < since + KNOWN_AFTER)
+            })
             .map(|machine| machine.node())
             .collect();
         (1..=100).filter(move |id| !there.contains(id))

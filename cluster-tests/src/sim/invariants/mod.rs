@@ -21,7 +21,7 @@ use std::time::Duration;
 use quire::internal::member::Member;
 
 use super::load::Histories;
-use super::place::SimMachine;
+use super::machine::SimMachine;
 use crate::check::Violation;
 
 /// State of the simulation between two steps.

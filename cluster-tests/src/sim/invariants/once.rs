@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::Invariant;
 use crate::check::{Outcome, Violation};
 use crate::sim::load::Histories;
-use crate::sim::place::SimMachine;
+use crate::sim::machine::SimMachine;
 
 pub struct Once;
 

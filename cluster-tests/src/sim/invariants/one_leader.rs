@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quire_base::NodeId;
 
-use super::{Invariant, ClusterView};
+use super::{ClusterView, Invariant};
 use crate::check::Violation;
 
 /// First leader that was seen in each term.

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::Invariant;
 use crate::check::{Violation, set};
 use crate::sim::load::Histories;
-use crate::sim::place::SimMachine;
+use crate::sim::machine::SimMachine;
 
 pub struct Set;
 

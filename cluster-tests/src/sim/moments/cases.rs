@@ -246,7 +246,7 @@ fn steps_of(begin: TransactionStart, script: &[&str]) -> Vec<Step> {
 }
 
 pub fn cases() -> Vec<Case> {
-    use {TransactionStart::*, Connection::*, Protocol::*, SendMode::*};
+    use {Connection::*, Protocol::*, SendMode::*, TransactionStart::*};
     let carriers = [
         (Dqlite, OneByOne),
         (Dqlite, Whole),

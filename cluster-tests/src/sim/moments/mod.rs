@@ -27,7 +27,7 @@ use quire_base::DatabaseName;
 use tokio::time::{sleep, timeout};
 
 use super::delays::STALLED;
-use super::place::{SimMachine, address, host};
+use super::machine::{SimMachine, address, host};
 use super::trace::Trace;
 use super::{CLIENTS, TOGETHER_MAX, simulation};
 use crate::raw::{Raw, exec_sql};
@@ -187,7 +187,8 @@ impl Episode {
         match self.fault {
             Fault::None => {}
             Fault::DroppedCommit => {
-                for follower in self.machines.iter().filter(|machine| machine.number != leader.id()) {
+                for follower in self.machines.iter().filter(|machine| machine.number != leader.id())
+                {
                     follower.delay(|delays| delays.sync = STALLED);
                 }
                 sleep(ARRIVAL).await;

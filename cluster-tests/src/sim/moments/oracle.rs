@@ -12,8 +12,8 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Statement};
 
 use super::Fault;
-use super::cases::{TransactionStart, Case, Protocol, SETUP, Step};
-use super::protocols::{StepAnswer, Reply};
+use super::cases::{Case, Protocol, SETUP, Step, TransactionStart};
+use super::protocols::{Reply, StepAnswer};
 
 /// What SQLite does with a step.
 #[derive(Clone, Debug)]

@@ -160,17 +160,24 @@ fn dqlite_answer(said: RawResponse) -> Result<StepAnswer> {
         _ => String::new(),
     };
     Ok(match said {
-        RawResponse::Rows(rows, _) => {
-            StepAnswer::Done { values: Some(rows.iter().flatten().map(text).collect()), changes: None }
-        }
+        RawResponse::Rows(rows, _) => StepAnswer::Done {
+            values: Some(rows.iter().flatten().map(text).collect()),
+            changes: None,
+        },
         RawResponse::Message(Response::Result { rows_affected, .. }) => {
             StepAnswer::Done { values: None, changes: Some(rows_affected) }
         }
-        RawResponse::Message(Response::Stmt { .. }) => StepAnswer::Done { values: None, changes: None },
-        RawResponse::Message(Response::Failure { code, message }) if DQLITE_REFUSALS.contains(&code) => {
+        RawResponse::Message(Response::Stmt { .. }) => {
+            StepAnswer::Done { values: None, changes: None }
+        }
+        RawResponse::Message(Response::Failure { code, message })
+            if DQLITE_REFUSALS.contains(&code) =>
+        {
             StepAnswer::Refused(message.to_string())
         }
-        RawResponse::Message(Response::Failure { message, .. }) => StepAnswer::Failed(message.to_string()),
+        RawResponse::Message(Response::Failure { message, .. }) => {
+            StepAnswer::Failed(message.to_string())
+        }
         other => bail!("an unexpected answer: {other:?}"),
     })
 }

@@ -114,7 +114,8 @@ async fn the_archive_of_a_lost_cluster_has_the_erasures() -> Result<()> {
     let new = Cluster::launch(cluster_tests::Options::new(1))?;
     new.wait_for_roles("V").await?;
     let _lost = std::mem::replace(&mut shop.operator.cluster, new);
-    shop.stays_erased(&format!("restore shop {destination} --as-of {before} --into a"), "a").await?;
+    shop.stays_erased(&format!("restore shop {destination} --as-of {before} --into a"), "a")
+        .await?;
     shop.stays_erased(&format!("restore shop {destination} --into b"), "b").await
 }
 
@@ -127,7 +128,11 @@ async fn an_older_backup_gets_the_erasures_of_the_newest() -> Result<()> {
     operator.run(&format!("backup shop {destination}"), 0)?;
     operator.run("database drop shop", 0)?;
 
-    operator.says(&format!("restore a {destination}/shop/{older}"), 0, "repeated 1 erasure in a")?;
+    operator.says(
+        &format!("restore a {destination}/shop/{older}"),
+        0,
+        "repeated 1 erasure in a",
+    )?;
     operator.run(&format!("restore shop {destination}"), 0)?;
     for name in ["a", "shop"] {
         assert_eq!(shop.works(operator.database(name)?).await?, [false, true]);

@@ -105,10 +105,11 @@ async fn a_backup_under_load_restores_to_a_state_that_existed() -> Result<()> {
 
     let mut previous = 0;
     for id in cluster.all() {
-        let version = BackupReader::open(&StoragePath::parse(&file(id)).await?, &Default::default())
-            .await?
-            .header()
-            .version;
+        let version =
+            BackupReader::open(&StoragePath::parse(&file(id)).await?, &Default::default())
+                .await?
+                .header()
+                .version;
         ensure!(version > previous, "the backup of node {id} has the old version {version}");
         previous = version;
         let name = format!("loaded-{id}");

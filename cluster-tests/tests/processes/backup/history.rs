@@ -500,7 +500,8 @@ async fn a_leader_that_began_with_a_snapshot_gets_the_entries_from_another_membe
 #[tokio::test(flavor = "multi_thread")]
 async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     let mut old = Cluster::start(1).await?;
-    let [destination, key, other_key] = ["archive", "key", "other-key"].map(|name| old.scratch(name));
+    let [destination, key, other_key] =
+        ["archive", "key", "other-key"].map(|name| old.scratch(name));
     let public = run(&old, &["backup", "keygen", &key])?;
     run(&old, &["backup", "keygen", &other_key])?;
     refused_at_last(&old.quire(&["backup", "encrypt", "age1wrong"])?, "begins with age1")?;
@@ -514,7 +515,10 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     run(&old, &["archive", "off", "books"])?;
     run(&old, &["sql", "far", TABLE])?;
     run(&old, &["archive", "on", "far", &old.scratch("elsewhere")])?;
-    run(&old, &["backup", "schedule", "add", "shop", &destination, "--every", "1h", "--keep", "1"])?;
+    run(
+        &old,
+        &["backup", "schedule", "add", "shop", &destination, "--every", "1h", "--keep", "1"],
+    )?;
     run(&old, &["user", "add", "ann", "--role", "shop=read"])?;
     let token = run(&old, &["user", "token", "ann"])?;
     let client = old.client()?;

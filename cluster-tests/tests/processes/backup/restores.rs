@@ -4,12 +4,12 @@
 mod choices;
 mod clusters;
 mod costs;
+mod destinations;
 mod forks;
 mod gates;
 mod latest;
 mod model;
 mod outages;
-mod places;
 mod protection;
 mod settings;
 mod stale;

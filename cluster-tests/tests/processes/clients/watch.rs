@@ -65,7 +65,10 @@ async fn a_watch_has_limits() -> Result<()> {
     failed(&raw.ask(&watch).await?, "without a transaction")?;
     raw.run("ROLLBACK").await?;
     let said = raw.ask(&watch).await?;
-    ensure!(matches!(said, RawResponse::Message(Response::WatchOk(same)) if same == seen), "{said:?}");
+    ensure!(
+        matches!(said, RawResponse::Message(Response::WatchOk(same)) if same == seen),
+        "{said:?}"
+    );
     run(&cluster, &["database", "drop", "watched"])?;
     failed(&raw.ask(&watch).await?, "was dropped")
 }

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::{INTERRUPT, Raw, RawResponse, add_rows, exec_sql, query_sql};
 use cluster_tests::{Cluster, Options, Shared, wait_for};
 use quire_client::wire::sessions::SESSION_NO_TIME_LIMIT;
-use quire_client::wire::{RowsEnd, Params, Request, Response};
+use quire_client::wire::{Params, Request, Response, RowsEnd};
 use quire_client::{Begin, Database, DriverError, Value};
 use tokio::task::JoinSet;
 

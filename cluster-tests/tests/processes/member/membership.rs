@@ -79,7 +79,9 @@ async fn clients_are_told_the_addresses_that_are_theirs() -> Result<()> {
         let mut raw = Raw::connect(cluster.address(id)).await?;
         wait_for("the addresses to be listed", async || {
             let told = raw.ask(&Request::Cluster { format: 1 }).await?;
-            let RawResponse::Message(Response::Nodes { nodes }) = &told else { anyhow::bail!("{told:?}") };
+            let RawResponse::Message(Response::Nodes { nodes }) = &told else {
+                anyhow::bail!("{told:?}")
+            };
             let listed: Vec<&str> = nodes.iter().filter_map(|node| node.address.as_str()).collect();
             Ok((listed == outside.each_ref().map(String::as_str)).then_some(()))
         })

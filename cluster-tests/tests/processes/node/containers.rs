@@ -169,9 +169,16 @@ async fn a_signal_ends_a_command_that_is_process_one() -> Result<()> {
         let unresponsive = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
         let mut unshare = tokio::process::Command::new("unshare");
         unshare.args(["-r", "--pid", "--fork", "--kill-child"]).arg(cluster_tests::program()?);
-        unshare.args(["sql", "shop", "SELECT 1", "--server", &unresponsive.local_addr()?.to_string()]);
+        unshare.args([
+            "sql",
+            "shop",
+            "SELECT 1",
+            "--server",
+            &unresponsive.local_addr()?.to_string(),
+        ]);
         let mut unshare = unshare.kill_on_drop(true).spawn()?;
-        let _connection = tokio::time::timeout(cluster_tests::PATIENCE, unresponsive.accept()).await??;
+        let _connection =
+            tokio::time::timeout(cluster_tests::PATIENCE, unresponsive.accept()).await??;
 
         let parent = unshare.id().unwrap();
         let child = fs::read_to_string(format!("/proc/{parent}/task/{parent}/children"))?;

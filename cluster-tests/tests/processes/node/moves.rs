@@ -171,7 +171,8 @@ async fn wait_for_backups(
 ) -> Result<()> {
     wait_for("new backups", async || {
         insert(cluster, 1).await?;
-        let has_enough = |destination: &String| backups(destination).difference(before).count() >= count;
+        let has_enough =
+            |destination: &String| backups(destination).difference(before).count() >= count;
         Ok(destinations.iter().all(has_enough).then_some(()))
     })
     .await
@@ -201,7 +202,9 @@ async fn copies_of_all_voters_delete_nothing_until_they_are_confirmed() -> Resul
     run(&cluster, &format!("backup schedule add shop {} --every 1s --keep 1", destinations[1]))?;
     wait_for_backups(&cluster, &destinations, &BTreeSet::new(), 1).await?;
     cluster.kill_all()?;
-    let all = || destinations.iter().flat_map(|destination| backups(destination)).collect::<BTreeSet<_>>();
+    let all = || {
+        destinations.iter().flat_map(|destination| backups(destination)).collect::<BTreeSet<_>>()
+    };
     let of_production = all();
 
     (1..=3).try_for_each(|id| replace_by_copy(&cluster, id))?;

@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use cluster_tests::{Cluster, wait_for};
 use quire::internal::raft::connection::PeerConnection;
-use quire::internal::raft::frames::{HelloAnswer, Hello, PREAMBLE, kind};
+use quire::internal::raft::frames::{Hello, HelloAnswer, PREAMBLE, kind};
+use quire::internal::raft::high_water::HighWaterMark;
 use quire::internal::raft::messages::{PeerRefusal, PeerRequest, decode_request, encode_answer};
-use quire::internal::raft::promises::HighWaterMark;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -27,8 +27,14 @@ async fn answer(mut stream: TcpStream, is_0_17: bool) -> Result<()> {
     let Hello { cluster, .. } = Hello::decode(peer.expect().await?.1)?;
     let high_water_mark = HighWaterMark::default();
     peer.send(
-        HelloAnswer::Admitted { cluster, node: 3, mark: high_water_mark, lease_ms: 0, claim: Bytes::new() }
-            .encode(),
+        HelloAnswer::Admitted {
+            cluster,
+            node: 3,
+            mark: high_water_mark,
+            lease_ms: 0,
+            claim: Bytes::new(),
+        }
+        .encode(),
     )
     .await?;
     peer.admit();

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster_tests::PATIENCE;
 use cluster_tests::chaos::relay::{Link, Relay};
-use quire::internal::raft::frames::{Hello, PREAMBLE, ListedRole, VERSION};
-use quire::internal::raft::promises::HighWaterMark;
+use quire::internal::raft::frames::{Hello, ListedRole, PREAMBLE, VERSION};
+use quire::internal::raft::high_water::HighWaterMark;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
@@ -31,7 +31,15 @@ async fn echo() -> io::Result<(Relay, String)> {
 async fn dial(address: &str, from: u64) -> io::Result<TcpStream> {
     let mut stream = TcpStream::connect(address).await?;
     let (standing, high_water_mark) = (ListedRole::Unknown, HighWaterMark::default());
-    let hello = Hello { version: VERSION, cluster: 1, from, to: 2, channel: 1, listed_role: standing, mark: high_water_mark };
+    let hello = Hello {
+        version: VERSION,
+        cluster: 1,
+        from,
+        to: 2,
+        channel: 1,
+        listed_role: standing,
+        mark: high_water_mark,
+    };
     let mut said = PREAMBLE.to_vec();
     said.extend(hello.encode().to_bytes());
     stream.write_all(&said).await?;

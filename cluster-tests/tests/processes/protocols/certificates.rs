@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use quire::internal::raft::connection::PeerConnection;
 use quire::internal::raft::frames::{
-    Channel, FrameBuilder, Hello, PREAMBLE, ListedRole, VERSION, kind,
+    Channel, FrameBuilder, Hello, ListedRole, PREAMBLE, VERSION, kind,
 };
 use quire::internal::tls::{IssuedCert, Secret};
 use quire_client::{Dial, PlainDial, TlsDial};
@@ -167,7 +167,10 @@ impl Authority {
             false => rcgen::SanType::DnsName(name.try_into()?),
         });
         params.not_after = date_time_ymd(until, 1, 1);
-        Ok(IssuedCert { certificate: params.signed_by(&key, &self.0)?.pem(), key: key.serialize_pem() })
+        Ok(IssuedCert {
+            certificate: params.signed_by(&key, &self.0)?.pem(),
+            key: key.serialize_pem(),
+        })
     }
 }
 

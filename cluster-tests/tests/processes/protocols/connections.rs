@@ -10,11 +10,11 @@ use cluster_tests::chaos::hostile;
 use cluster_tests::raw::{Raw, RawResponse, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, wait_for};
 use quire::internal::raft::connection::PeerConnection;
-use quire::internal::raft::frames::{Channel, Hello, PREAMBLE, ListedRole, VERSION};
+use quire::internal::raft::frames::{Channel, Hello, ListedRole, PREAMBLE, VERSION};
+use quire::internal::raft::high_water::HighWaterMark;
 use quire::internal::raft::messages::{
-    PeerRequest, PeerQuestion, decode_answer, decode_request, encode_request,
+    PeerQuestion, PeerRequest, decode_answer, decode_request, encode_request,
 };
-use quire::internal::raft::promises::HighWaterMark;
 use quire_client::DriverError;
 use quire_client::wire::{Handshake, Params, Request, Response};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
@@ -236,7 +236,15 @@ async fn stranger(address: &str, high_water_mark: HighWaterMark) -> Result<PeerC
     stream.write_all(&PREAMBLE).await?;
     let mut connection = PeerConnection::new(Box::new(stream));
     let (channel, standing) = (Channel::Requests as u8, ListedRole::Unknown);
-    let hello = Hello { version: VERSION, cluster: 0, from: 99, to: 0, channel, listed_role: standing, mark: high_water_mark };
+    let hello = Hello {
+        version: VERSION,
+        cluster: 0,
+        from: 99,
+        to: 0,
+        channel,
+        listed_role: standing,
+        mark: high_water_mark,
+    };
     connection.send(hello.encode()).await?;
     connection.expect().await?;
     Ok(connection)

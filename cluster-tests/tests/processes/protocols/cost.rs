@@ -124,9 +124,13 @@ async fn manual_processor_time_of_a_request() -> Result<()> {
         let mut rounds = Vec::new();
         for _ in 0..ROUNDS {
             let mut times = Vec::new();
-            let plain = [(Protocol::Binary, false), (Protocol::Binary, true), (Protocol::Http, false)];
-            let others = [Protocol::Http, Protocol::Socket, Protocol::HttpStream, Protocol::SocketStream];
-            for (protocol, is_tls) in plain.into_iter().chain(others.map(|protocol| (protocol, true))) {
+            let plain =
+                [(Protocol::Binary, false), (Protocol::Binary, true), (Protocol::Http, false)];
+            let others =
+                [Protocol::Http, Protocol::Socket, Protocol::HttpStream, Protocol::SocketStream];
+            for (protocol, is_tls) in
+                plain.into_iter().chain(others.map(|protocol| (protocol, true)))
+            {
                 let dial = if is_tls { secure.tls()? } else { Arc::new(PlainDial) };
                 let before = processor_time(pid)?;
                 futures::future::try_join_all(

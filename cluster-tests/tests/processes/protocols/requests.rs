@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::{INTERRUPT, Raw, RawResponse, add_rows, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, Shared};
-use quire_client::wire::{BatchItem, RowsEnd, Handshake, Params, Request, Response, Value};
+use quire_client::wire::{BatchItem, Handshake, Params, Request, Response, RowsEnd, Value};
 
 static CLUSTER: Shared = Shared::new(|| Options::new(3));
 
@@ -117,7 +117,10 @@ async fn without_a_database_each_request_says_so_and_a_follower_says_who_it_is_n
         assert_eq!(failure, Some((10250, "not leader".to_owned())), "{request:?}");
     }
     assert_eq!(raw.ask(&finalize(0)).await?.failure(), none(NO_DATABASE));
-    ensure!(matches!(raw.ask(&Request::Leader).await?, RawResponse::Message(Response::Node { .. })));
+    ensure!(matches!(
+        raw.ask(&Request::Leader).await?,
+        RawResponse::Message(Response::Node { .. })
+    ));
     Ok(())
 }
 
@@ -371,7 +374,10 @@ async fn formats_that_are_not_known_are_refused_everywhere() -> Result<()> {
             assert_eq!(failure, Some((15, "bad format version".to_owned())));
         }
         for weight in [u64::MAX, 0] {
-            assert_eq!(raw.ask(&Request::Weight { weight }).await?, RawResponse::Message(Response::Empty));
+            assert_eq!(
+                raw.ask(&Request::Weight { weight }).await?,
+                RawResponse::Message(Response::Empty)
+            );
             let RawResponse::Message(Response::Metadata { weight: kept, .. }) =
                 raw.ask(&Request::Describe { format: 0 }).await?
             else {
@@ -504,7 +510,9 @@ async fn a_batch_is_a_part_of_the_open_transaction() -> Result<()> {
     let insert = ("INSERT INTO t(b) VALUES(1), (2)", None);
     let create = ("CREATE TABLE t(a INTEGER PRIMARY KEY, b)", None);
     let said = raw.ask(&batch(&[create, insert, ("DELETE FROM t WHERE b = 2", Some(1))])).await?;
-    assert!(matches!(&said, RawResponse::Rows(told, _) if *told == rows(&[[0, 0], [2, 2], [2, 1]])));
+    assert!(
+        matches!(&said, RawResponse::Rows(told, _) if *told == rows(&[[0, 0], [2, 2], [2, 1]]))
+    );
     let counters = "SELECT last_insert_rowid() * 10 + changes()";
     assert_eq!(raw.integer(counters).await?, 21);
     for (end, kept) in [("ROLLBACK", 1), ("COMMIT", 4)] {

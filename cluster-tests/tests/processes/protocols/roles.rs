@@ -165,7 +165,11 @@ async fn run_sql(
         _ => return run_binary(secure, protocol, (who, token), &statements).await,
     };
     // The follower forwards, and the leader must judge the caller and not the follower.
-    let id = if matches!(protocol, Protocol::Cursor) { leader } else { follower(&secure.cluster).await? };
+    let id = if matches!(protocol, Protocol::Cursor) {
+        leader
+    } else {
+        follower(&secure.cluster).await?
+    };
     let reply = secure.http(id, token)?.send(&format!("POST /db/shop/{path}"), body).await?;
     match (reply.status, reply.text()) {
         (401 | 403, _) => Ok(false),

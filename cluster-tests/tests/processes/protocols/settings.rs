@@ -2,7 +2,7 @@
 //! rebuilds a table. If the PRAGMA did nothing, DROP TABLE would delete the rows of the child
 //! table.
 
-mod lone;
+mod one_shot;
 
 use anyhow::{Result, ensure};
 use quire_client::wire::Request;

@@ -96,7 +96,8 @@ async fn credentials_may_have_any_form() -> Result<()> {
         http.ok("GET /users", "").await?;
 
         let [cert, key, trusted_ca] = [&cert, &key, &ca].map(|path| Some(path.into()));
-        let of_node = quire::internal::tls::TlsFiles { cert, key, trusted_ca, ..Default::default() };
+        let of_node =
+            quire::internal::tls::TlsFiles { cert, key, trusted_ca, ..Default::default() };
         quire::internal::tls::Tls::load(of_node, Vec::new(), true).map_err(anyhow::Error::msg)?;
     }
     fs::write(&token, format!("\nTOKEN={}\n\n", secure.admin))?;

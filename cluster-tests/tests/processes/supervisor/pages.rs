@@ -3,7 +3,9 @@
 use anyhow::{Result, ensure};
 use cluster_tests::commands::{at_control, printed, run};
 use cluster_tests::{Cluster, PATIENCE};
-use quire_client::wire::supervisor::{CommittedVersion, CommitPiece, SupervisorRequest, SupervisorAction};
+use quire_client::wire::supervisor::{
+    CommitPiece, CommittedVersion, SupervisorAction, SupervisorRequest,
+};
 use quire_client::{Client, DriverError, SupervisorConnection};
 use quire_store::pages::page_hash;
 
@@ -16,8 +18,12 @@ impl Caller {
         Caller(SupervisorConnection::new(client), id)
     }
 
-    async fn ask(&mut self, action: SupervisorAction) -> Result<Option<CommittedVersion>, DriverError> {
-        let request = SupervisorRequest { supervisor: self.1, databases: vec!["shop".into()], action };
+    async fn ask(
+        &mut self,
+        action: SupervisorAction,
+    ) -> Result<Option<CommittedVersion>, DriverError> {
+        let request =
+            SupervisorRequest { supervisor: self.1, databases: vec!["shop".into()], action };
         Ok(self.0.send(request, PATIENCE).await?.databases.pop())
     }
 

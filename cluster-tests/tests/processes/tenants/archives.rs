@@ -166,7 +166,8 @@ async fn a_copy_of_the_template_follows_a_dropped_tenant() -> Result<()> {
     run(&cluster, &["restore", "t_*", backups, "--only-missing"])?;
     refused_to_begin(&cluster.quire(&["restore", "t_*", "--as-of=latest"])?, &["needs the place"])?;
     for which in ["t_a", "t_*"] {
-        let output = cluster.quire(&["restore", which, destination, "--as-of=latest", "--replace"])?;
+        let output =
+            cluster.quire(&["restore", which, destination, "--as-of=latest", "--replace"])?;
         warned(&output, "then it was dropped or replaced")?;
         assert_eq!(number(&cluster, "t_a", "SELECT n FROM t").await?, 1);
     }
@@ -210,7 +211,8 @@ async fn a_missing_tenant_is_named_also_after_a_rename() -> Result<()> {
     client.rename_database("t_b", "left").await?;
     run(&cluster, &["cluster", "name", "written"])?;
 
-    let output = cluster.quire(&["restore", "t_*", destination, "--as-of", &moment, "--replace"])?;
+    let output =
+        cluster.quire(&["restore", "t_*", destination, "--as-of", &moment, "--replace"])?;
     refused_at_last(&output, "quire: left: ")
 }
 
@@ -256,7 +258,8 @@ async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()>
         }
     }
     let new = Cluster::start(1).await?;
-    let output = new.quire(&["restore", "--all", destination, "--as-of=latest", "--allow-stale"])?;
+    let output =
+        new.quire(&["restore", "--all", destination, "--as-of=latest", "--allow-stale"])?;
     refused_at_last(&output, "the tokens and roles of t_a, t_b: ")?;
     assert_eq!(with_tokens(&new).await?, ["t_c"]);
     Ok(())
@@ -275,7 +278,8 @@ async fn no_token_comes_back_for_a_database_that_is_not_restored() -> Result<()>
     run(&cluster, &["database", "drop", "t_a"])?;
     on_each(&cluster.client()?, &["t_a"], CREATE).await?;
 
-    let restore = ["restore", "--all", destination, "--as-of", &moment, "--replace", "--with-users"];
+    let restore =
+        ["restore", "--all", destination, "--as-of", &moment, "--replace", "--with-users"];
     refused_at_last(&cluster.quire(&restore)?, "the tokens and roles of t_a")?;
     assert_eq!(with_tokens(&cluster).await?, [""; 0]);
     Ok(())

@@ -29,7 +29,10 @@ async fn values<const N: usize>(cluster: &Cluster, names: [&str; N]) -> Result<[
 async fn a_backup_of_a_set_goes_on_after_failed_tenants() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let destination = &cluster.scratch("backups");
-    refused(&cluster.quire(&["backup", "t_*", destination])?, "no database that you may read belongs")?;
+    refused(
+        &cluster.quire(&["backup", "t_*", destination])?,
+        "no database that you may read belongs",
+    )?;
     let tenants = names(12);
     on_each(&cluster.client()?, &tenants, CREATE).await?;
     on_each(&cluster.client()?, &["shop"], CREATE).await?;
@@ -54,7 +57,8 @@ async fn only_a_sound_backup_with_the_same_version_and_keys_is_unchanged() -> Re
     let destination = &cluster.scratch("backups");
     on_each(&client, &["t_same", "t_written", "t_damaged", "t_remade"], CREATE).await?;
     let back_up = |more: &[&str]| {
-        let said = run(&cluster, &[&["backup", "t_*", destination, "--skip-unchanged"], more].concat())?;
+        let said =
+            run(&cluster, &[&["backup", "t_*", destination, "--skip-unchanged"], more].concat())?;
         Ok::<_, anyhow::Error>(said.lines().last().context("a summary")?.to_owned())
     };
     assert_eq!(back_up(&[])?, "t_*: 4 backed up, 0 unchanged, 0 empty");
@@ -99,7 +103,17 @@ async fn a_schedule_of_a_set_skips_idle_tenants() -> Result<()> {
     let destination = &cluster.scratch("backups");
     on_each(&client, &["t_idle", "t_busy", "shop"], CREATE).await?;
     let add = |which: &str, keep: &str| {
-        cluster.quire(&["backup", "schedule", "add", which, destination, "--every", "1s", "--keep", keep])
+        cluster.quire(&[
+            "backup",
+            "schedule",
+            "add",
+            which,
+            destination,
+            "--every",
+            "1s",
+            "--keep",
+            keep,
+        ])
     };
     warned(&add("t_*", "1000")?, "")?;
     for overlapping in ["t_idle", "t_eu_*", "*"] {

@@ -123,7 +123,12 @@ fn a_long_run_is_drawn_in_part_and_what_went_wrong_comes_first() {
         timeline.operations.push(Bar { client, called, returned: called + 5, outcome, label });
         let label = format!("fault {at}");
         timeline.faults.push(Fault { from: called, until: called, label });
-        timeline.leaders.push(LeaderTerm { node: at % 300, term: at, from: called, until: called + 5 });
+        timeline.leaders.push(LeaderTerm {
+            node: at % 300,
+            term: at,
+            from: called,
+            until: called + 5,
+        });
     }
     let svg = timeline.svg();
     parse(&svg).unwrap();

@@ -7,10 +7,10 @@ use anyhow::Result;
 use super::directory::ArchiveListing;
 use super::name::RunLink;
 use super::summary::spans;
-use super::timeline::{TimelineFile, Timeline};
+use super::timeline::{Timeline, TimelineFile};
 use super::writer::ArchiveRun;
 use crate::encryption::Recipients;
-use crate::place::{DestinationError, StoragePath};
+use crate::storage_path::{DestinationError, StoragePath};
 
 /// The timeline that a run writes, as a listing shows it.
 pub struct RunCondition {

@@ -19,8 +19,8 @@ use quire_store::pages::{ChangedPage, PageNo};
 
 use super::rebuild::{RebuiltFile, is_damage, is_outdated, rebuild};
 use super::segment::{self, DeltaRecord};
-use super::summary::{NotableCommit, HistoryReport};
-use super::timeline::{TimelineFile, Timeline};
+use super::summary::{HistoryReport, NotableCommit};
+use super::timeline::{Timeline, TimelineFile};
 use crate::encryption::{Identities, KeyError};
 use crate::file::read_header;
 use schema::SchemaRows;
@@ -100,7 +100,11 @@ fn plan<'a>(report: &mut HistoryReport, timelines: &'a [Timeline]) -> Vec<Replay
         if let Some(replay) = replays.iter_mut().find(|it| std::ptr::eq(it.backup, backup)) {
             replay.wanted.insert(version, index);
         } else {
-            replays.push(ReplayGroup { timeline, backup, wanted: BTreeMap::from([(version, index)]) });
+            replays.push(ReplayGroup {
+                timeline,
+                backup,
+                wanted: BTreeMap::from([(version, index)]),
+            });
         }
     }
     if lacks_backup {

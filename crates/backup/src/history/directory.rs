@@ -18,10 +18,10 @@ use futures::future::BoxFuture;
 use quire_base::millis;
 
 use super::forks;
-use super::name::{ArchiveFileKind, RunLink, ArchiveFileName};
+use super::name::{ArchiveFileKind, ArchiveFileName, RunLink};
 use super::segment::{ArchivePosition, read_head};
-use super::timeline::{ArchiveFile, TimelineFile, Timeline};
-use crate::place::{DestinationError, StoragePath};
+use super::timeline::{ArchiveFile, Timeline, TimelineFile};
+use crate::storage_path::{DestinationError, StoragePath};
 
 /// A file that is written to learn the time of the destination's own clock.
 const CLOCK: &str = "clock";
@@ -30,7 +30,8 @@ const CLOCK: &str = "clock";
 /// They would pass for a rename. `files` are those of one run.
 fn remove_stray_copies(files: &mut Vec<Arc<ArchiveFile>>) {
     // A copy differs only in a longer name of the database, so it sorts right after its original.
-    let key = |name: &ArchiveFileName| (name.kind, name.from, name.to, name.earliest_ms, name.latest_ms);
+    let key =
+        |name: &ArchiveFileName| (name.kind, name.from, name.to, name.earliest_ms, name.latest_ms);
     files.sort_by(|a, b| (key(&a.name), &a.name.database).cmp(&(key(&b.name), &b.name.database)));
     files.dedup_by(|copy, original| {
         let suffix = copy.name.database.strip_prefix(&original.name.database);
@@ -173,7 +174,10 @@ impl ArchiveListing {
 
     /// Returns the runs that began after a gap.
     pub fn gaps(&self) -> Vec<u64> {
-        self.links().filter(|(_, link)| matches!(link, RunLink::Gap(_))).map(|(run, _)| run).collect()
+        self.links()
+            .filter(|(_, link)| matches!(link, RunLink::Gap(_)))
+            .map(|(run, _)| run)
+            .collect()
     }
 
     /// Returns the run that `run` continues.
@@ -197,8 +201,8 @@ impl ArchiveListing {
         let found_end = found_files.iter().map(|file| file.name.to).max();
         let own_start = files.iter().map(|file| file.name.from).min();
         let mut later_files = self.runs.range(run..).flat_map(|(_, files)| files);
-        let is_needed =
-            found_end == own_start || later_files.all(|file| file.name.kind != ArchiveFileKind::Backup);
+        let is_needed = found_end == own_start
+            || later_files.all(|file| file.name.kind != ArchiveFileKind::Backup);
         is_needed.then_some(found)
     }
 
@@ -361,7 +365,11 @@ impl ArchiveListing {
 
     /// Removes what is older than `keep_ms`, by this machine's clock and by that of the
     /// destination. Returns the files that are left.
-    pub fn expire(path: StoragePath, now_ms: u64, keep_ms: u64) -> BoxFuture<'static, Result<ArchiveListing>> {
+    pub fn expire(
+        path: StoragePath,
+        now_ms: u64,
+        keep_ms: u64,
+    ) -> BoxFuture<'static, Result<ArchiveListing>> {
         Box::pin(async move {
             let listed = ArchiveListing::list(path.clone()).await?;
             if !listed.has_expired_files(now_ms.saturating_sub(keep_ms)) {

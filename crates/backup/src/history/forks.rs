@@ -12,8 +12,8 @@ use anyhow::Result;
 
 use super::name::{ArchiveFileKind, began_ms};
 use super::segment::{SegmentHead, read_head};
-use super::timeline::{ArchiveFile, TimelineFile, Timeline};
-use crate::place::DestinationError;
+use super::timeline::{ArchiveFile, Timeline, TimelineFile};
+use crate::storage_path::DestinationError;
 
 /// The clocks of two members may differ by this much.
 const SKEW_MS: u64 = 100;

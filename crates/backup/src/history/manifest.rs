@@ -18,7 +18,7 @@ use quire_base::DatabaseId;
 use super::name::RANDOM_BITS;
 use super::root::root_of;
 use crate::format::{Predecessor, format_of};
-use crate::place::{DestinationError, StoragePath};
+use crate::storage_path::{DestinationError, StoragePath};
 
 const FORMAT: u32 = 1;
 

@@ -52,8 +52,11 @@ pub(super) struct ArchiveFileName {
     pub is_encrypted: bool,
 }
 
-const KINDS: [(ArchiveFileKind, &str); 3] =
-    [(ArchiveFileKind::Backup, "db"), (ArchiveFileKind::Segment, "log"), (ArchiveFileKind::Last, "last")];
+const KINDS: [(ArchiveFileKind, &str); 3] = [
+    (ArchiveFileKind::Backup, "db"),
+    (ArchiveFileKind::Segment, "log"),
+    (ArchiveFileKind::Last, "last"),
+];
 
 impl ArchiveFileName {
     pub(super) fn parse(text: &str) -> Option<ArchiveFileName> {

@@ -18,12 +18,12 @@ use quire_store::pages::{ChangedPage, PageNo, page_hash};
 
 use super::segment::{self, DeltaRecord, read_head};
 use super::summary::{show_time, spans};
-use super::timeline::{TimelineFile, Timeline};
+use super::timeline::{Timeline, TimelineFile};
 use crate::encryption::{Identities, KeyError};
 use crate::file::{BackupReader, read_header};
 use crate::format::Header;
-use crate::place::{DestinationError, StoragePath};
 use crate::scratch;
+use crate::storage_path::{DestinationError, StoragePath};
 
 /// Size of the changed pages that wait in memory.
 const CHANGED_BYTES_MAX: usize = 64 << 20;
@@ -76,7 +76,11 @@ pub struct RebuiltFile {
 
 impl RebuiltFile {
     /// Copies the pages of a backup into a new temporary file in `directory`.
-    async fn from_backup(backup: &TimelineFile, keys: &Identities, directory: &Path) -> Result<RebuiltFile> {
+    async fn from_backup(
+        backup: &TimelineFile,
+        keys: &Identities,
+        directory: &Path,
+    ) -> Result<RebuiltFile> {
         let mut reader = BackupReader::open(&backup.file.path, keys).await?;
         let Header { version, digest, page_size, pages, .. } = *reader.header();
         // The backup was chosen by its name alone.
@@ -165,12 +169,13 @@ impl RebuiltFile {
         let file = &segment.file.path;
         // A segment can begin before the backup, and end after the wanted version.
         let wanted = self.version..segment.to.min(to);
-        let mut apply_if_wanted = |_: &segment::SegmentHead, record: DeltaRecord<'_>| -> Result<()> {
-            if wanted.contains(&record.header.base_version) {
-                self.apply(&record, file)?;
-            }
-            Ok(())
-        };
+        let mut apply_if_wanted =
+            |_: &segment::SegmentHead, record: DeltaRecord<'_>| -> Result<()> {
+                if wanted.contains(&record.header.base_version) {
+                    self.apply(&record, file)?;
+                }
+                Ok(())
+            };
         segment::read(file, segment.file.bytes, keys, &mut apply_if_wanted).await?;
 
         ensure!(self.version == wanted.end, "{file} lacks version {}", self.version + 1);

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 
 use quire_base::DatabaseId;
 
-use crate::place::{DestinationError, StoragePath};
+use crate::storage_path::{DestinationError, StoragePath};
 
 /// No database can have this name, so backups may use the same prefix.
 const ROOT: &str = "_archive";

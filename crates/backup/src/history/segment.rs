@@ -12,7 +12,7 @@ use quire_store::pages::{ChangedPage, DeltaHeader, is_page_size};
 
 use crate::encryption::{self, Identities};
 use crate::format::{format_of, hexadecimal, read_skippable, skippable};
-use crate::place::StoragePath;
+use crate::storage_path::StoragePath;
 use crate::stream::StreamBuffer;
 use crate::threads::blocking;
 

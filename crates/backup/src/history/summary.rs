@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::name::RunLink;
 use super::root::REQUESTS_MAX;
 use super::segment::{CommitSummary, SegmentHead, read_head};
-use super::timeline::{TimelineFile, Timeline};
-use crate::place::DestinationError;
+use super::timeline::{Timeline, TimelineFile};
+use crate::storage_path::DestinationError;
 
 /// A summary has the newest changes of the schema, the largest other commits, and the first faults.
 const SCHEMA_CHANGES_MAX: usize = 100;
@@ -132,7 +132,9 @@ impl HistoryReport {
 }
 
 /// Returns the name of the timeline, and the notable commits that one of its segments has for it.
-async fn notable_in((timeline, piece): (String, TimelineFile)) -> Result<(String, Vec<CommitSummary>)> {
+async fn notable_in(
+    (timeline, piece): (String, TimelineFile),
+) -> Result<(String, Vec<CommitSummary>)> {
     let SegmentHead { mut notable, .. } = read_head(&piece.file.path, piece.file.bytes).await?;
     notable.retain(|commit| commit.version <= piece.to);
     Ok((timeline, notable))
@@ -140,8 +142,10 @@ async fn notable_in((timeline, piece): (String, TimelineFile)) -> Result<(String
 
 /// Reads the head of each segment.
 pub async fn report(timelines: &[Timeline]) -> Result<HistoryReport> {
-    let mut report =
-        HistoryReport { spans: timelines.iter().flat_map(spans).collect(), ..HistoryReport::default() };
+    let mut report = HistoryReport {
+        spans: timelines.iter().flat_map(spans).collect(),
+        ..HistoryReport::default()
+    };
     let mut pieces = Vec::new();
     for timeline in timelines {
         for backup in timeline.backups().filter(|it| it.file.bytes == 0).take(FAULTS_MAX) {
@@ -168,7 +172,12 @@ pub async fn report(timelines: &[Timeline]) -> Result<HistoryReport> {
             let list = if commit.changes_schema { &mut changes } else { &mut largest };
             // Two timelines share the commits before their fork.
             if list.iter().all(|known| known.commit != commit) {
-                list.push(NotableCommit { commit, timeline: timeline.clone(), sql: None, tables: None });
+                list.push(NotableCommit {
+                    commit,
+                    timeline: timeline.clone(),
+                    sql: None,
+                    tables: None,
+                });
             }
         }
         changes.sort_by_key(|it| Reverse((it.commit.time_ms, it.commit.version)));

@@ -99,16 +99,30 @@ impl Archive {
         if let Some(end) = listed.end().await? {
             let now_ms = end.position.time.ms.max(self.now_ms.get());
             let run = ArchiveRun::begin(&listed, RunLink::Continues(end.run), now_ms, 0);
-            return Ok((run.clone(), SegmentWriter::new(run, end.database, end.file), end.position));
+            return Ok((
+                run.clone(),
+                SegmentWriter::new(run, end.database, end.file),
+                end.position,
+            ));
         }
         let run = ArchiveRun::begin(&listed, RunLink::Follows(listed.last_run()), 0, 0);
-        let writer = SegmentWriter::new(run.clone(), "shop".into(), back_up(&run, 0, &self.to).await?);
+        let writer =
+            SegmentWriter::new(run.clone(), "shop".into(), back_up(&run, 0, &self.to).await?);
         let (digest, time) = (digest(&pages(0, 0)), CommitTime { ms: 0, is_known: true });
         let (version, delta, cookie) = (0, (1, 0), [0; 4]);
         Ok((
             run,
             writer,
-            ArchivePosition { version, digest, delta, page_size: PAGE, cookie, time, index: 0, replay: 0 },
+            ArchivePosition {
+                version,
+                digest,
+                delta,
+                page_size: PAGE,
+                cookie,
+                time,
+                index: 0,
+                replay: 0,
+            },
         ))
     }
 
@@ -149,7 +163,10 @@ impl Archive {
 }
 
 async fn timelines_of_shop(directory: &Path) -> Result<Vec<Timeline>> {
-    Ok(ArchiveSurvey::read(&StoragePath::local(directory), Some("shop")).await?.require_directories()?.timelines)
+    Ok(ArchiveSurvey::read(&StoragePath::local(directory), Some("shop"))
+        .await?
+        .require_directories()?
+        .timelines)
 }
 
 fn shop_at(as_of: AsOf) -> VersionQuery<'static> {
@@ -398,7 +415,11 @@ fn the_stored_manifest_opens_and_is_inherited() -> Result<()> {
 
         let mut manifest = Manifest::new(CLUSTER);
         manifest.leaders = stored.leaders;
-        manifest.leaders.push(LeaderRecord { token: 7, first_index: stored.next_index, since_ms: 8000 });
+        manifest.leaders.push(LeaderRecord {
+            token: 7,
+            first_index: stored.next_index,
+            since_ms: 8000,
+        });
         manifest.observe([(21, "store".into()), (40, "books".into())].into(), 9000);
         assert_eq!(manifest.publish(&destination).await?, []);
         assert!(!dir.path().join(&name).exists(), "the file of the earlier leader stays");

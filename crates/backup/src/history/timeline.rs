@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use quire_base::DatabaseId;
 
-use super::manifest::{ManifestEntry, Manifest};
-use super::name::{ArchiveFileKind, RunLink, ArchiveFileName};
+use super::manifest::{Manifest, ManifestEntry};
+use super::name::{ArchiveFileKind, ArchiveFileName, RunLink};
 use super::segment::ArchivePosition;
-use crate::place::StoragePath;
+use crate::storage_path::StoragePath;
 
 /// A backup or a segment, as a listing shows it.
 pub(super) struct ArchiveFile {

@@ -9,11 +9,11 @@ use futures::future::{BoxFuture, try_join_all};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::directory::ArchiveListing;
-use super::name::{ArchiveFileKind, RunLink, ArchiveFileName, RANDOM_BITS, began_ms};
+use super::name::{ArchiveFileKind, ArchiveFileName, RANDOM_BITS, RunLink, began_ms};
 use super::segment::{CommitBatch, put_record};
 use crate::encryption::{self, ByteStream, Recipients};
 use crate::format::{Header, compress};
-use crate::place::StoragePath;
+use crate::storage_path::StoragePath;
 use crate::threads::blocking;
 
 /// This many segments become one, and this many of those become one again.
@@ -128,10 +128,15 @@ impl SegmentWriter {
     }
 
     /// Adds a segment. One without commits says that the database had none in its time.
-    pub fn append<'a>(&'a mut self, batch: CommitBatch, to: &'a Recipients) -> BoxFuture<'a, Result<()>> {
+    pub fn append<'a>(
+        &'a mut self,
+        batch: CommitBatch,
+        to: &'a Recipients,
+    ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let frames = one_frame(&batch);
-            let file = self.write(ArchiveFileKind::Segment, &self.previous, &batch, frames, to).await?;
+            let file =
+                self.write(ArchiveFileKind::Segment, &self.previous, &batch, frames, to).await?;
 
             let previous = std::mem::replace(&mut self.previous, file.clone());
             self.kept.push(RecentSegment { file, previous, batch, level: 0 });
@@ -165,7 +170,9 @@ impl SegmentWriter {
         });
 
         Box::pin(async move {
-            let file = self.write(ArchiveFileKind::Segment, &self.previous, batch, frames.boxed(), to).await?;
+            let file = self
+                .write(ArchiveFileKind::Segment, &self.previous, batch, frames.boxed(), to)
+                .await?;
             self.previous = file;
             // This delta is not in memory, so a merge across it would leave it out.
             self.kept.clear();
@@ -204,14 +211,19 @@ impl SegmentWriter {
     }
 
     /// Replaces the last segments by one. Returns `None` if one head has no room for them.
-    async fn replace_by_one(&mut self, inputs: &[RecentSegment], to: &Recipients) -> Result<Option<RecentSegment>> {
+    async fn replace_by_one(
+        &mut self,
+        inputs: &[RecentSegment],
+        to: &Recipients,
+    ) -> Result<Option<RecentSegment>> {
         let Some(first) = inputs.first() else { return Ok(None) };
         let batches: Vec<&CommitBatch> = inputs.iter().map(|input| &input.batch).collect();
         let Some(batch) = CommitBatch::join(&batches) else { return Ok(None) };
 
         // The new file is read back before an old one goes, so each commit is always in some file.
         let frames = one_frame(&batch);
-        let file = self.write(ArchiveFileKind::Segment, &first.previous, &batch, frames, to).await?;
+        let file =
+            self.write(ArchiveFileKind::Segment, &first.previous, &batch, frames, to).await?;
         self.previous.clone_from(&file);
 
         // If the new file has the name of an input, removing that input would lose all of them.
@@ -220,7 +232,12 @@ impl SegmentWriter {
             replaced.map(|input| self.run.directory.join(&input.file)).collect();
         try_join_all(replaced.iter().map(StoragePath::remove).collect::<Vec<_>>()).await?;
 
-        Ok(Some(RecentSegment { file, previous: first.previous.clone(), batch, level: first.level + 1 }))
+        Ok(Some(RecentSegment {
+            file,
+            previous: first.previous.clone(),
+            batch,
+            level: first.level + 1,
+        }))
     }
 
     /// Writes a segment that follows the file `previous`, and reads it back. Returns its name.

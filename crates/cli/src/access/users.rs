@@ -16,17 +16,17 @@ use hyper::Method;
 use serde::Deserialize as _;
 use serde_json::{Map, Value as Json, json};
 
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use quire_base::{DatabaseName, Permission};
 use quire_client::Value;
 use quire_config::duration::in_words;
 
 use crate::api::Api;
-use crate::api::answers::{AccessMode, AccessChange, ChangeLimits, TokenInfo, UserInfo, Users};
+use crate::api::answers::{AccessChange, AccessMode, ChangeLimits, TokenInfo, UserInfo, Users};
 use crate::args::parse_timeout;
 use crate::credentials::read_password;
 use crate::data::database::ClusterArgs;
-use crate::data::sets::{SelectorArg, Selector};
+use crate::data::sets::{Selector, SelectorArg};
 use crate::data::settings;
 use crate::process::{note, say};
 pub use saved::CheckAccounts;
@@ -187,7 +187,10 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
         }
         UserCommand::Export { file } => saved::export(api, file).await?,
         UserCommand::Import { file, no_schedules, keep_tokens } => {
-            let options = saved::UserImportOptions { with_schedules: !no_schedules, keeps_tokens: *keep_tokens };
+            let options = saved::UserImportOptions {
+                with_schedules: !no_schedules,
+                keeps_tokens: *keep_tokens,
+            };
             saved::import(api, file, options, check).await?
         }
     }

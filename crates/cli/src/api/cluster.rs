@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use quire_client::wire::CLUSTER_HEADER;
-use quire_client::{ClusterId, VoteVerdict, Vote};
+use quire_client::{ClusterId, Vote, VoteVerdict};
 
 use super::{ApiRequest, PROBE_OF_MEMBER, anonymous, transmit};
 use crate::ask::ANSWER_MAX;

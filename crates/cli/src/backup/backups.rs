@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
 
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use quire_backup::retention::NOT_REMOVED;
 use quire_backup::{BackupReader, StoragePath, encryption, listing};
 use quire_client::{Schedule, ScheduleStatus, Value};

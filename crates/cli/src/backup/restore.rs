@@ -148,7 +148,11 @@ impl<'a> RestoreRequest<'a> {
                      repeat` after the restore",
                 );
             }
-            return Ok(RestoreRequest { args, extent: RestoreExtent::All, destination: Some(destination) });
+            return Ok(RestoreRequest {
+                args,
+                extent: RestoreExtent::All,
+                destination: Some(destination),
+            });
         }
 
         if args.into.is_some() || args.file.is_some() || args.repeat.erasures.is_some() {
@@ -240,7 +244,10 @@ async fn check_target(args: &RestoreArgs) -> Result<()> {
 }
 
 /// A restore into a file has no running cluster.
-async fn survey(request: &RestoreRequest<'_>, keys: &Identities) -> Result<(RestoreSource, Option<TargetCluster>)> {
+async fn survey(
+    request: &RestoreRequest<'_>,
+    keys: &Identities,
+) -> Result<(RestoreSource, Option<TargetCluster>)> {
     let mut source = latest::survey(request, keys).await?;
     if request.args.file.is_some() {
         return Ok((source, None));

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use tokio::time::Instant;
 
-use crate::api::answers::{ArchiveRule, ArchiveStatus, ArchiveList};
-use crate::output::table::{OutputMode, Output};
+use crate::api::answers::{ArchiveList, ArchiveRule, ArchiveStatus};
+use crate::output::table::{Output, OutputMode};
 use quire_backup::bucket::RequestCounts;
 use quire_backup::history::show_time;
 use quire_base::DatabaseSet;
@@ -223,7 +223,13 @@ mod tests {
     #[test]
     fn a_day_is_estimated_only_after_the_start() {
         let after = |seconds| {
-            describe_requests(&RequestCounts { seconds, writes: 10, listings: 2, reads: 1, removals: 0 })
+            describe_requests(&RequestCounts {
+                seconds,
+                writes: 10,
+                listings: 2,
+                reads: 1,
+                removals: 0,
+            })
         };
         assert!(after(15).starts_with("10 writes, 2 listings, 1 reads and 0 removals so far"));
         assert!(after(3600).starts_with("a day has 240 writes, 48 listings, 24 reads and 0 rem"));

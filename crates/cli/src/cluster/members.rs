@@ -23,7 +23,7 @@ use quire_client::wire::response::UNKNOWN;
 use quire_client::{Client, DriverError, NodeInfo, Options, Role};
 
 use crate::api::Api;
-use crate::api::answers::{ClearedLoss, ClusterState, ConfirmedCopy, ClusterIdentity, Invitation};
+use crate::api::answers::{ClearedLoss, ClusterIdentity, ClusterState, ConfirmedCopy, Invitation};
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask::{self, ANSWER_MAX, learn_name};
 use crate::credentials::THIS_NODE;

@@ -51,7 +51,8 @@ mod tests {
             'S' => Role::Standby,
             _ => Role::Spare,
         };
-        let member = |letter| MemberSummary { role: role(letter).to_string(), ..MemberSummary::default() };
+        let member =
+            |letter| MemberSummary { role: role(letter).to_string(), ..MemberSummary::default() };
         let cluster = ClusterState {
             members: roles.chars().map(member).collect(),
             roles: RoleTargets { automatic, voters: 3, standbys: 3 },

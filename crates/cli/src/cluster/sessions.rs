@@ -289,7 +289,7 @@ fn table(lines: &[SessionLine]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{SessionName, STATEMENT_CHARS_MAX, period, shorten};
+    use super::{STATEMENT_CHARS_MAX, SessionName, period, shorten};
 
     #[test]
     fn names_and_periods() {

@@ -17,13 +17,15 @@ use futures::future::join_all;
 use hyper::Method;
 use rustix::termios::{self, LocalModes, OptionalActions, Termios};
 
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use quire_client::{Client, Options, Value};
 use quire_events::db::Cluster;
 use quire_events::projections::admin;
 
 use crate::api::Api;
-use crate::api::answers::{ClusterState, DatabaseNames, MemberSummary, SlowStatement, SlowStatements};
+use crate::api::answers::{
+    ClusterState, DatabaseNames, MemberSummary, SlowStatement, SlowStatements,
+};
 use crate::args::{ServerArgs, parse_timeout};
 use crate::process::{next_interruption, say};
 
@@ -385,7 +387,10 @@ mod tests {
             let at = start + Duration::from_secs(seconds);
             let cluster = ClusterState::default();
             let slow = SlowStatements::default();
-            BTreeMap::from([(1, MemberSample { at, address: String::new(), cluster, metrics, slow })])
+            BTreeMap::from([(
+                1,
+                MemberSample { at, address: String::new(), cluster, metrics, slow },
+            )])
         };
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, OutputMode::Table);

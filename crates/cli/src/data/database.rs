@@ -9,12 +9,12 @@ use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
 use serde::de::DeserializeOwned;
 
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use quire_base::{DatabaseSet, InvalidDatabaseSet};
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Schedule, ScheduleStatus, Value};
 
-use super::sets::{self, SetRoles, Selector};
+use super::sets::{self, Selector, SetRoles};
 use super::{copy, settings};
 use crate::api::Api;
 use crate::api::answers::{ArchiveList, ListedDatabase, Users};
@@ -292,7 +292,10 @@ async fn list(client: &Client, set: &DatabaseSet, output: &mut Output<'_>) -> Re
     output.table(&["database", "version", "pages"], &rows)
 }
 
-pub(crate) async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Result<Vec<ListedDatabase>> {
+pub(crate) async fn list_one_by_one(
+    client: &Client,
+    set: &DatabaseSet,
+) -> Result<Vec<ListedDatabase>> {
     let mut names = client.databases().await?;
     names.retain(|name| set.contains(name));
     names.sort();

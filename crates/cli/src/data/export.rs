@@ -129,8 +129,10 @@ async fn write(
     let query = match (format, &table, &args.query) {
         (FileFormat::Sql, _, None) => {
             let exactly = |it: &ClusterTable| it.name.chars().flat_map(|c| ['\\', c]).collect();
-            let selection =
-                DumpSelection { patterns: table.iter().map(exactly).collect(), ..DumpSelection::default() };
+            let selection = DumpSelection {
+                patterns: table.iter().map(exactly).collect(),
+                ..DumpSelection::default()
+            };
             sql_dump::write(session, &selection, &mut out).await?;
             return Ok(out.flush()?);
         }

@@ -14,7 +14,9 @@ use serde_json::json;
 
 use crate::output::table::with_header;
 use quire_base::{DatabaseName, DatabaseSet};
-use quire_schema::migrate::{self, StepAction, FileStatus, Folder, Migration, FileNumber, FolderOptions, MigrationStep};
+use quire_schema::migrate::{
+    self, FileNumber, FileStatus, Folder, FolderOptions, Migration, MigrationStep, StepAction,
+};
 use quire_schema::{Database, Local, Replicated};
 
 use super::database::ClusterArgs;
@@ -112,7 +114,9 @@ impl MigrateArgs {
             _ => return usage("write: quire migrate [status|repair] DATABASE DIR"),
         };
         match mode {
-            MigrateMode::Status if self.dry_run => usage("status changes nothing: leave out --dry-run"),
+            MigrateMode::Status if self.dry_run => {
+                usage("status changes nothing: leave out --dry-run")
+            }
             MigrateMode::Repair if self.allow_newer => usage("--allow-newer is not for repair"),
             MigrateMode::Repair if self.json => usage("--json is only for status"),
             _ => Ok(MigrateTarget { mode, name, dir }),

@@ -5,7 +5,7 @@ use anyhow::Result;
 use hyper::Method;
 use serde_json::Value as Json;
 
-use super::sets::{self, TenantRun, Selector};
+use super::sets::{self, Selector, TenantRun};
 use crate::api::Api;
 use crate::api::answers::SettingsInfo;
 use crate::output::table::Output;
@@ -26,7 +26,10 @@ impl SettingsInfo {
     }
 
     /// Names each setting that differs from `before`, with its value before and now.
-    pub(crate) fn changes_since(&self, before: &SettingsInfo) -> Vec<(&'static str, String, String)> {
+    pub(crate) fn changes_since(
+        &self,
+        before: &SettingsInfo,
+    ) -> Vec<(&'static str, String, String)> {
         let values = before.values().into_iter().zip(self.values());
         let changed = NAMES.into_iter().zip(values).filter(|(_, (old, new))| old != new);
         changed.map(|(name, (old, new))| (name, old.to_owned(), new.to_owned())).collect()
@@ -39,7 +42,8 @@ pub(super) async fn show(api: &Api, selector: &Selector, output: &mut Output<'_>
         let [concurrent, changes, reads, replicas] = settings.values();
         rows.push([name, concurrent, changes, reads, replicas].map(Value::from));
     };
-    let read = for_each(api, selector, async |name| SettingsInfo::read(api, name).await, add_row).await;
+    let read =
+        for_each(api, selector, async |name| SettingsInfo::read(api, name).await, add_row).await;
 
     if !rows.is_empty() {
         let [concurrent, changes, reads, replicas] = NAMES;

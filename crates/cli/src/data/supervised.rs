@@ -72,7 +72,11 @@ fn route(database: &DatabaseName) -> String {
 }
 
 /// Returns the state after the handover.
-async fn hand_over(api: &Api, database: &DatabaseName, to: Option<&str>) -> Result<SupervisionInfo> {
+async fn hand_over(
+    api: &Api,
+    database: &DatabaseName,
+    to: Option<&str>,
+) -> Result<SupervisionInfo> {
     let before: SupervisionInfo = api.get_as(&route(database)).await?;
     if to.is_some() && before.primary.as_deref() == to {
         return Ok(before);

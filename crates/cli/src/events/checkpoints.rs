@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use quire_client::Value;
 use quire_events::db::Database;
 use quire_events::http::lags;

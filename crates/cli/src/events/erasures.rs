@@ -30,7 +30,7 @@ use crate::data::upload::UnknownOutcome;
 use crate::process::{note, plural, say, shell_word, unless_interrupted};
 use known::KnownSubjects;
 use lists::{lines, read_file, write_file};
-pub(crate) use sources::{LocatedState, ErasureSources};
+pub(crate) use sources::{ErasureSources, LocatedState};
 
 /// Time limit for a read that only decides about a warning.
 const PROBE_MAX: Duration = Duration::from_secs(10);
@@ -215,24 +215,32 @@ impl PendingErasures {
         };
 
         let read = async {
-            let ReadHandle { db, has_gate, .. } = &ReadHandle::open(&self.client, name, None).await?;
+            let ReadHandle { db, has_gate, .. } =
+                &ReadHandle::open(&self.client, name, None).await?;
             erasure::read_all(&**db, &mut self.subjects).await?;
             let known = KnownSubjects::read(&**db).await?;
             anyhow::Ok(ReplacedDatabase::Read { id, known, has_gate: *has_gate })
         };
         self.replaced = match read.await {
             Ok(read) => read,
-            Err(error) if is_damage(&error.to_string()) => ReplacedDatabase::Lost(error.to_string()),
+            Err(error) if is_damage(&error.to_string()) => {
+                ReplacedDatabase::Lost(error.to_string())
+            }
             Err(error) => return Err(unreadable(name, &error)),
         };
         Ok(())
     }
 
-    async fn read_sources(&mut self, sources: &ErasureSources<'_>, found: &LocatedState) -> Result<()> {
+    async fn read_sources(
+        &mut self,
+        sources: &ErasureSources<'_>,
+        found: &LocatedState,
+    ) -> Result<()> {
         if self.args.no_erasures {
             return Ok(());
         }
-        let replaced = if let ReplacedDatabase::Read { id, .. } = self.replaced { id } else { None };
+        let replaced =
+            if let ReplacedDatabase::Read { id, .. } = self.replaced { id } else { None };
         match sources.read(found, replaced, &mut self.subjects).await {
             Ok(is_complete) => self.is_complete |= is_complete,
             Err(_) if self.args.erasures.is_some() => {}
@@ -323,7 +331,9 @@ impl PendingErasures {
             Ok(false) => note(format_args!(
                 "warning: {name} has no table ev_key now: if its keys come back, {advice}"
             )),
-            Err(error) => return Err(error.context(UnrepeatedErasures { name: name.clone(), advice })),
+            Err(error) => {
+                return Err(error.context(UnrepeatedErasures { name: name.clone(), advice }));
+            }
         }
         Ok(())
     }

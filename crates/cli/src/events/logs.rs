@@ -16,7 +16,7 @@ use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
 use crate::output::escape::one_line;
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use quire_client::{Options, Value};
 use quire_events::db::{Cluster, Database, Fate, WriteId};
 use quire_events::feed::{self, Feed as _, Kind, Position, SqlFeed};

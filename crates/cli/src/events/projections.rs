@@ -11,7 +11,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use quire_client::Value;
 use quire_events::db::{Cluster, Database};
 use quire_events::http::lags::CheckpointLag;
@@ -146,7 +146,11 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
             say(format_args!("{name}: event {event} is skipped"));
             Ok(())
         }
-        ProjectionsCommand::Retry { target: ProjectionArg { database, name }, aggregate, event: None } => {
+        ProjectionsCommand::Retry {
+            target: ProjectionArg { database, name },
+            aggregate,
+            event: None,
+        } => {
             let count = admin::retry(&open(database), name, aggregate.as_deref()).await?;
             if let (0, Some(aggregate)) = (count, aggregate) {
                 bail!("{aggregate} has not failed in {name}: see `quire projections status`");

@@ -207,12 +207,19 @@ impl<'w> Output<'w> {
     }
 
     fn has_header(&self) -> bool {
-        let usual = matches!(self.mode, OutputMode::Table | OutputMode::Csv | OutputMode::Column | OutputMode::Box);
+        let usual = matches!(
+            self.mode,
+            OutputMode::Table | OutputMode::Csv | OutputMode::Column | OutputMode::Box
+        );
         self.mode == OutputMode::Markdown || self.style.headers.unwrap_or(usual)
     }
 
     fn null(&self) -> &str {
-        self.style.null.as_deref().unwrap_or(if self.mode == OutputMode::Table { "NULL" } else { "" })
+        self.style.null.as_deref().unwrap_or(if self.mode == OutputMode::Table {
+            "NULL"
+        } else {
+            ""
+        })
     }
 
     /// Returns a value as the modes for people show it.
@@ -229,7 +236,8 @@ impl<'w> Output<'w> {
     }
 
     fn put_separated(&self, text: &mut Vec<u8>, row: &[Value]) {
-        let separator = self.separator().unwrap_or(if self.mode == OutputMode::List { "|" } else { "," });
+        let separator =
+            self.separator().unwrap_or(if self.mode == OutputMode::List { "|" } else { "," });
         let put_field = |text: &mut Vec<u8>, value: &Value| match self.mode {
             OutputMode::Csv => cell::put_csv(text, value, separator, self.null()),
             _ => cell::put_plain(text, value, self.null()),
@@ -274,8 +282,12 @@ impl ResultWriter<'_, '_> {
         let ResultWriter { output, labels, text, .. } = self;
         text.clear();
         match output.mode {
-            OutputMode::Table | OutputMode::Column | OutputMode::Box | OutputMode::Markdown => return self.hold(row),
-            OutputMode::Csv | OutputMode::List | OutputMode::Tabs | OutputMode::Quote => output.put_separated(text, row),
+            OutputMode::Table | OutputMode::Column | OutputMode::Box | OutputMode::Markdown => {
+                return self.hold(row);
+            }
+            OutputMode::Csv | OutputMode::List | OutputMode::Tabs | OutputMode::Quote => {
+                output.put_separated(text, row)
+            }
             OutputMode::Jsonl => {
                 cell::put_json_object(text, labels, row)?;
                 put(text, ["\n"]);
@@ -475,7 +487,10 @@ mod tests {
         };
         assert_eq!(csv_field(&latin), b"\"\"\"\xE4\"");
         assert_eq!(csv_field(&Value::Blob(Vec::new().into())), b"\"\"");
-        assert_eq!(show(OutputMode::Jsonl, &["x"], &[vec![latin]]), "{\"x\":{\"base64\":\"IuQ=\"}}\n");
+        assert_eq!(
+            show(OutputMode::Jsonl, &["x"], &[vec![latin]]),
+            "{\"x\":{\"base64\":\"IuQ=\"}}\n"
+        );
     }
 
     #[test]

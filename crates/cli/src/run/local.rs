@@ -218,7 +218,12 @@ impl NodePlan {
 
 /// Starts one node, and restarts it whenever it ends, until `stop` is cancelled. Returns an error
 /// if the node cannot be started, or if it exits with code 2 [`REFUSALS_MAX`] times in a row.
-async fn keep_running(program: PathBuf, node: NodePlan, log: File, stop: CancellationToken) -> Result<()> {
+async fn keep_running(
+    program: PathBuf,
+    node: NodePlan,
+    log: File,
+    stop: CancellationToken,
+) -> Result<()> {
     let mut pause = RESTART_PAUSE_MIN;
     let mut refusals = 0;
     loop {

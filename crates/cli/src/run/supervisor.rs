@@ -11,7 +11,7 @@ use crate::process::{CommandError, block_on_detached, note};
 use quire_base::DatabaseName;
 use quire_client::Options;
 use quire_client::wire::supervisor::DATABASES_MAX;
-use quire_supervisor::{REQUEST_TIMEOUT, RunSettings, SignalForwarder, ProgramStopped};
+use quire_supervisor::{ProgramStopped, REQUEST_TIMEOUT, RunSettings, SignalForwarder};
 
 /// `EX_TEMPFAIL` of `sysexits.h`: the service manager should start the command again.
 const EXIT_STOPPED: u8 = 75;
@@ -68,7 +68,8 @@ pub(crate) fn run(args: RunArgs) -> Result<ExitCode, CommandError> {
         let client =
             server.client(Options { call_timeout, connections_max, ..Options::default() })?;
         let host = || rustix::system::uname().nodename().to_string_lossy().into_owned();
-        let settings = RunSettings { machine: machine.unwrap_or_else(host), files, before, command };
+        let settings =
+            RunSettings { machine: machine.unwrap_or_else(host), files, before, command };
         quire_supervisor::run(client, settings, signals, say).await
     };
     match block_on_detached(supervise)? {

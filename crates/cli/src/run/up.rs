@@ -253,7 +253,11 @@ fn wait_for_orphans(dir: &Path, layout: UpLayout) {
 }
 
 /// Prepares the directory. Removes the old content for `--fresh`, and creates a missing directory.
-fn prepare(args: &UpArgs, layout: UpLayout, lock_before: Option<File>) -> Result<File, CommandError> {
+fn prepare(
+    args: &UpArgs,
+    layout: UpLayout,
+    lock_before: Option<File>,
+) -> Result<File, CommandError> {
     if let Some(lock) = lock_before {
         if !args.fresh {
             return Ok(lock);
@@ -293,7 +297,8 @@ mod tests {
     use std::path::Path;
 
     use super::{
-        CommandError, FORMAT, LAYOUT_FILE, UpLayout, UpArgs, decide, how_to_connect, read_layout, prepare,
+        CommandError, FORMAT, LAYOUT_FILE, UpArgs, UpLayout, decide, how_to_connect, prepare,
+        read_layout,
     };
 
     fn args(dir: &Path) -> UpArgs {

@@ -49,9 +49,10 @@ pub(super) async fn import(
 ) -> Result<()> {
     // sqlite3 also takes its options with one dash.
     let dash = |word: &str| if ["-csv", "-skip", "-schema"].contains(&word) { "-" } else { "" };
-    let line = DotImportArgs::try_parse_from(arguments.iter().map(|word| [dash(word), word].concat()));
-    let DotImportArgs { csv, schema, empty_as_null, file, table, format, run, mut options, .. } = line
-        .map_err(|error| {
+    let line =
+        DotImportArgs::try_parse_from(arguments.iter().map(|word| [dash(word), word].concat()));
+    let DotImportArgs { csv, schema, empty_as_null, file, table, format, run, mut options, .. } =
+        line.map_err(|error| {
             let message = error.to_string();
             let first = message.lines().next().unwrap_or_default();
             anyhow!("{}; {USAGE}", first.trim_start_matches("error: ").trim_end_matches(':'))

@@ -185,7 +185,10 @@ impl Shell {
                 _ => bail!(".mode takes one argument: put the rest on its own line"),
             }
         }
-        if matches!(mode, Some(OutputMode::Csv | OutputMode::List | OutputMode::Tabs | OutputMode::Quote)) {
+        if matches!(
+            mode,
+            Some(OutputMode::Csv | OutputMode::List | OutputMode::Tabs | OutputMode::Quote)
+        ) {
             (style.separator, style.row_end) = (None, None);
         }
         if let Some(mode) = mode {
@@ -202,7 +205,8 @@ fn name_of(mode: OutputMode) -> String {
 /// Finds a mode by its name, or by a start that no other name has.
 fn find_mode(typed: &str) -> Result<OutputMode> {
     let (start, all) = (typed.to_lowercase(), OutputMode::value_variants().iter().copied());
-    let found: Vec<OutputMode> = all.clone().filter(|mode| name_of(*mode).starts_with(&start)).collect();
+    let found: Vec<OutputMode> =
+        all.clone().filter(|mode| name_of(*mode).starts_with(&start)).collect();
     Ok(match (start.as_str(), &found[..]) {
         (_, [mode]) => *mode,
         ("json", _) => OutputMode::Json,

@@ -270,7 +270,11 @@ impl Shell {
     }
 
     /// Runs a step, and completes its output to the file of `.output` or `.once`.
-    async fn redirected(&mut self, step: &ScriptStep<'_>, rest: &Script<'_>) -> Result<(), ScriptEnd> {
+    async fn redirected(
+        &mut self,
+        step: &ScriptStep<'_>,
+        rest: &Script<'_>,
+    ) -> Result<(), ScriptEnd> {
         // The flag is taken first, so that `.once` covers all steps of a `.read`.
         let is_last = self
             .redirect

@@ -17,7 +17,7 @@ use rusqlite::{Connection, types};
 use crate::args::ServerArgs;
 use crate::output::table::OutputMode;
 use quire_client::wire::{
-    RowsEnd, Frame, FrameDecoder, Params, Request, Response, RowsEncoder, ValueRef, code,
+    Frame, FrameDecoder, Params, Request, Response, RowsEncoder, RowsEnd, ValueRef, code,
 };
 
 use super::{ScriptEnd, Shell, SqlArgs};

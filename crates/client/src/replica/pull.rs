@@ -49,7 +49,8 @@ pub(super) async fn pull(
 
     let patience = database.timeout + Duration::from_millis(wait_ms.into());
     let (deadline, mut backoff) = (Instant::now() + patience, Backoff::new(options));
-    let mut download = PageDownload { staging: Some(staging), bytes: 0, patience: database.timeout };
+    let mut download =
+        PageDownload { staging: Some(staging), bytes: 0, patience: database.timeout };
     loop {
         let address = inner.target.address(deadline).await?;
         let mut request = request.clone();

@@ -11,16 +11,18 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
-use super::attempt::{AttemptError, CallEffect, SendFault, classify_failure, classify_fault, unexpected};
+use super::attempt::{
+    AttemptError, CallEffect, SendFault, classify_failure, classify_fault, unexpected,
+};
 use super::op::Op;
-use super::request_id::{RequestId, OnceAttempt};
+use super::request_id::{OnceAttempt, RequestId};
 use crate::last_writes::LastWrites;
 use crate::metrics::Counters;
 use crate::transport::background::callers_runtime;
 use crate::transport::connection::{Connection, dial_deadline};
 use crate::transport::leader::frozen::{FROZEN, unless_frozen};
 use crate::transport::leader::{Backoff, Leaders};
-use crate::transport::pool::{LentConnection, Pool, ConnectionSpec};
+use crate::transport::pool::{ConnectionSpec, LentConnection, Pool};
 use crate::types::rows::{RowCollector, Rows};
 use crate::wire::{EXTENSION_VERSION_ONCE, EXTENSION_VERSION_WATCH, Response, Text};
 use crate::{DriverError, Options, Outcome, ReadFrom};

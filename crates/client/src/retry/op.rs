@@ -15,7 +15,7 @@ use super::request_id::OnceAttempt;
 use crate::transport::connection::Connection;
 use crate::wire::field::len_u64;
 use crate::wire::{
-    self, EXTENSION_VERSION_BATCH, Params, Request, Response, RowsDecoder, RowStep, Text, ValueRef,
+    self, EXTENSION_VERSION_BATCH, Params, Request, Response, RowStep, RowsDecoder, Text, ValueRef,
     WireError,
 };
 use crate::{DriverError, sql};

@@ -21,8 +21,8 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::task::JoinHandle;
 
 use crate::wire::{
-    RowsEnd, FrameDecoder, Handshake, Header, NodeInfo, Request, Response, RowsEncoder, Status, Value,
-    ValueRef, code,
+    FrameDecoder, Handshake, Header, NodeInfo, Request, Response, RowsEncoder, RowsEnd, Status,
+    Value, ValueRef, code,
 };
 use crate::{ClusterId, Dial, Role, Stream};
 

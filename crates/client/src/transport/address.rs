@@ -81,7 +81,9 @@ impl Dial for PlainDial {
                 #[cfg(unix)]
                 AddressKind::Path(path) => Box::new(UnixStream::connect(path).await?),
                 #[cfg(unix)]
-                AddressKind::Abstract(name) => Box::new(UnixStream::connect(format!("\0{name}")).await?),
+                AddressKind::Abstract(name) => {
+                    Box::new(UnixStream::connect(format!("\0{name}")).await?)
+                }
                 #[cfg(not(unix))]
                 AddressKind::Path(_) | AddressKind::Abstract(_) => {
                     return Err(io::Error::other("only Unix has sockets with a path"));

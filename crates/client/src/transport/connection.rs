@@ -34,7 +34,7 @@ use crate::retry::attempt::SendFault;
 use crate::retry::request_id::OnceAttempt;
 use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
 use crate::wire::{
-    EXTENSION_VERSION, RowsEnd, Frame, FrameDecoder, Handshake, Request, Response, Text, WireError,
+    EXTENSION_VERSION, Frame, FrameDecoder, Handshake, Request, Response, RowsEnd, Text, WireError,
     code,
 };
 use crate::{Options, Outcome};
@@ -431,7 +431,9 @@ impl Connection {
                 read = late.ok_or_else(|| SendFault::Lost(FROZEN.to_owned()))?.ok();
             }
             match read {
-                Some(Ok(0)) => return Err(SendFault::Lost("the server closed the connection".into())),
+                Some(Ok(0)) => {
+                    return Err(SendFault::Lost("the server closed the connection".into()));
+                }
                 Some(Ok(_)) => {}
                 Some(Err(error)) => return Err(SendFault::Lost(error.to_string())),
                 None => {

@@ -34,7 +34,7 @@ use tracing::Instrument as _;
 use super::background::Background;
 use super::connection::Connection;
 use super::members::Members;
-use super::vote::{ClusterId, VoteVerdict, Vote};
+use super::vote::{ClusterId, Vote, VoteVerdict};
 use crate::metrics::Counters;
 use crate::retry::attempt::SendFault;
 use crate::wire::{Request, Response};
@@ -319,7 +319,9 @@ impl Leaders {
 
     async fn load(&self, deadline: Instant) {
         let store = match &self.given {
-            AddressSource::Fixed(servers) => return self.state.lock().members.load(servers.clone()),
+            AddressSource::Fixed(servers) => {
+                return self.state.lock().members.load(servers.clone());
+            }
             AddressSource::Stored(store) => store,
         };
         match timeout_at(deadline, store.get()).await {
@@ -433,7 +435,9 @@ impl Leaders {
     /// Turns the answer of a node of another cluster into a failure.
     fn reject_other_cluster(&self, address: &str, probe: Probe) -> Probe {
         match probe.connection().map(Connection::identity) {
-            Some(identity) if !self.is_ours(identity) => return Probe::Fails(identity::other_cluster()),
+            Some(identity) if !self.is_ours(identity) => {
+                return Probe::Fails(identity::other_cluster());
+            }
             Some(identity) => self.state.lock().members.record_node(address, identity.node),
             None => {}
         }

@@ -19,7 +19,8 @@ const PATIENCE: Duration = Duration::from_millis(250);
 const NAMES_MAX: usize = 1024;
 
 /// All clients of a process share the answers, as they share the name server.
-pub(super) static SYSTEM: NameCache = NameCache::new(|address| Ok(address.to_socket_addrs()?.collect()));
+pub(super) static SYSTEM: NameCache =
+    NameCache::new(|address| Ok(address.to_socket_addrs()?.collect()));
 
 type Resolver = fn(&str) -> io::Result<Vec<SocketAddr>>;
 type LookupResult = Result<Vec<SocketAddr>, Arc<io::Error>>;
@@ -134,8 +135,9 @@ mod tests {
         static ANSWERS: Mutex<Option<mpsc::Receiver<Found>>> = Mutex::new(None);
         let (server, answers) = mpsc::channel();
         *ANSWERS.lock() = Some(answers);
-        let names =
-            NameCache::new(|_| ANSWERS.lock().as_ref().unwrap().recv().map_err(io::Error::other)?);
+        let names = NameCache::new(|_| {
+            ANSWERS.lock().as_ref().unwrap().recv().map_err(io::Error::other)?
+        });
         let at = |host: u8| vec![SocketAddr::from(([127, 0, 0, host], 1))];
 
         assert!(names.resolve("a:1").now_or_never().is_none());

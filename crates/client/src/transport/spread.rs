@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::retry::attempt::{AttemptError, CallEffect};
-use crate::retry::call::{Call, CallAnswer, Inner, CallTarget};
+use crate::retry::call::{Call, CallAnswer, CallTarget, Inner};
 use crate::retry::op::Op;
 use crate::wire::code;
 use crate::{DriverError, ReadFrom, last_writes};

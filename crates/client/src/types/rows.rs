@@ -16,7 +16,7 @@ use crate::retry::attempt::{
 };
 use crate::transport::connection::Connection;
 use crate::transport::pool::LentConnection;
-use crate::wire::{RowsEnd, Response, RowsDecoder, RowStep, Text};
+use crate::wire::{Response, RowStep, RowsDecoder, RowsEnd, Text};
 
 /// A whole result.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -84,7 +84,7 @@ mod tests {
     use super::super::field::Fields;
     use super::super::frame::Frame;
     use super::super::response::kind;
-    use super::super::{RowsEnd, FrameDecoder, RowsEncoder};
+    use super::super::{FrameDecoder, RowsEncoder, RowsEnd};
     use super::*;
 
     fn messages_of(rows: &[ValueRef<'_>]) -> Vec<Frame> {

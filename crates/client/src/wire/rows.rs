@@ -141,7 +141,11 @@ impl RowsEncoder {
     /// exceed `message_bytes_max`. The check adds 16 bytes for the frame's header and the marker,
     /// and may overestimate each text or blob by up to 16 bytes. It also applies to the first row
     /// of a message. After an error the message is unchanged.
-    pub fn row(&mut self, out: &mut BytesMut, values: &[ValueRef<'_>]) -> Result<MessageFill, WireError> {
+    pub fn row(
+        &mut self,
+        out: &mut BytesMut,
+        values: &[ValueRef<'_>],
+    ) -> Result<MessageFill, WireError> {
         if values.len() != self.columns || self.columns == 0 {
             return Err(WireError::Malformed("number of values in a row"));
         }

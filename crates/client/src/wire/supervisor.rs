@@ -117,7 +117,10 @@ impl SupervisorRequest {
         }
     }
 
-    pub(super) fn read(body: &Bytes, reader: &mut Fields<'_>) -> Result<SupervisorRequest, WireError> {
+    pub(super) fn read(
+        body: &Bytes,
+        reader: &mut Fields<'_>,
+    ) -> Result<SupervisorRequest, WireError> {
         let supervisor = reader.u64("a supervisor")?;
         let databases = read_list(reader, |it| it.text("a database name").map(Text::from))?;
         // Roles are on databases, so a request without one would need no role.

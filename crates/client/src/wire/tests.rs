@@ -110,7 +110,9 @@ fn golden_frames() {
         match expectation.split(' ').collect::<Vec<_>>()[..] {
             ["same"] => assert_eq!(again(ResponseDialect::default()), bytes, "{name}"),
             ["legacy"] => assert_eq!(again(legacy), bytes, "{name}"),
-            ["padding"] => assert_eq!(again(ResponseDialect::default()).len(), bytes.len(), "{name}"),
+            ["padding"] => {
+                assert_eq!(again(ResponseDialect::default()).len(), bytes.len(), "{name}")
+            }
             ["handshake"] => assert_eq!(Handshake::from_word(word()).unwrap().word(), word()),
             ["refused"] => assert_eq!(Handshake::from_word(word()), None),
             ["close"] => {
@@ -119,7 +121,9 @@ fn golden_frames() {
             }
             ["failure", code] => {
                 let error = Request::decode(&frame(&bytes)).unwrap_err();
-                let ErrorReaction::Failure { code: got, .. } = error.answer() else { panic!("{name}") };
+                let ErrorReaction::Failure { code: got, .. } = error.answer() else {
+                    panic!("{name}")
+                };
                 assert_eq!(got, code.parse::<u64>().unwrap(), "{name}");
             }
             ["bind"] => match Request::decode(&frame(&bytes)).unwrap() {
@@ -268,7 +272,10 @@ fn a_row_that_no_message_carries_leaves_no_trace() {
     let mut out = BytesMut::new();
     let mut encoder = RowsEncoder::new([&b"a"[..], b"b"]).with_limits(64, 1 << 16);
     encoder.begin(&mut out);
-    assert_eq!(encoder.finish(&mut out, RowsEnd::Part), Err(WireError::Malformed("part without rows")));
+    assert_eq!(
+        encoder.finish(&mut out, RowsEnd::Part),
+        Err(WireError::Malformed("part without rows"))
+    );
     encoder.row(&mut out, &[ValueRef::Null, ValueRef::Blob(b"x")]).unwrap();
     let before = out.clone();
     let big = vec![b'x'; 1 << 16];
@@ -331,7 +338,10 @@ fn files_in_pieces(message: &[u8], cut: usize) -> Result<Vec<DumpFile>, WireErro
         }
     }
     assert!(files.iter().all(|(_, size, content)| *size == content.len() as u64));
-    Ok(files.into_iter().map(|(name, _, content)| DumpFile { name, content: content.into() }).collect())
+    Ok(files
+        .into_iter()
+        .map(|(name, _, content)| DumpFile { name, content: content.into() })
+        .collect())
 }
 
 #[test]

@@ -136,7 +136,9 @@ impl DeclaredType {
         match (self, value) {
             (DeclaredType::Time, ValueRef::Integer(seconds)) => ValueRef::UnixTime(seconds),
             // dqlite's clients read an empty time as NULL.
-            (DeclaredType::Time, ValueRef::Text(text)) if !text.is_empty() => ValueRef::Iso8601(text),
+            (DeclaredType::Time, ValueRef::Text(text)) if !text.is_empty() => {
+                ValueRef::Iso8601(text)
+            }
             (DeclaredType::Boolean, ValueRef::Integer(value @ (0 | 1))) => {
                 ValueRef::Boolean(value == 1)
             }

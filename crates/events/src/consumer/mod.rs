@@ -24,7 +24,7 @@ use crate::limits::{self, KEY_BYTES_MAX, PAGE_EVENTS_MAX};
 use crate::log::{self, Event, Filter};
 use crate::poison::{self, Poisons, State};
 use crate::{BoxError, schema};
-use turn::{TurnEnd, ConsumerTurn};
+use turn::{ConsumerTurn, TurnEnd};
 
 /// Beginning of the names of a consumer's checkpoint and lease.
 pub(crate) const PREFIX: &str = "reactor:";

@@ -115,7 +115,10 @@ impl ConsumerTurn<'_> {
     }
 
     /// Commits events together. If the database refuses that, each gets its own commit.
-    async fn commit_all(&mut self, HandledEvents { events, .. }: HandledEvents<'_>) -> Result<(), TurnEnd> {
+    async fn commit_all(
+        &mut self,
+        HandledEvents { events, .. }: HandledEvents<'_>,
+    ) -> Result<(), TurnEnd> {
         if let [_, .., (last, _)] = events[..] {
             let all = events.iter().flat_map(|(_, effects)| effects.clone()).collect();
             if self.commit(Position::of(last), all).await?.is_ok() {

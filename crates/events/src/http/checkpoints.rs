@@ -149,7 +149,12 @@ impl NamedCheckpoint {
     ///
     /// This is no part of the save's batch, which must stay that of 0.15: during an upgrade, a
     /// repeat with the same key can reach a leader of the other release.
-    async fn record_log(&self, db: &dyn Database, log_id: i64, at: Position) -> Result<(), DbError> {
+    async fn record_log(
+        &self,
+        db: &dyn Database,
+        log_id: i64,
+        at: Position,
+    ) -> Result<(), DbError> {
         let differs = format!("{IS_NAMED} AND scanned_to <> ?3 AND position = ?4");
         let bind = |sql: String| self.checkpoint.bind(sql).bind(log_id).bind(at.number());
         let look = bind(format!("SELECT 1 FROM ev_checkpoint WHERE {differs}"));

@@ -261,7 +261,10 @@ struct LinkedLog {
 }
 
 impl LinkedLog {
-    async fn find(db: &Arc<dyn Database>, link: &LogReference) -> Result<Option<LinkedLog>, log::Error> {
+    async fn find(
+        db: &Arc<dyn Database>,
+        link: &LogReference,
+    ) -> Result<Option<LinkedLog>, log::Error> {
         let mut is_link_dropped = false;
         let (kind, name) = match link {
             LogReference::Feed(feed) => {

@@ -57,8 +57,12 @@ impl ResumePoint {
 
     pub(super) fn advice(self) -> String {
         match self {
-            ResumePoint::After(position) => format!("It was restored: resume after position {position}"),
-            ResumePoint::Dropped => "It was dropped: the new log begins after position 0".to_owned(),
+            ResumePoint::After(position) => {
+                format!("It was restored: resume after position {position}")
+            }
+            ResumePoint::Dropped => {
+                "It was dropped: the new log begins after position 0".to_owned()
+            }
             ResumePoint::RestoredHead(head) => format!(
                 "It was restored up to position {head}. Resume there only if the backup is an \
                  earlier state of what this reader has read, and else after position 0"

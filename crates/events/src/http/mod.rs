@@ -111,7 +111,10 @@ impl Call {
 
     /// `DELETE checkpoints/NAME`.
     pub fn remove_checkpoint(name: &str, query: &str) -> Result<Call, Refusal> {
-        Ok(Call(Request::RemoveCheckpoint(NamedCheckpoint::parse(unreserved(name)?, Options(query))?)))
+        Ok(Call(Request::RemoveCheckpoint(NamedCheckpoint::parse(
+            unreserved(name)?,
+            Options(query),
+        )?)))
     }
 
     /// `GET leases`.

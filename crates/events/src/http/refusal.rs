@@ -58,7 +58,8 @@ impl Refusal {
     pub(super) fn at(mut self, kind: Kind, log: &str, position: Position) -> Refusal {
         if self.code == REWOUND {
             let log = log.to_owned();
-            self.lost = Some(Box::new(LostPosition { kind, log, position, resume: ResumePoint::Unknown }));
+            self.lost =
+                Some(Box::new(LostPosition { kind, log, position, resume: ResumePoint::Unknown }));
         }
         self
     }

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use parking_lot::RwLock;
 
 use super::error::Error;
-use super::key_value::{WriteView, PairVisitor, Storage, Stores, View};
+use super::key_value::{PairVisitor, Storage, Stores, View, WriteView};
 use super::store::{DataStore, Provider};
 
 /// Keeps data for as long as the provider or one of its stores exists. Clones share the data.
@@ -45,7 +45,10 @@ impl Storage for RwLock<Map> {
         work(&*RwLock::read(self))
     }
 
-    fn write<T>(&self, work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>) -> Result<T, Error> {
+    fn write<T>(
+        &self,
+        work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let mut map = RwLock::write(self);
         let result = work(&mut *map);
         let undo = std::mem::take(&mut map.undo);

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use redb::{DatabaseError, ReadableDatabase as _, ReadableTable, TableDefinition};
 
 use super::error::Error;
-use super::key_value::{WriteView, PairVisitor, Storage, Stores, View};
+use super::key_value::{PairVisitor, Storage, Stores, View, WriteView};
 use super::store::{DataStore, Provider};
 use crate::db::{DbError, Retries};
 
@@ -70,7 +70,10 @@ impl Storage for Arc<redb::Database> {
         }
     }
 
-    fn write<T>(&self, work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>) -> Result<T, Error> {
+    fn write<T>(
+        &self,
+        work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let transaction = self.begin_write().map_err(failed)?;
         let value = work(&mut RedbTable(transaction.open_table(TABLE).map_err(failed)?))?;
         transaction.commit().map_err(|error| DbError::OutcomeUnknown(error.to_string()))?;

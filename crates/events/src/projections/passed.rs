@@ -147,7 +147,12 @@ impl Tallies<'_> {
     }
 
     /// Returns the statements for a commit of a build that handles `own`.
-    pub(super) fn count(&self, dialect: Dialect, own: &Types, step: &CommitRange<'_>) -> Vec<Statement> {
+    pub(super) fn count(
+        &self,
+        dialect: Dialect,
+        own: &Types,
+        step: &CommitRange<'_>,
+    ) -> Vec<Statement> {
         let mut statements = vec![self.add("position", step.part, step.from, step.to, own)];
         if step.mark < step.from {
             statements.push(self.add("scanned_to", step.part, step.mark, step.from, &Types::new()));

@@ -2,7 +2,7 @@
 
 use super::error::Error;
 use crate::checkpoint::Progress;
-use crate::consumer::{PREFIX, ConsumerState};
+use crate::consumer::{ConsumerState, PREFIX};
 use crate::db::{Database, Dialect, Row, Statement};
 use crate::feed;
 use crate::poison::Poisons;
@@ -22,7 +22,8 @@ pub(super) async fn all(db: &dyn Database) -> Result<Vec<Reactor>, Error> {
     for mut row in checkpoints(db, PREFIX).await? {
         let stored: String = row.take(2)?;
         let progress = Progress::from_row(Some(row))?;
-        let (ConsumerState { feed, .. }, position) = (ConsumerState::of(&progress), progress.position);
+        let (ConsumerState { feed, .. }, position) =
+            (ConsumerState::of(&progress), progress.position);
         let log = logs.iter().find(|log| format!("{}:{}", log.kind, log.name) == feed);
         all.push(Reactor {
             name: stored[PREFIX.len()..].to_owned(),

@@ -66,7 +66,10 @@ impl ProjectionRow {
         db.read_all(query).await?.into_iter().map(Self::from_row).collect()
     }
 
-    pub(super) async fn find(db: &dyn Database, name: &str) -> Result<Option<ProjectionRow>, Error> {
+    pub(super) async fn find(
+        db: &dyn Database,
+        name: &str,
+    ) -> Result<Option<ProjectionRow>, Error> {
         let query = select("WHERE p.name = ?1").bind(name);
         db.read_one(query).await?.map(ProjectionRow::from_row).transpose()
     }

@@ -232,7 +232,9 @@ mod tests {
             "CREATE TABLE \"t(\"(a DEFAULT ',b ', /* b, */ b text CHECK (b IN (1, 2)) -- old\n, c)"
         );
         for other in ["b SET NOT NULL", "b TO b, d", "b TO b) --", "b TO b; SELECT 1", "b TO"] {
-            assert!(ColumnAlteration::parse(&format!("ALTER TABLE t ALTER COLUMN {other}")).is_none());
+            assert!(
+                ColumnAlteration::parse(&format!("ALTER TABLE t ALTER COLUMN {other}")).is_none()
+            );
         }
     }
 }

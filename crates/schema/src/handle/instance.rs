@@ -124,14 +124,22 @@ impl Cluster {
     /// False until the gate has opened. An unusable schema is an error, and closes the gate.
     async fn has_lost_row(&self, tx: &mut dyn Tx) -> Result<bool, Error> {
         let was_open = self.inner.instance.lock().opened.is_some();
-        let Some(registration) = self.managed_registration().filter(|_| was_open) else { return Ok(false) };
-        let has_row =
-            self.check_database(tx, &registration).await.map_err(|error| self.close_if_unusable(error))?;
+        let Some(registration) = self.managed_registration().filter(|_| was_open) else {
+            return Ok(false);
+        };
+        let has_row = self
+            .check_database(tx, &registration)
+            .await
+            .map_err(|error| self.close_if_unusable(error))?;
         Ok(!has_row)
     }
 
     /// Checks the schema if it has changed. Returns whether this instance has its row.
-    async fn check_database(&self, tx: &mut dyn Tx, registration: &Registration) -> Result<bool, Error> {
+    async fn check_database(
+        &self,
+        tx: &mut dyn Tx,
+        registration: &Registration,
+    ) -> Result<bool, Error> {
         let mut found = rows(tx, STATE_QUERY, params![registration.id.cast_signed()]).await?;
         let (schema, own_rows): (String, u64) = found.pop().unwrap_or_default();
         if self.inner.instance.lock().usable.as_ref() != Some(&schema) {
@@ -185,7 +193,9 @@ impl Cluster {
             own.database_id != database_id || own.is_derived && has_lost_row == Ok(true)
         };
         if let Some(own) = opened.filter(lacks_row).filter(|_| has_lost_row.is_ok()) {
-            return self.register_again(OwnNode { database_id, ..(*own).clone() }, &registration).await;
+            return self
+                .register_again(OwnNode { database_id, ..(*own).clone() }, &registration)
+                .await;
         }
         if has_lost_row == Ok(true) && database.existing_id().await? == Some(database_id) {
             self.close_gate(REMOVED.to_owned());

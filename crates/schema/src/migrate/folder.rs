@@ -259,7 +259,11 @@ impl Folder {
     }
 
     /// Returns the paths that `selection` includes, and records the others as skipped.
-    fn select(&mut self, dir: &SourcePath, selection: &FolderOptions) -> Result<Vec<String>, Error> {
+    fn select(
+        &mut self,
+        dir: &SourcePath,
+        selection: &FolderOptions,
+    ) -> Result<Vec<String>, Error> {
         let is_left_out = |path: &str| selection.skip.iter().any(|it| entries::matches(it, path));
         let mut paths = Vec::new();
         for path in entries::list(dir)? {
@@ -312,7 +316,11 @@ impl Folder {
     }
 
     /// Lists the entries that are no SQL to run. One with a number of its own is a migration.
-    fn add_others(&mut self, dir: &SourcePath, mut others: Vec<(String, FileKind)>) -> Result<(), Error> {
+    fn add_others(
+        &mut self,
+        dir: &SourcePath,
+        mut others: Vec<(String, FileKind)>,
+    ) -> Result<(), Error> {
         let numbers = self.files.iter().filter_map(|file| file.number.as_ref());
         let mut taken: BTreeSet<FileNumber> = numbers.map(FileNumber::outer).collect();
 

@@ -252,7 +252,12 @@ impl FolderComparison {
     }
 }
 
-fn state_of(folder: &Folder, file: &File, row: Option<&AppliedFile>, precedes_applied: bool) -> State {
+fn state_of(
+    folder: &Folder,
+    file: &File,
+    row: Option<&AppliedFile>,
+    precedes_applied: bool,
+) -> State {
     match row {
         Some(row) if row.has_text_of(folder, file) => State::Applied,
         Some(_) if file.number.is_none() => State::Pending,

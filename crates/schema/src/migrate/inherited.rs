@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::number::FileNumber;
-use super::other_tools::{ToolHistory, RowOutcome, Row};
+use super::other_tools::{Row, RowOutcome, ToolHistory};
 use super::takeover::OrderedFiles;
 use crate::database::Tx;
 use crate::database::query::{has_table, rows};

@@ -196,7 +196,8 @@ impl Migration<'_> {
     async fn apply(&self, tx: &mut dyn Tx) -> Result<MigrationReport, Error> {
         if self.is_repair {
             let repaired = history::repair(tx, self.folder).await?.into_iter();
-            let steps = repaired.map(|file| MigrationStep { file, action: StepAction::Repaired }).collect();
+            let steps =
+                repaired.map(|file| MigrationStep { file, action: StepAction::Repaired }).collect();
             return Ok(MigrationReport { steps, warnings: Vec::new() });
         }
 
@@ -210,7 +211,9 @@ impl Migration<'_> {
             allow_long_change(tx).await?;
             history::insert(tx, self.folder, file).await?;
             if is_baseline {
-                report.steps.push(MigrationStep { file: file.name.clone(), action: StepAction::Recorded });
+                report
+                    .steps
+                    .push(MigrationStep { file: file.name.clone(), action: StepAction::Recorded });
                 continue;
             }
             let ran = self.run_file(tx, file, &mut report).await;

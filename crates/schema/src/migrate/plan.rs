@@ -110,7 +110,10 @@ impl<'a> RunPlan<'a> {
     }
 
     /// Runs nothing: the folder's repeatable files would replace those of the newer release.
-    fn for_newer_database(folder: &Folder, comparison: &FolderComparison) -> Result<RunPlan<'a>, Error> {
+    fn for_newer_database(
+        folder: &Folder,
+        comparison: &FolderComparison,
+    ) -> Result<RunPlan<'a>, Error> {
         if !folder.allows_newer {
             comparison.missing.iter().try_for_each(|entry| entry.check(folder)).map_err(
                 |error| {
@@ -196,7 +199,8 @@ impl<'a> OtherTools<'a> {
         };
         let is_as_written = |index: &usize| self.folder.files[*index].is_as_written;
         let as_written = self.pending.iter().copied().filter(is_as_written).collect();
-        let start = PlannedRun { pending: self.pending.clone(), is_first_run, baseline, as_written };
+        let start =
+            PlannedRun { pending: self.pending.clone(), is_first_run, baseline, as_written };
         let judged = self.takeover.judge(&self.files, &start, &advice);
         let hint =
             "if the dates of different widths were applied as plain numbers, pass --numeric-order";
@@ -214,7 +218,11 @@ async fn check_untracked(tx: &mut dyn Tx, pending: &[PendingFile<'_>]) -> Result
     let ups: Vec<String> = files.clone().map(up).collect();
     let files: Vec<UntrackedFile<'_>> = files
         .zip(&ups)
-        .map(|(file, sql)| UntrackedFile { name: &file.name, sql, is_as_written: file.is_as_written })
+        .map(|(file, sql)| UntrackedFile {
+            name: &file.name,
+            sql,
+            is_as_written: file.is_as_written,
+        })
         .collect();
     untracked::check(tx, &files, "--baseline").await
 }
@@ -236,7 +244,8 @@ fn warn_of_order(pending: &[PendingFile<'_>]) -> Option<String> {
 fn warn_of_directories(pending: &[PendingFile<'_>]) -> Option<String> {
     let mut runs = Vec::new();
     for PendingFile { file, is_baseline } in pending {
-        let directory = file.name.split_once('/').and_then(|(directory, _)| FileNumber::of(directory));
+        let directory =
+            file.name.split_once('/').and_then(|(directory, _)| FileNumber::of(directory));
         if let Some(directory) = directory.filter(|_| !is_baseline && number::is_flyway(&file.name))
         {
             runs.push((directory, file.name.escape_debug()));

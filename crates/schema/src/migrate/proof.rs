@@ -56,9 +56,11 @@ impl Evidence {
             Evidence::Flyway => Some(flyway_checksum(text)),
             Evidence::Sqlx => Some(hex::encode(Sha384::digest(text.as_bytes()))),
             Evidence::Quire => Some(digest::of_tidy(text)),
-            Evidence::Nothing | Evidence::Name | Evidence::Prisma | Evidence::Drizzle | Evidence::Liquibase => {
-                None
-            }
+            Evidence::Nothing
+            | Evidence::Name
+            | Evidence::Prisma
+            | Evidence::Drizzle
+            | Evidence::Liquibase => None,
         }
     }
 
@@ -74,7 +76,8 @@ impl Evidence {
             let mut ran = row.checksum.lines();
             ran.any(|it| it.split(' ').next() == Some(name))
         };
-        self == Evidence::Liquibase && text.lines().filter_map(changeset).any(|name| !has_run(&name))
+        self == Evidence::Liquibase
+            && text.lines().filter_map(changeset).any(|name| !has_run(&name))
     }
 
     /// True when the file has changed since Prisma or drizzle applied it. Both let a project do

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::inherited::Inheritance;
 use super::order::Journal;
-use super::other_tools::{self, ToolHistory, HistoryKey, RowOutcome, Row};
+use super::other_tools::{self, HistoryKey, Row, RowOutcome, ToolHistory};
 use super::proof::{Evidence, flyway_checksum};
 use super::versions::VersionIndex;
 use crate::database::Tx;
@@ -115,7 +115,8 @@ impl Takeover {
         self.duplicates.extend(files.duplicates(history, &indexes));
         let is_earlier =
             history.key == HistoryKey::Version && history.rows.iter().all(|row| files.follow(row));
-        self.may_have_files |= !history.rows.is_empty() && !is_earlier || !self.duplicates.is_empty();
+        self.may_have_files |=
+            !history.rows.is_empty() && !is_earlier || !self.duplicates.is_empty();
 
         let mut applied = BTreeSet::new();
         // An unknown version before a known one is no trouble: projects remove their oldest files.
@@ -267,7 +268,12 @@ impl Takeover {
 
     /// Says which baseline the history implies, or why it implies none. The files before the
     /// position `first` are in our own history.
-    pub(super) fn explain(&self, files: &OrderedFiles<'_>, first: usize, advice: &Advice<'_>) -> String {
+    pub(super) fn explain(
+        &self,
+        files: &OrderedFiles<'_>,
+        first: usize,
+        advice: &Advice<'_>,
+    ) -> String {
         let name = |index: usize| files.versions.path(index).escape_debug();
         let baseline = advice.baseline;
         let last = self.last_applied();
@@ -383,7 +389,8 @@ impl OrderedFiles<'_> {
     fn lacking_zero(&self, history: &ToolHistory) -> Option<String> {
         let is_zero =
             |row: &&Row| row.outcome == RowOutcome::Applied && row.version.parse() == Ok(0_u64);
-        let zero = history.rows.iter().find(is_zero).filter(|_| history.key == HistoryKey::Version)?;
+        let zero =
+            history.rows.iter().find(is_zero).filter(|_| history.key == HistoryKey::Version)?;
         (self.versions.find("1") == Some(0)).then(|| zero.version.clone())
     }
 
@@ -399,7 +406,8 @@ impl OrderedFiles<'_> {
 
     /// A merge may give an applied migration a later time. It keeps its words and its checksum.
     fn prisma_index(&self, row: &Row, by_hash: &BTreeMap<String, Vec<usize>>) -> Option<usize> {
-        let has_words = |index: &usize| !Evidence::Name.refutes(row, self.versions.path(*index), "");
+        let has_words =
+            |index: &usize| !Evidence::Name.refutes(row, self.versions.path(*index), "");
         let renumbered = || by_hash.get(&row.checksum)?.iter().copied().rfind(has_words);
         self.versions.find(&row.version).or_else(renumbered)
     }

@@ -98,7 +98,8 @@ impl<'a> VersionIndex<'a> {
     pub(super) fn below(&self, version: &str) -> Option<Vec<usize>> {
         let number = FileNumber::of(version)?;
         self.by_number.range(&number..).next()?;
-        let is_lower = |index: &usize| FileNumber::of(self.path(*index)).is_some_and(|it| it < number);
+        let is_lower =
+            |index: &usize| FileNumber::of(self.path(*index)).is_some_and(|it| it < number);
         Some((0..self.paths.len()).filter(is_lower).collect())
     }
 
@@ -116,7 +117,8 @@ impl<'a> VersionIndex<'a> {
     /// Returns the value of `--baseline` that means this file.
     pub(crate) fn baseline(&self, index: usize) -> String {
         let spelled = number::spelled(self.path(index));
-        let is_clear = self.find(&spelled) == Some(index) && self.other_match(&spelled, index).is_none();
+        let is_clear =
+            self.find(&spelled) == Some(index) && self.other_match(&spelled, index).is_none();
         if is_clear { spelled } else { self.path(index).to_owned() }
     }
 }

@@ -42,7 +42,11 @@ impl BaselineScope<'_> {
 impl Schema {
     /// Compares the missing updates with the histories of other tools, in a database that has
     /// tables and the version `initial`. Fails if an update could run twice, or never.
-    pub(super) async fn adopt(&self, tx: &mut dyn Tx, initial: u64) -> Result<BaselineScope<'_>, Error> {
+    pub(super) async fn adopt(
+        &self,
+        tx: &mut dyn Tx,
+        initial: u64,
+    ) -> Result<BaselineScope<'_>, Error> {
         let Some(module) = self.adopting_module() else { return Ok(BaselineScope::AtFirst) };
         let versions =
             bookkeeping::ModuleVersions::read(tx, &self.modules, initial, initial == 0).await?;

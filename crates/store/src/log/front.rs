@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-use super::entry::{LogCallback, Entry, LogId, LogState, Vote, index_of};
+use super::entry::{Entry, LogCallback, LogId, LogState, Vote, index_of};
 use super::index::{Index, RecordLocation};
 use super::record::{COUNT_END, PAYLOAD_BYTES_MAX, Record, record_bytes};
 use quire_disk::DiskFile;
@@ -106,7 +106,11 @@ impl Front {
 
     /// Checks a call and queues it. Returns `done` and the reason if the call is invalid, or if the
     /// log has failed or stopped.
-    pub(super) fn call(&mut self, request: LogRequest, done: LogCallback) -> Result<(), (LogCallback, io::Error)> {
+    pub(super) fn call(
+        &mut self,
+        request: LogRequest,
+        done: LogCallback,
+    ) -> Result<(), (LogCallback, io::Error)> {
         if let Some(ended) = self.ended() {
             return Err((done, ended.error()));
         }

@@ -39,7 +39,9 @@ impl IndexChange {
     pub(super) fn of(record: &Record<'_>, location: RecordLocation) -> Option<IndexChange> {
         Some(match *record {
             Record::Entry { id, .. } => IndexChange::Entry { index: id.index, location },
-            Record::TruncateAfter(kept) => IndexChange::TruncateFrom(kept.map_or(0, |id| id.index + 1)),
+            Record::TruncateAfter(kept) => {
+                IndexChange::TruncateFrom(kept.map_or(0, |id| id.index + 1))
+            }
             Record::Purge(upto) => IndexChange::PurgeTo(upto.index),
             Record::Vote(_) | Record::Committed(_) => return None,
         })
@@ -118,7 +120,7 @@ impl Index {
 
 #[cfg(test)]
 mod tests {
-    use super::{IndexChange, Index, RecordLocation};
+    use super::{Index, IndexChange, RecordLocation};
 
     #[test]
     fn locations_and_sums_follow_the_changes() {

@@ -25,7 +25,7 @@ mod end;
 mod entry;
 mod front;
 mod index;
-mod look;
+mod read_only;
 mod record;
 mod recover;
 pub mod repair;
@@ -36,7 +36,7 @@ mod writer;
 mod tests;
 
 pub use end::forget_end;
-pub use entry::{LogCallback, Entry, EntryKind, LogError, LogId, LogState, Vote};
-pub use look::ReadOnlyLog;
+pub use entry::{Entry, EntryKind, LogCallback, LogError, LogId, LogState, Vote};
+pub use read_only::ReadOnlyLog;
 pub use recover::newer_format;
 pub use store::{Log, LogMetrics, LogOptions};

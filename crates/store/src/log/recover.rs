@@ -30,7 +30,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::entry::{LogError, LogId, LogState, index_of};
-use super::index::{IndexChange, Index, RecordLocation};
+use super::index::{Index, IndexChange, RecordLocation};
 use super::record::{
     BadHeader, DecodedRecord, Record, SEGMENT_HEADER_BYTES, SegmentHeader, chain_after, decode,
     find_later, may_be_torn, single_changes,
@@ -169,8 +169,11 @@ impl RecoveredLog {
     /// its position, so the caller must first call `record::seal` on `last_group` with these
     /// values.
     pub(super) fn apply_last_group(&mut self, segment: u64, offset: u64) -> Result<(), LogError> {
-        let mut replay =
-            LogReplay { state: self.state, index: std::mem::take(&mut self.index), chain: self.chain };
+        let mut replay = LogReplay {
+            state: self.state,
+            index: std::mem::take(&mut self.index),
+            chain: self.chain,
+        };
         let mut at = 0;
         while at < self.last_group.len() {
             let record_offset = offset + at as u64;
@@ -386,7 +389,12 @@ fn last_lost(later: &DecodedRecord<'_>) -> Option<u64> {
     }
 }
 
-fn damaged(segment: u64, offset: u64, state: LogState, later: Option<DecodedRecord<'_>>) -> LogError {
+fn damaged(
+    segment: u64,
+    offset: u64,
+    state: LogState,
+    later: Option<DecodedRecord<'_>>,
+) -> LogError {
     let first_index = next_index(state);
     let last_index = later.as_ref().and_then(last_lost).unwrap_or(first_index).max(first_index);
     LogError::Damaged { first_index, last_index, segment, offset }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::entry::{LogCallback, Entry, LogError, LogId, LogState, Vote};
+use super::entry::{Entry, LogCallback, LogError, LogId, LogState, Vote};
 use super::front::{EntryLookup, Front, LogRequest};
 use super::index::RecordLocation;
 use super::record::{Record, decode};
@@ -149,7 +149,8 @@ impl Log {
     /// Reads consecutive entries in `from..to_exclusive`, up to about `bytes_max` bytes. Returns at
     /// least one entry if entry `from` exists. Blocks when the entries are not in memory.
     pub fn read(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
-        let EntryLookup { locations, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
+        let EntryLookup { locations, cached } =
+            self.inner.front.lock().find(from, to_exclusive, bytes_max);
         if locations.is_empty() {
             return Ok(cached);
         }
@@ -168,7 +169,8 @@ impl Log {
         to_exclusive: u64,
         bytes_max: usize,
     ) -> Option<Vec<Entry>> {
-        let EntryLookup { locations, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
+        let EntryLookup { locations, cached } =
+            self.inner.front.lock().find(from, to_exclusive, bytes_max);
         locations.is_empty().then_some(cached)
     }
 
@@ -222,7 +224,10 @@ fn is_near(before: &RecordLocation, after: &RecordLocation) -> bool {
 }
 
 /// Reads the entries of `run`, which is not empty, with one system call.
-fn read_run(run: &[(u64, RecordLocation, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) -> io::Result<()> {
+fn read_run(
+    run: &[(u64, RecordLocation, Arc<dyn DiskFile>)],
+    out: &mut Vec<Entry>,
+) -> io::Result<()> {
     let (_, first, file) = &run[0];
     let (_, last, _) = &run[run.len() - 1];
     let bytes = usize::try_from(last.offset + last.bytes - first.offset)
@@ -234,7 +239,8 @@ fn read_run(run: &[(u64, RecordLocation, Arc<dyn DiskFile>)], out: &mut Vec<Entr
     let buf = Bytes::from(buf);
     for (index, location, _) in run {
         let at = usize::try_from(location.offset - first.offset).unwrap_or(usize::MAX);
-        let decoded = buf.get(at..).and_then(|rest| decode(rest, location.segment, location.offset));
+        let decoded =
+            buf.get(at..).and_then(|rest| decode(rest, location.segment, location.offset));
         match decoded.map(|decoded| decoded.record) {
             Some(Record::Entry { id, kind, payload }) if id.index == *index => {
                 out.push(Entry { id, kind, payload: buf.slice_ref(payload) });

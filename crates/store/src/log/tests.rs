@@ -15,7 +15,7 @@ use std::sync::{Arc, mpsc};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::entry::{LogCallback, Entry, EntryKind, LogId, LogState, Vote, index_of};
+use super::entry::{Entry, EntryKind, LogCallback, LogId, LogState, Vote, index_of};
 use super::{Log, LogOptions};
 use quire_base::Executor;
 use quire_disk::{Disk, RealDisk};

@@ -16,8 +16,8 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 
 use super::end;
-use super::entry::{LogCallback, Entry, LogError, LogId, LogState};
-use super::front::{QueuedCall, CloseReason, Front, LogRequest};
+use super::entry::{Entry, LogCallback, LogError, LogId, LogState};
+use super::front::{CloseReason, Front, LogRequest, QueuedCall};
 use super::index::{IndexChange, RecordLocation};
 use super::record::{Record, SEGMENT_HEADER_BYTES, SegmentHeader, push, record_bytes, seal};
 use super::recover::{DIR, RecoveredLog, recover, segment_path};

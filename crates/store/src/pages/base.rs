@@ -89,7 +89,8 @@ impl Base {
     }
 
     fn open_files(&self, state: &BaseState) -> io::Result<Arc<BaseFile>> {
-        let (BaseSlot { dir, page_size, .. }, BaseState { paths, is_made, .. }) = (&*self.slot, state);
+        let (BaseSlot { dir, page_size, .. }, BaseState { paths, is_made, .. }) =
+            (&*self.slot, state);
         let disk = &*self.node.disk;
         let open = || BaseFile::open_at(disk, *dir, paths, *page_size, !is_made);
         let file = match open() {
@@ -168,7 +169,8 @@ impl NodeResources {
                 return;
             }
             let Some(slot) = open.pop_front() else { return };
-            let is_closed = |slot: &BaseSlot| !slot.used.swap(false, Ordering::Relaxed) && slot.close();
+            let is_closed =
+                |slot: &BaseSlot| !slot.used.swap(false, Ordering::Relaxed) && slot.close();
             if slot.upgrade().is_some_and(|slot| !is_closed(&slot)) {
                 open.push_back(slot);
             }

@@ -25,7 +25,7 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, NodeEnd, limits};
 use quire_disk::{Disk, DiskRoom};
 
-use super::checkpoint::fold::{DatabaseCheckpoint, redo};
+use super::checkpoint::database::{DatabaseCheckpoint, redo};
 use super::checkpoint::moves::{self, StoreMove};
 use super::checkpoint::record::{CheckpointRecord, read_record, settle_record, write_record};
 use super::error::{EndOnPanic, PagesError};
@@ -89,7 +89,9 @@ impl CatalogListing {
             ..CheckpointRecord::default()
         };
         for (store, name) in &self.listed {
-            record.databases.push(DatabaseDescription { name: name.clone(), ..store.description() });
+            record
+                .databases
+                .push(DatabaseDescription { name: name.clone(), ..store.description() });
             let stem = moved.get(&store.id()).cloned().unwrap_or_else(|| store.stem());
             if stem != *name {
                 record.stems.insert(store.id(), stem);
@@ -146,7 +148,8 @@ impl Catalog {
             disk.sync_dir("databases")?;
         }
         let node = NodeResources::new(disk.clone(), spill);
-        let mut databases = DatabaseMap { last_change: record.last_change, ..DatabaseMap::default() };
+        let mut databases =
+            DatabaseMap { last_change: record.last_change, ..DatabaseMap::default() };
         for entry in &record.databases {
             let (stem, mut entry) = (record.stem_of(entry), entry.clone());
             let damage = match redo(&*disk, &entry, &stem) {
@@ -179,7 +182,9 @@ impl Catalog {
     // ANCHOR_END: open
 
     /// Reads the checkpoint record of a data directory without opening the databases.
-    pub fn recorded_on(disk: &dyn Disk) -> Result<(AppliedState, Vec<DatabaseDescription>), PagesError> {
+    pub fn recorded_on(
+        disk: &dyn Disk,
+    ) -> Result<(AppliedState, Vec<DatabaseDescription>), PagesError> {
         let CheckpointRecord { applied, databases, .. } = read_record(disk)?;
         Ok((applied, databases))
     }
@@ -275,7 +280,10 @@ impl Catalog {
         if let Some(store) = self.by_id(id) {
             return store;
         }
-        let position = DatabasePosition { point: Point::default(), log_position: LogPosition { index: id, ordinal: 0 } };
+        let position = DatabasePosition {
+            point: Point::default(),
+            log_position: LogPosition { index: id, ordinal: 0 },
+        };
         // After a change of the catalog, files of another database may still have this name.
         let stem = self.last_change().map_or(name.clone(), |_| DatabaseName::hidden(id));
         let described = DatabaseDescription { id, name, page_size, position };
@@ -455,7 +463,11 @@ impl Catalog {
     pub(super) fn listing(&self) -> CatalogListing {
         let databases = self.databases.read();
         let listed = databases.by_id.values().map(|store| (store.clone(), store.name())).collect();
-        CatalogListing { listed, removed: databases.removed.clone(), last_change: databases.last_change }
+        CatalogListing {
+            listed,
+            removed: databases.removed.clone(),
+            last_change: databases.last_change,
+        }
     }
 
     /// Makes the moves of the durable checkpoint record, unless that is done. Must succeed before

@@ -95,7 +95,12 @@ impl Catalog {
         }
     }
 
-    fn rename(&self, id: DatabaseId, name: &DatabaseName, replaces: Option<DatabaseId>) -> CatalogOutcome {
+    fn rename(
+        &self,
+        id: DatabaseId,
+        name: &DatabaseName,
+        replaces: Option<DatabaseId>,
+    ) -> CatalogOutcome {
         // One lock covers the removal and the new name. So a reader never finds the name unused.
         let mut databases = self.databases.write();
         let Some(store) = databases.by_id.get(&id).cloned() else { return CatalogOutcome::Missing };

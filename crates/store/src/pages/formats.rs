@@ -7,7 +7,7 @@ use std::io;
 
 use quire_disk::{Disk, DiskFile, if_found};
 
-use super::checkpoint::{fold, record};
+use super::checkpoint::{database, record};
 use super::transfer::install;
 
 /// Returns a message about the first file with a newer format, if there is one.
@@ -18,7 +18,7 @@ pub fn newer_format(disk: &dyn Disk) -> io::Result<Option<String>> {
     ];
     for name in disk.list("databases")? {
         if name.ends_with(".ckpt") {
-            files.push((format!("databases/{name}"), fold::MAGIC));
+            files.push((format!("databases/{name}"), database::MAGIC));
         }
     }
     for (path, magic) in files {
@@ -40,7 +40,7 @@ fn newer_than(file: &dyn DiskFile, magic: &[u8; 8]) -> io::Result<Option<char>> 
         return Ok(None);
     }
     let Some(end) = file.len()?.checked_sub(4) else { return Ok(None) };
-    Ok(fold::matches_checksum(file, end)?.then(|| char::from(*format)))
+    Ok(database::matches_checksum(file, end)?.then(|| char::from(*format)))
 }
 
 #[cfg(test)]

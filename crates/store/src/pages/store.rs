@@ -37,7 +37,7 @@ use quire_disk::Disk;
 use super::base::Base;
 use super::base_file::{BaseFile, pages_path, sums_path};
 use super::delta::apply::Stage;
-use super::delta::encoded::{EncodedDelta, DeltaParts};
+use super::delta::encoded::{DeltaParts, EncodedDelta};
 use super::delta::freeze::FrozenDelta;
 use super::error::{PagesError, Removal};
 use super::node_wide::NodeResources;
@@ -455,7 +455,8 @@ impl Store {
     /// Returns the entry of this database in the checkpoint record: the position of its base file.
     pub fn description(&self) -> DatabaseDescription {
         let state = self.state.lock();
-        let position = DatabasePosition { point: state.base, log_position: state.base_log_position };
+        let position =
+            DatabasePosition { point: state.base, log_position: state.base_log_position };
         drop(state);
         DatabaseDescription { id: self.id, name: self.name(), page_size: self.page_size, position }
     }
@@ -648,7 +649,9 @@ impl Store {
     /// True when [`Store::take_outgoing`] would return a part.
     pub fn next_is_part(&self) -> bool {
         let mut state = self.state.lock();
-        state.next_unproposed().is_some_and(|pending| matches!(pending.encoded, EncodedDelta::Parts(_)))
+        state
+            .next_unproposed()
+            .is_some_and(|pending| matches!(pending.encoded, EncodedDelta::Parts(_)))
     }
 
     /// Waits until `version`, seen in `epoch`, is applied or dropped.
@@ -723,7 +726,12 @@ impl Store {
 
     /// Applies a delta that was not pending on this node: adds `images` to the overlay, and moves
     /// applied and head to `point`. The caller has computed `images` from the bytes of the delta.
-    pub(super) fn link_applied(&self, point: Point, images: Vec<(PageNo, Image)>, log_position: LogPosition) {
+    pub(super) fn link_applied(
+        &self,
+        point: Point,
+        images: Vec<(PageNo, Image)>,
+        log_position: LogPosition,
+    ) {
         let mut overlay = self.overlay.write();
         let keep = self.state.lock().versions_in_use();
         link(&mut overlay, point.version, images, &keep);

@@ -16,7 +16,9 @@ use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
 use rusqlite::{Connection, OpenFlags};
 
 use super::CHUNK_BYTES;
-use super::wal::{self, Backfill, FRAME_HEADER_BYTES, WalFrame, HEADER_BYTES, WalIndexHeader, Salt};
+use super::wal::{
+    self, Backfill, FRAME_HEADER_BYTES, HEADER_BYTES, Salt, WalFrame, WalIndexHeader,
+};
 use crate::files::beside;
 
 /// Longest wait for a moment in which no writer changes the header.

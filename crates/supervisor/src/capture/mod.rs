@@ -125,7 +125,12 @@ pub(crate) struct PageBatch {
 impl Capture {
     /// `hashes` are those of the cluster's version.
     pub(crate) fn new(hashes: FileHashes, directory: &Path) -> Capture {
-        Capture { header: None, hashes, spool: PageSpool::new(directory), directory: directory.into() }
+        Capture {
+            header: None,
+            hashes,
+            spool: PageSpool::new(directory),
+            directory: directory.into(),
+        }
     }
 
     pub(crate) fn digest(&self) -> u128 {

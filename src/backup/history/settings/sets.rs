@@ -7,9 +7,11 @@
 
 use std::sync::Arc;
 
-use super::{CheckedRequest, ArchiveRequest, exists, finish_ending, unchanged, warn_of_members};
+use super::{ArchiveRequest, CheckedRequest, exists, finish_ending, unchanged, warn_of_members};
 use crate::backup::history::waiting::{flush_all, listed, refuse};
-use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveRules, ArchiveSettings, ArchiveTarget};
+use crate::member::archives::{
+    self, Archive, ArchiveEdit, ArchiveRules, ArchiveSettings, ArchiveTarget,
+};
 use crate::member::{Failure, Member};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_cli::api::answers::ArchiveChange;
@@ -110,7 +112,11 @@ pub(crate) async fn turn_on(
     }
     edits.push(ArchiveEdit::PutRule { pattern: set.to_string(), target: Some(target.clone()) });
     if let Some(system) = system {
-        edits.push(ArchiveEdit::Put { id: system.id(), database: system.name().to_string(), target });
+        edits.push(ArchiveEdit::Put {
+            id: system.id(),
+            database: system.name().to_string(),
+            target,
+        });
     }
     let own =
         settings.archives.iter().filter(|it| is_in(set, it) || (set.is_all() && it.is_system()));
@@ -134,16 +140,26 @@ fn has_archive(all: &[Archive], id: DatabaseId) -> bool {
 }
 
 /// Returns the edits that make `except` the only exceptions in `set`.
-fn replace_exceptions(set: &DatabaseSet, rules: &ArchiveRules, except: &[String]) -> Vec<ArchiveEdit> {
+fn replace_exceptions(
+    set: &DatabaseSet,
+    rules: &ArchiveRules,
+    except: &[String],
+) -> Vec<ArchiveEdit> {
     let old = rules.0.iter().filter(|(pattern, target)| set.includes(pattern) && target.is_none());
     let new = except.iter().filter(|pattern| rules.0.get(*pattern).is_none_or(Option::is_none));
 
     let removals = old.map(|(pattern, _)| ArchiveEdit::RemoveRule { pattern: pattern.clone() });
-    removals.chain(new.map(|it| ArchiveEdit::PutRule { pattern: it.clone(), target: None })).collect()
+    removals
+        .chain(new.map(|it| ArchiveEdit::PutRule { pattern: it.clone(), target: None }))
+        .collect()
 }
 
 /// An operator who only wants another time may have forgotten to repeat `--except`.
-fn warn_of_ended_exceptions(set: &DatabaseSet, rules: &ArchiveRules, except: &[String]) -> Option<String> {
+fn warn_of_ended_exceptions(
+    set: &DatabaseSet,
+    rules: &ArchiveRules,
+    except: &[String],
+) -> Option<String> {
     let old = rules.0.iter().filter(|(pattern, target)| set.includes(pattern) && target.is_none());
     let is_ended = |pattern: &&String| **pattern != set.to_string() && !except.contains(pattern);
     let ended: Vec<&str> =
@@ -161,18 +177,29 @@ fn some_of(names: &[&str]) -> Option<String> {
 }
 
 /// Returns the edits that give `target` to the rules in `set` that have its destination.
-fn change_narrower_rules(set: &DatabaseSet, rules: &ArchiveRules, target: &ArchiveTarget) -> Vec<ArchiveEdit> {
+fn change_narrower_rules(
+    set: &DatabaseSet,
+    rules: &ArchiveRules,
+    target: &ArchiveTarget,
+) -> Vec<ArchiveEdit> {
     let mut edits = Vec::new();
     for (pattern, old) in rules.0.iter().filter(|(pattern, _)| set.includes(pattern)) {
         if old.as_ref().is_some_and(|it| it.destination == target.destination) {
-            edits.push(ArchiveEdit::PutRule { pattern: pattern.clone(), target: Some(target.clone()) });
+            edits.push(ArchiveEdit::PutRule {
+                pattern: pattern.clone(),
+                target: Some(target.clone()),
+            });
         }
     }
     edits
 }
 
 /// Returns the time that the rule of `set` keeps. Fails if it has another destination.
-fn kept_for(set: &DatabaseSet, rules: &ArchiveRules, destination: &str) -> Result<Option<u64>, Failure> {
+fn kept_for(
+    set: &DatabaseSet,
+    rules: &ArchiveRules,
+    destination: &str,
+) -> Result<Option<u64>, Failure> {
     let Some(target) = rules.0.get(&set.to_string()).and_then(Option::as_ref) else {
         return Ok(None);
     };

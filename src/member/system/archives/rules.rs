@@ -61,7 +61,8 @@ mod tests {
     fn the_most_exact_pattern_decides() {
         let to = |path: &str| Some(ArchiveTarget { destination: path.to_owned(), keep_ms: 1 });
         let rules = [("*", to("/all")), ("t_*", to("/tenants")), ("t_test", None), ("tmp-*", None)];
-        let rules = ArchiveRules(rules.map(|(pattern, target)| (pattern.to_owned(), target)).into());
+        let rules =
+            ArchiveRules(rules.map(|(pattern, target)| (pattern.to_owned(), target)).into());
         for (name, expected) in [
             ("shop", Some("/all")),
             ("t_1", Some("/tenants")),

@@ -12,7 +12,7 @@ use crate::member::{Failure, Member};
 use crate::sqlite::Cancel;
 use quire_base::{DatabaseName, limits};
 use quire_client::wire::DatabaseVersion;
-use quire_client::wire::supervisor::{PAGE_NUMBER_BYTES, CommitPiece, SupervisorResponse};
+use quire_client::wire::supervisor::{CommitPiece, PAGE_NUMBER_BYTES, SupervisorResponse};
 use quire_store::pages::{DirtyPages, PageNo, PagesError, Snapshot};
 
 /// A commit up to this size is frozen on the thread of its socket.
@@ -38,7 +38,8 @@ pub(crate) async fn commit(
     let database = member.open_existing(name).await?;
     let slot = member.databases.take_applied(&database, cancel).await?;
     let store = database.store().clone();
-    let answer = || SupervisorResponse { must_hand_over: false, databases: vec![committed(&store)] };
+    let answer =
+        || SupervisorResponse { must_hand_over: false, databases: vec![committed(&store)] };
 
     // The snapshot comes first. It is void in a later term, which may have another primary.
     let snapshot = store.snapshot_head()?;

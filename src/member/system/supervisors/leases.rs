@@ -48,13 +48,17 @@ pub(super) struct StandbySupervisor {
 
 impl Leases {
     /// Fails unless the member leads in `term`.
-    pub(super) fn of(member: &Member, term: u64) -> Result<MappedMutexGuard<'_, TermLeases>, Failure> {
+    pub(super) fn of(
+        member: &Member,
+        term: u64,
+    ) -> Result<MappedMutexGuard<'_, TermLeases>, Failure> {
         let mut leases = member.supervisor_leases.0.lock();
         if member.leading_term()? != term {
             return Err(Failure::NotLeader);
         }
         if leases.term != term {
-            *leases = TermLeases { term, began: member.leader.leads_since(), ..TermLeases::default() };
+            *leases =
+                TermLeases { term, began: member.leader.leads_since(), ..TermLeases::default() };
         }
         leases.now = member.env().clock.monotonic();
         Ok(MutexGuard::map(leases, |leases| leases))
@@ -92,7 +96,12 @@ impl TermLeases {
             known.heard = now;
         } else if standbys.len() < STANDBYS_MAX {
             let machine = machine.to_owned();
-            standbys.push(StandbySupervisor { supervisor, machine, heard: now, is_successor: false });
+            standbys.push(StandbySupervisor {
+                supervisor,
+                machine,
+                heard: now,
+                is_successor: false,
+            });
         }
     }
 
@@ -139,7 +148,8 @@ mod tests {
     #[test]
     fn a_lease_counts_from_the_term_or_its_renewal_and_ends_when_another_one_takes() {
         let shop = DatabaseName::new("shop").unwrap();
-        let mut leases = TermLeases { began: 100 * SECOND, now: 109 * SECOND, ..TermLeases::default() };
+        let mut leases =
+            TermLeases { began: 100 * SECOND, now: 109 * SECOND, ..TermLeases::default() };
         assert!(leases.lasts(&shop, 1));
         leases.now = 110 * SECOND;
         assert!(!leases.lasts(&shop, 1));

@@ -50,7 +50,11 @@ impl Dial for NamedDial {
 
 impl NamedDial {
     /// Returns the first connection that succeeds.
-    async fn dial_any(&self, name: &HostName, addresses: &[SocketAddr]) -> io::Result<Box<dyn Stream>> {
+    async fn dial_any(
+        &self,
+        name: &HostName,
+        addresses: &[SocketAddr],
+    ) -> io::Result<Box<dyn Stream>> {
         let mut untried = 0..addresses.len();
         let mut attempts = FuturesUnordered::new();
         let mut error = io::Error::from(io::ErrorKind::AddrNotAvailable);

@@ -55,7 +55,8 @@ impl Dial for World {
 
 fn world_with(records: &[&'static str]) -> (Arc<World>, NamedDial) {
     let world = Arc::new(World { records: Mutex::new(records.to_vec()), ..World::default() });
-    let dialer = NamedDial { names: HostNames::new(world.clone()), plain: world.clone(), exempt: None };
+    let dialer =
+        NamedDial { names: HostNames::new(world.clone()), plain: world.clone(), exempt: None };
     (world, dialer)
 }
 

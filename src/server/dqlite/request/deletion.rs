@@ -13,7 +13,7 @@ use crate::sqlite::{Cancel, pragma};
 use quire_base::sql::{self, Control};
 use quire_client::wire::{Params, Response, code};
 
-use super::{DqliteConnection, ClientRequestId, Refusal};
+use super::{ClientRequestId, DqliteConnection, Refusal};
 
 /// Runs in place of the PRAGMA. It has no effect and no rows.
 pub(super) const NOTHING: &str = "PRAGMA cell_size_check = ON";

@@ -12,7 +12,7 @@ use crate::server::client::{ClientError, ClientSession, ReplicaChoice, SessionOp
 use quire_base::{DatabaseName, Permission, limits};
 use quire_client::wire::{Response, Text, code};
 
-use super::{Deletion, DqliteConnection, OpenedDatabase, Refusal, PreparedTexts};
+use super::{Deletion, DqliteConnection, OpenedDatabase, PreparedTexts, Refusal};
 
 impl DqliteConnection {
     pub(super) async fn open(&mut self, name: &Text) -> Result<Response, Refusal> {
@@ -64,7 +64,8 @@ impl DqliteConnection {
         }
         let statements = PreparedTexts::new(self.record.account());
         let deletion = Deletion::default();
-        self.open = Some(Box::new(OpenedDatabase { session, statements, deletion, _permit: permit }));
+        self.open =
+            Some(Box::new(OpenedDatabase { session, statements, deletion, _permit: permit }));
         Ok(Response::Db { id: 0 })
     }
 

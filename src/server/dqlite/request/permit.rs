@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::access::{Denial, AccessNeed};
+use crate::access::{AccessNeed, Denial};
 use crate::member::{Member, gate_commits};
 use crate::server::admin::AdminAction;
 use crate::server::net::accepted::CallerOrigin;
@@ -13,7 +13,7 @@ use quire_base::Permission;
 use quire_client::wire::CatalogAction::{Create, Drop, Rename};
 use quire_client::wire::{ImportAction, Request, ScheduleAction, Text};
 
-use super::{DqliteConnection, AnswerRest};
+use super::{AnswerRest, DqliteConnection};
 
 enum RequestNeed<'a> {
     Nothing,
@@ -37,7 +37,7 @@ fn shown(destination: &Text) -> &str {
 }
 
 fn need_of(request: &Request) -> RequestNeed<'_> {
-    use RequestNeed::{Audited, Unaudited, Nothing, OpenDatabase};
+    use RequestNeed::{Audited, Nothing, OpenDatabase, Unaudited};
     let admin = |act: String| Audited(AdminAction::on_cluster(act));
     match request {
         // `DqliteConnection::open` checks Open, because the name may carry a token.
@@ -63,8 +63,12 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
         Request::Cluster { .. } | Request::Status | Request::Schema | Request::Databases => {
             Unaudited(AccessNeed::AnyRole)
         }
-        Request::Digest { database, flags: 0 } => Unaudited(AccessNeed::On(name(database), Permission::Read)),
-        Request::Digest { database, .. } => Unaudited(AccessNeed::On(name(database), Permission::Admin)),
+        Request::Digest { database, flags: 0 } => {
+            Unaudited(AccessNeed::On(name(database), Permission::Read))
+        }
+        Request::Digest { database, .. } => {
+            Unaudited(AccessNeed::On(name(database), Permission::Admin))
+        }
         Request::Sessions
         | Request::Schedule(ScheduleAction::List)
         | Request::Import(ImportAction::Pages { .. } | ImportAction::Cancel(_)) => {
@@ -136,7 +140,8 @@ impl DqliteConnection {
     }
 
     pub(super) fn show_token(&mut self, token: &str) {
-        self.options.is_gate = self.client.origin == CallerOrigin::Member && token == gate_commits::TOKEN;
+        self.options.is_gate =
+            self.client.origin == CallerOrigin::Member && token == gate_commits::TOKEN;
         if self.client.origin.heeds_token_of(&self.client.caller) {
             self.client.caller.show_token(token);
             self.open.iter_mut().for_each(|open| open.session.authenticate(&self.client));

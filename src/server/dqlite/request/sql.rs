@@ -16,7 +16,7 @@ use quire_base::sql::{self, Control};
 use quire_client::wire::{self, BatchItem, DatabaseVersion, Params, Response, Text, Value, code};
 
 use super::deletion::NOTHING;
-use super::{DATABASE_ID, DqliteConnection, AnswerRest, SendState, Refusal, RowsSink, put, text};
+use super::{AnswerRest, DATABASE_ID, DqliteConnection, Refusal, RowsSink, SendState, put, text};
 
 impl DqliteConnection {
     pub(super) async fn prepare(

@@ -20,7 +20,7 @@ use quire_client::wire::response::{self, Digest};
 use quire_client::wire::{self, ImportAction, Request, Response, Text, code};
 use quire_store::pages::{Point, Store};
 
-use super::{DqliteConnection, AnswerRest, SendState, Refusal, put};
+use super::{AnswerRest, DqliteConnection, Refusal, SendState, put};
 
 pub(super) fn name(text: &Text) -> Result<DatabaseName, Refusal> {
     DatabaseName::new(&text.to_string_lossy()).map_err(|error| Refusal::new(code::ERROR, error))

@@ -5,7 +5,7 @@ use crate::server::admin::AdminAction;
 use crate::sqlite::Cancel;
 use quire_base::{DatabaseName, Permission};
 use quire_client::wire::Response;
-use quire_client::wire::supervisor::{SupervisorRequest, SupervisorAction};
+use quire_client::wire::supervisor::{SupervisorAction, SupervisorRequest};
 
 use super::stores::name;
 use super::{DqliteConnection, Refusal};

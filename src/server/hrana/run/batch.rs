@@ -9,7 +9,7 @@ use crate::server::http::problem::Problem;
 
 use self::push::Push;
 use super::super::messages::Batch;
-use super::{StreamRunner, ResultForm};
+use super::{ResultForm, StreamRunner};
 
 /// Longest error message of a step. The errors of a batch are kept until its end.
 const MESSAGE_BYTES_MAX: usize = 2000;
@@ -56,7 +56,8 @@ impl StreamRunner {
             self.check_usable()?;
             let is_autocommit = !self.stream.session.session.client_has_transaction();
             let comma = if at == 0 { "" } else { "," };
-            let shown = if as_entries { ResultForm::Entries(at) } else { ResultForm::Between(comma, "") };
+            let shown =
+                if as_entries { ResultForm::Entries(at) } else { ResultForm::Between(comma, "") };
             let done = match step.condition.iter().all(|it| it.holds(&succeeded, is_autocommit)) {
                 true => Some(self.execute(&step.stmt, shown, out).await),
                 false => None,

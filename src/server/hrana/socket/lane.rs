@@ -39,8 +39,8 @@ use quire_base::limits;
 use quire_base::memory::{Account, Reservation};
 
 use super::transport::Reply;
-use crate::server::client::lone::late::{CLOSE_WAIT_MAX, StreamLeftover};
-use crate::server::client::lone::order::RequestTurn;
+use crate::server::client::one_shot::late::{CLOSE_WAIT_MAX, StreamLeftover};
+use crate::server::client::one_shot::order::RequestTurn;
 
 /// Interval of the empty requests that keep a baton valid.
 const RENEW_EVERY: Duration = Duration::from_secs(limits::STREAM_IDLE_MAX.as_secs() / 3);
@@ -240,7 +240,8 @@ impl Lane {
 
         out.put(r#""type":"response_ok"}"#);
         // The request may have committed, so a lack of memory must not invite a repeat.
-        let whole = |()| out.into_whole().map_err(|it| LaneError::from(Problem::unknown(it.message)));
+        let whole =
+            |()| out.into_whole().map_err(|it| LaneError::from(Problem::unknown(it.message)));
         let (json, held) = match ran.and_then(whole) {
             Ok(whole) => whole,
             Err(LaneError::OfRequest(error)) => (failed(id, &error), None),
@@ -336,7 +337,11 @@ impl Lane {
             // after it would then run outside of a transaction, so the stream must end.
             let lost = [OUTCOME_UNKNOWN, TRANSACTION_LOST, NOT_LEADER];
             let is_fatal = was_replaceable && lost.iter().any(|code| error["code"] == *code);
-            return Err(if is_fatal { LaneError::OfStream(error) } else { LaneError::OfRequest(error) });
+            return Err(if is_fatal {
+                LaneError::OfStream(error)
+            } else {
+                LaneError::OfRequest(error)
+            });
         }
 
         out.put_json(r#""response":"#, &response, ",");

@@ -170,7 +170,10 @@ impl FrameLog {
         if has < self.forgotten || !self.parts_after(has).all(|part| part.is_readable()) {
             return FrameGap::Forgotten;
         }
-        FrameGap::Frames(SyncRound { number: followed.map_or(1, |round| round.number + 1), connection })
+        FrameGap::Frames(SyncRound {
+            number: followed.map_or(1, |round| round.number + 1),
+            connection,
+        })
     }
 
     /// Records that a replica empties its write-ahead log, and will then ask for the first frames.
@@ -230,7 +233,8 @@ impl FrameLog {
         if self.stored.is_some_and(|at| at.elapsed() < LOCKED) {
             return;
         }
-        let unstored = self.unstored.entry(end.from).or_insert(UnstoredAnswers { count: 0, due: now });
+        let unstored =
+            self.unstored.entry(end.from).or_insert(UnstoredAnswers { count: 0, due: now });
         if unstored.count < UNSTORED_MAX {
             unstored.count += 1;
             unstored.due = now + STORING + STORING_PER_FRAME * (frame - end.from);

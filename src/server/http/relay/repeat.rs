@@ -7,7 +7,7 @@ use crate::sqlite::pragma;
 use crate::sqlite::tokens::tokens;
 use quire_base::sql::{self, Control, Verb};
 
-use crate::server::client::lone::foreign_keys::ClientKeys;
+use crate::server::client::one_shot::foreign_keys::ClientKeys;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RepeatRule {
@@ -80,7 +80,9 @@ enum Phase {
 
 impl RepeatRule {
     /// Judges the statements that a request runs in a new session.
-    pub(crate) fn of<'a>(statements: impl IntoIterator<Item = (&'a str, Precondition)>) -> RepeatRule {
+    pub(crate) fn of<'a>(
+        statements: impl IntoIterator<Item = (&'a str, Precondition)>,
+    ) -> RepeatRule {
         let mut phase = Phase::Before;
         let mut may_write = false;
         // True while the last statement can have run only inside the transaction.
@@ -92,7 +94,8 @@ impl RepeatRule {
         let mut keys = ClientKeys::default();
 
         for (sql, needs) in statements {
-            is_inside = needs == Precondition::Transaction || (is_inside && needs == Precondition::Success);
+            is_inside =
+                needs == Precondition::Transaction || (is_inside && needs == Precondition::Success);
             forbids_writes |=
                 pragma::setting(sql).is_some_and(|it| it.name() == "query_only" && it.is_on);
             keys.follow(sql, phase == Phase::Inside);

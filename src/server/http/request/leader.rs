@@ -17,11 +17,11 @@ use hyper::http::header::{ACCEPT, CONTENT_TYPE};
 use hyper::http::{HeaderValue, Method, Request};
 use tokio::time::Instant;
 
-use crate::server::http::once::{self, RequestKey, POSITION_HEADER, TablePosition};
+use crate::server::http::once::{self, POSITION_HEADER, RequestKey, TablePosition};
 use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
 use crate::server::http::problem::{
-    HttpResult, CODE_HEADER, JSON, KEY_FORGOTTEN, NOT_LEADER, OUTCOME_UNKNOWN, Problem,
+    CODE_HEADER, HttpResult, JSON, KEY_FORGOTTEN, NOT_LEADER, OUTCOME_UNKNOWN, Problem,
 };
 use crate::server::http::relay::attempt::{ATTEMPT_HEADER, RelayAttempt, RunningAttempt};
 use crate::server::http::relay::forward::{MemberLink, Recipient, RelayError};
@@ -30,8 +30,8 @@ use crate::sqlite::Retention;
 use quire_base::{NodeId, limits};
 
 use super::{
-    CALLER_HEADER, CONNECTION_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, REPEAT_HEADER, ResendRule,
-    Services,
+    CALLER_HEADER, CONNECTION_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, REPEAT_HEADER,
+    ResendRule, Services,
 };
 
 /// Number of first attempts that leaders may decline. The next one goes without a request id.
@@ -60,7 +60,12 @@ impl Attempts {
     }
 
     /// Sends the request to `leader`. Returns `None` if the request may be sent again.
-    async fn send(&mut self, call: &HttpRequest, leader: NodeId, repeat: RepeatRule) -> Option<HttpResult> {
+    async fn send(
+        &mut self,
+        call: &HttpRequest,
+        leader: NodeId,
+        repeat: RepeatRule,
+    ) -> Option<HttpResult> {
         let link = call.link(call.recipient(leader)).await.ok()?;
         let repeat = match repeat {
             // All attempts must have the same id: either the client's key, or that of this member.
@@ -206,7 +211,9 @@ impl HttpRequest {
     fn repeat_of_route(&self) -> Option<RepeatRule> {
         match self.resend {
             ResendRule::Always => Some(RepeatRule::Freely),
-            ResendRule::WithKey if self.head.headers.contains_key(KEY_HEADER) => Some(RepeatRule::WithKey),
+            ResendRule::WithKey if self.head.headers.contains_key(KEY_HEADER) => {
+                Some(RepeatRule::WithKey)
+            }
             ResendRule::WithKey | ResendRule::AsHandlerSays => None,
         }
     }
@@ -220,7 +227,9 @@ impl HttpRequest {
             return Ok(None);
         }
         let wrong = || Problem::bad_request("the request id of a member cannot be read");
-        self.header(ATTEMPT_HEADER).map(|text| RelayAttempt::parse(text).ok_or_else(wrong)).transpose()
+        self.header(ATTEMPT_HEADER)
+            .map(|text| RelayAttempt::parse(text).ok_or_else(wrong))
+            .transpose()
     }
 
     pub(crate) fn running_attempt(&self) -> Option<Arc<RunningAttempt>> {
@@ -281,7 +290,10 @@ impl HttpRequest {
     }
 
     /// Sends the request with a new request id. Returns the outcome, and the id that it had.
-    async fn send_with_id(&self, link: MemberLink) -> (Result<Response, RelayError>, Option<RequestKey>) {
+    async fn send_with_id(
+        &self,
+        link: MemberLink,
+    ) -> (Result<Response, RelayError>, Option<RequestKey>) {
         // A member that lags, or has no copy of the database, learns a position from the leader.
         let mut position = self.position().await;
         for _ in 0..DECLINED_MAX {
@@ -319,7 +331,11 @@ impl HttpRequest {
         request.header(CALLER_HEADER, self.caller_header()?).body(body).ok()
     }
 
-    async fn send(&self, link: MemberLink, attempt: Option<RelayAttempt>) -> Result<Response, RelayError> {
+    async fn send(
+        &self,
+        link: MemberLink,
+        attempt: Option<RelayAttempt>,
+    ) -> Result<Response, RelayError> {
         let request = self.to_member(attempt).ok_or(RelayError::NotExecuted)?;
         let Services { forwarder, context, .. } = self.services();
         let to = link.to;

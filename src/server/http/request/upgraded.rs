@@ -13,7 +13,7 @@ use crate::server::http::problem::Problem;
 use crate::server::net::sockets::{CLOSED_FOR_ANOTHER, ConnectionPermit};
 use quire_base::memory::Reservation;
 
-use super::{RequestSource, HttpRequest, RequestParts, UnreadBody};
+use super::{HttpRequest, RequestParts, RequestSource, UnreadBody};
 
 impl HttpRequest {
     /// Has the connection's task run `work` once the answer has upgraded the connection.
@@ -56,7 +56,8 @@ impl HttpRequest {
 
     fn derive(&self, client: Client, request: Request<Body>) -> HttpRequest {
         let (head, body) = request.into_parts();
-        let arrival = RequestSource { connection: self.connection.clone(), body: UnreadBody::new(body) };
+        let arrival =
+            RequestSource { connection: self.connection.clone(), body: UnreadBody::new(body) };
         HttpRequest(Arc::new(RequestParts::new(arrival, head, client, self.name.clone())))
     }
 

@@ -4,7 +4,7 @@ use hyper::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::access::{Accounts, ExpectedUser, AccessNeed, PEERS_UNCHECKED, TokenScope, UserChange};
+use crate::access::{AccessNeed, Accounts, ExpectedUser, PEERS_UNCHECKED, TokenScope, UserChange};
 use crate::backup::schedule;
 use crate::member::{Failure, copies, losses};
 use crate::server::admin::{AdminAction, databases};
@@ -142,7 +142,10 @@ pub(super) async fn put_user(Variables(name): Variables<String>, call: HttpReque
     act(&call, line, || call.context().access.put_user(&name, &change, expected)).await
 }
 
-pub(super) async fn remove_user(Variables(name): Variables<String>, call: HttpRequest) -> HttpResult {
+pub(super) async fn remove_user(
+    Variables(name): Variables<String>,
+    call: HttpRequest,
+) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     act(&call, format!("remove the user {name}"), || call.context().access.remove_user(&name)).await
 }
@@ -158,7 +161,10 @@ pub(super) async fn add_token(Variables(name): Variables<String>, call: HttpRequ
     act(&call, format!("make a token for the user {name}"), add).await
 }
 
-pub(super) async fn remove_token(Variables(id): Variables<String>, call: HttpRequest) -> HttpResult {
+pub(super) async fn remove_token(
+    Variables(id): Variables<String>,
+    call: HttpRequest,
+) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     // An operator may paste the whole token. Only its id may reach the log.
     let id = id.split('_').nth(1).unwrap_or(&id);

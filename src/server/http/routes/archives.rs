@@ -15,7 +15,7 @@ use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, DatabaseSet, InvalidDatabaseSet, Permission};
-use quire_cli::api::answers::{ArchiveChange, ArchiveRule, ArchiveList, Encryption};
+use quire_cli::api::answers::{ArchiveChange, ArchiveList, ArchiveRule, Encryption};
 
 pub(super) async fn list(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
@@ -158,7 +158,10 @@ pub(super) async fn renew(call: HttpRequest) -> HttpResult {
     .await
 }
 
-pub(super) async fn flush_set(Variables(path): Variables<SetPath>, call: HttpRequest) -> HttpResult {
+pub(super) async fn flush_set(
+    Variables(path): Variables<SetPath>,
+    call: HttpRequest,
+) -> HttpResult {
     let set = admit_set(&call, path).await?;
     call.at_leader(|| async { Ok(json(&requests::flush_set(call.member(), &set).await?)) }).await
 }

@@ -18,7 +18,7 @@ use crate::member::{Failure, Session};
 use crate::server::admin::{AdminAction, tables};
 use crate::server::http::once::TablePosition;
 use crate::server::http::output::{Output, respond};
-use crate::server::http::problem::{HttpResult, CODE_HEADER, EVENTS, Problem, json, typed};
+use crate::server::http::problem::{CODE_HEADER, EVENTS, HttpResult, Problem, json, typed};
 use crate::server::http::request::HttpRequest;
 use crate::server::net::accepted::GaugeGuard;
 use crate::sqlite::{AllRows, CHANGES_TABLES, Cancel, Value, preupdate};
@@ -231,8 +231,12 @@ impl ChangeConsumer {
         let Some([Value::Integer(recording), ..]) = rows.first().map(Vec::as_slice) else {
             return Ok(None);
         };
-        let mut end =
-            TablePosition::new(&self.call, self.session.database_id(), *recording, self.sent.offset);
+        let mut end = TablePosition::new(
+            &self.call,
+            self.session.database_id(),
+            *recording,
+            self.sent.offset,
+        );
         if end != self.sent {
             return Ok(None);
         }

@@ -27,7 +27,7 @@ use crate::server::http::database::SessionDatabase;
 use crate::server::http::once::RequestKey;
 use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
-use crate::server::http::problem::{HttpResult, EVENTS, JSON, Problem, json, typed};
+use crate::server::http::problem::{EVENTS, HttpResult, JSON, Problem, json, typed};
 use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
 use crate::server::http::router::Variables;
 use quire_base::memory::Reservation;
@@ -142,7 +142,10 @@ pub(super) async fn save_checkpoint(Variables(Id { id }): IdPath, call: HttpRequ
     serve(call, Permission::Write, parse).await
 }
 
-pub(super) async fn remove_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
+pub(super) async fn remove_checkpoint(
+    Variables(Id { id }): IdPath,
+    call: HttpRequest,
+) -> HttpResult {
     let parse = move |query: &str, _: &[u8]| Call::remove_checkpoint(&id, query);
     change_without_body(call, parse).await
 }
@@ -256,7 +259,8 @@ async fn open_stream(call: &HttpRequest, log: &str) -> HttpResult {
     call.catch_up().await?;
     call.unlist();
     let level = Some(ReadLevel::Local.into());
-    let options = SessionOptions { replica: ReplicaChoice::Any, level, ..SessionOptions::default() };
+    let options =
+        SessionOptions { replica: ReplicaChoice::Any, level, ..SessionOptions::default() };
     let db = SessionDatabase::open(call, &name, options, None).await?;
     let database = db.state.lock().await.json.session.database_id();
 
@@ -294,8 +298,10 @@ impl EventSender {
         let (call, record) = (call.clone(), db.state.lock().await.json.session.record.clone());
         let content_type = if follower.is_some() { EVENTS } else { JSON };
         let held = record.account().hold_nothing();
-        respond(content_type, move |out| EventSender { call, db, record, held, out }.run(text, follower))
-            .await
+        respond(content_type, move |out| {
+            EventSender { call, db, record, held, out }.run(text, follower)
+        })
+        .await
     }
 
     async fn run(

@@ -24,7 +24,7 @@ use crate::backup::job::{add_origin, header_of, pieces};
 use crate::member::{Failure, origins};
 use crate::server::admin::AdminAction;
 use crate::server::http::output::{Output, respond};
-use crate::server::http::problem::{HttpResult, BACKUP, Problem, json};
+use crate::server::http::problem::{BACKUP, HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
 use erasures::UploadErasures;
 use quire_backup::erasures::SavedState;
@@ -253,7 +253,10 @@ pub(super) async fn copy(call: HttpRequest) -> HttpResult {
     Ok(json(&copied))
 }
 
-async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Reservation), Problem> {
+async fn admit_upload(
+    call: &HttpRequest,
+    act: &str,
+) -> Result<(DatabaseName, Reservation), Problem> {
     call.client.require(AccessNeed::ADMIN).await?;
     let name = if call.flag("replace")? { call.database_to_destroy()? } else { call.database()? };
     let held = reserve(call)?;
@@ -314,7 +317,8 @@ async fn import(
         let bytes = u64::from(target.pages) * u64::from(target.page_size);
         let client = Client::new(addresses, options).map_err(explain)?;
         let name = origins::split_name(&target.name.to_string()).0.to_owned();
-        let mut erasures = state.map(|it| UploadErasures::new(client.clone(), name, target.replace, it));
+        let mut erasures =
+            state.map(|it| UploadErasures::new(client.clone(), name, target.replace, it));
 
         let mut import = client.import(target).await.map_err(explain)?;
         let sent = send(&call, &mut import, erasures.as_mut(), digest, pages).await;

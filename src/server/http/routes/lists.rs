@@ -12,7 +12,9 @@ use crate::server::admin::databases::DatabaseRange;
 use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::{DatabaseName, Permission, limits};
-use quire_cli::api::answers::{CallerInfo, CallerPage, DatabasePage, DatabaseNames, ListedDatabase};
+use quire_cli::api::answers::{
+    CallerInfo, CallerPage, DatabaseNames, DatabasePage, ListedDatabase,
+};
 use quire_store::pages::{Point, Store};
 
 const LIMIT_DEFAULT: usize = 1000;
@@ -58,15 +60,16 @@ pub(super) async fn databases(call: HttpRequest) -> HttpResult {
         let imports = origins::of_ids(member, &ids).await?;
         let points: Vec<_> = listed.iter().map(|(_, store)| store.applied()).collect();
         let proof = GateProof::read(member).await?;
-        let describe = |((name, store), point): (&(DatabaseName, Arc<Store>), Point)| ListedDatabase {
-            name: name.to_string(),
-            id: store.id(),
-            version: point.version,
-            pages: point.page_count.into(),
-            bytes: u64::from(point.page_count) * store.page_size() as u64,
-            import: imports.get(&store.id()).cloned(),
-            is_unwritten: proof.covers(store.id(), point.version),
-        };
+        let describe =
+            |((name, store), point): (&(DatabaseName, Arc<Store>), Point)| ListedDatabase {
+                name: name.to_string(),
+                id: store.id(),
+                version: point.version,
+                pages: point.page_count.into(),
+                bytes: u64::from(point.page_count) * store.page_size() as u64,
+                import: imports.get(&store.id()).cloned(),
+                is_unwritten: proof.covers(store.id(), point.version),
+            };
         // The number would tell a tenant how many others there are.
         let room = call.client.has(AccessNeed::ADMIN).then(|| {
             let limit = member.config().limits.databases as usize;

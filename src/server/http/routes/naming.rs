@@ -4,9 +4,9 @@ use serde::Deserialize;
 
 use super::admin::act;
 use crate::access::AccessNeed;
-use crate::backup::history::facts;
+use crate::backup::history::manifest;
 use crate::backup::history::origin::Provenance;
-use crate::member::naming;
+use crate::member::cluster_info;
 use crate::server::http::problem::{HttpResult, json};
 use crate::server::http::request::HttpRequest;
 use quire_backup::history::Predecessor;
@@ -19,7 +19,7 @@ pub(super) async fn describe(call: HttpRequest) -> HttpResult {
     call.at_leader(|| async {
         member.confirm_by_quorum().await?;
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
-        let name = naming::name(member).await?;
+        let name = cluster_info::name(member).await?;
         let provenance = match call.option("database_id").and_then(|id| id.parse().ok()) {
             Some(id) => Some(Provenance::of(member, id).await?),
             None => None,
@@ -27,11 +27,11 @@ pub(super) async fn describe(call: HttpRequest) -> HttpResult {
         Ok(json(&ClusterIdentity {
             cluster,
             name,
-            recovered_from: naming::recovered_from(member).await?,
-            restored_from: naming::predecessors(member).await?,
+            recovered_from: cluster_info::recovered_from(member).await?,
+            restored_from: cluster_info::predecessors(member).await?,
             is_imported: provenance.as_ref().map(Provenance::is_imported),
             lineage: provenance.and_then(|it| it.lineage),
-            has_revoked: naming::has_revoked(member).await?,
+            has_revoked: cluster_info::has_revoked(member).await?,
         }))
     })
     .await
@@ -45,8 +45,10 @@ pub(super) async fn set(call: HttpRequest) -> HttpResult {
     }
     call.client.require(AccessNeed::ADMIN).await?;
     let NameBody { name } = call.read_json().await?;
-    act(&call, format!("name the cluster {name:.128?}"), || facts::set_name(call.member(), &name))
-        .await
+    act(&call, format!("name the cluster {name:.128?}"), || {
+        manifest::set_name(call.member(), &name)
+    })
+    .await
 }
 
 pub(super) async fn add_predecessors(call: HttpRequest) -> HttpResult {
@@ -58,5 +60,5 @@ pub(super) async fn add_predecessors(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let PredecessorsBody { predecessors } = call.read_json().await?;
     let line = "note the clusters that this one was restored from".to_owned();
-    act(&call, line, || facts::record_predecessors(call.member(), &predecessors)).await
+    act(&call, line, || manifest::record_predecessors(call.member(), &predecessors)).await
 }

@@ -14,10 +14,10 @@ use std::sync::Arc;
 use hyper::http::{HeaderValue, StatusCode};
 
 use crate::member::Failure;
-use crate::server::client::lone::unused::unused;
 use crate::server::client::memory::charge_result;
+use crate::server::client::one_shot::unused::unused;
 use crate::server::client::{ClientError, SessionOptions};
-use crate::server::http::once::{self, RequestKey, POSITION_HEADER, reused};
+use crate::server::http::once::{self, POSITION_HEADER, RequestKey, reused};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{HttpResult, Problem};
 use crate::server::http::relay::repeat::RepeatRule;
@@ -103,8 +103,13 @@ async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<QueryRequest
         }
         Ok(response)
     };
-    let judge =
-        || if query.is_dry_run { RepeatRule::Freely } else { RepeatRule::of_transaction(query.texts()) };
+    let judge = || {
+        if query.is_dry_run {
+            RepeatRule::Freely
+        } else {
+            RepeatRule::of_transaction(query.texts())
+        }
+    };
     if call.is_local() { here().await } else { call.at_leader_repeating(judge, here).await }
 }
 

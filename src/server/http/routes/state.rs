@@ -20,7 +20,7 @@ use crate::server::context::ConnectionContext;
 use crate::server::http::options;
 use crate::server::http::problem::{HttpResult, JSON, json, typed};
 use crate::server::http::relay::forward;
-use crate::server::http::request::{RequestSource, HttpRequest};
+use crate::server::http::request::{HttpRequest, RequestSource};
 use crate::server::net::accepted::CallerOrigin;
 use quire_base::{DatabaseName, NodeId, Permission, ReadLevel, address};
 use quire_cli::api::answers::{self, ClusterState, RoleTargets, SlowStatements};
@@ -147,7 +147,8 @@ fn describe_cluster(client: &Client) -> ClusterState {
     let (status, leads) = (context.member.status(), context.member.leading_term().is_ok());
     let unheard = context.member.core().answer_ages();
     let member = |it: &crate::member::diagnosis::MemberStatus| {
-        let unheard_for = unheard.iter().find(|(id, _)| leads && **id == it.id).and_then(|it| *it.1);
+        let unheard_for =
+            unheard.iter().find(|(id, _)| leads && **id == it.id).and_then(|it| *it.1);
         answers::MemberSummary {
             id: it.id,
             address: address::for_clients(&it.address).to_owned(),

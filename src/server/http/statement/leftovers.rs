@@ -1,7 +1,7 @@
 //! Asks the database whether a [`Leftover`] matters: session state that ends before it is used.
 
 use crate::server::client::ClientError;
-use crate::server::client::lone::unused::Leftover;
+use crate::server::client::one_shot::unused::Leftover;
 use crate::server::http::problem::Problem;
 use crate::sqlite::pragma;
 use crate::sqlite::tokens::{tokens, unquote};

@@ -61,7 +61,11 @@ impl AnswerHasher {
     }
 
     /// Returns the hash of the answer so far. `wrote` has the counters of a statement that writes.
-    pub(super) fn digest(&mut self, outcome: StatementProgress<'_>, wrote: Option<ExecSummary>) -> AnswerHash {
+    pub(super) fn digest(
+        &mut self,
+        outcome: StatementProgress<'_>,
+        wrote: Option<ExecSummary>,
+    ) -> AnswerHash {
         // Of an answer without an end, the client knows only the first parts. The error of a read
         // that was stopped is no end either, because it would not happen again in a replay.
         let has_end = match outcome {

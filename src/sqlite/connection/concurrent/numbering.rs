@@ -16,7 +16,9 @@ use rusqlite::ffi;
 use quire_base::planted::{Bug, planted};
 use quire_base::sql::Verb;
 
-use super::targets::{RowidClaim, NumberedInsert, RowidPlan, ClaimStatus, InsertTarget, read_target};
+use super::targets::{
+    ClaimStatus, InsertTarget, NumberedInsert, RowidClaim, RowidPlan, read_target,
+};
 use crate::sqlite::concurrent::insert::{InsertOutline, InsertRewrite};
 use crate::sqlite::concurrent::reporter::Reporter;
 use crate::sqlite::concurrent::rowids::{LargestRowids, Rowids};
@@ -81,7 +83,9 @@ impl Connection {
     ) -> Result<Option<NumberedInsert>, SqlError> {
         let rowids = &reporter.rowids;
         let is_private = self.link.is_private();
-        let RowidPlan::Numbered { table, sql, rows } = self.plan(sql, params)? else { return Ok(None) };
+        let RowidPlan::Numbered { table, sql, rows } = self.plan(sql, params)? else {
+            return Ok(None);
+        };
         if !is_private && !rowids.is_contended(&table.name) {
             // No rowid of this table is reserved, so SQLite's choice can harm no other transaction.
             return Ok(None);
@@ -92,7 +96,8 @@ impl Connection {
                 query.query_row([], |row| row.try_into())
             })
         })?;
-        let largest = LargestRowids { rowid, sequence, own: reporter.largest_inserted(&table.name) };
+        let largest =
+            LargestRowids { rowid, sequence, own: reporter.largest_inserted(&table.name) };
 
         if !is_private {
             // The holder of the slot is never replayed, so it needs no claim.
@@ -209,7 +214,10 @@ impl Connection {
 
     /// Runs a read of the node before a client's statement. The read does not use up the budget of
     /// a short statement, and leaves the client's `PRAGMA defer_foreign_keys` as it is.
-    pub(crate) fn read_internal<T>(&self, read: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
+    pub(crate) fn read_internal<T>(
+        &self,
+        read: impl FnOnce() -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
         let read = || if self.is_autocommit() { self.keeping_deferral(read) } else { read() };
         self.stop.uncounted(read).map_err(|error| with_cause(&self.link, error))
     }

@@ -61,7 +61,10 @@ fn uses_rows(sql: SqlText<'_>) -> bool {
 }
 
 /// True if one of the rowids has the key of its search.
-fn finds_any(raw: &rusqlite::Connection, pairs: &[(Arc<KeySearch>, i64)]) -> rusqlite::Result<bool> {
+fn finds_any(
+    raw: &rusqlite::Connection,
+    pairs: &[(Arc<KeySearch>, i64)],
+) -> rusqlite::Result<bool> {
     for alike in pairs.chunk_by(|(one, _), (next, _)| one.test == next.test) {
         let Some((first, _)) = alike.first() else { continue };
         let mut test = raw.prepare(&first.test)?;

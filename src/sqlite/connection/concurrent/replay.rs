@@ -16,8 +16,10 @@ use quire_store::pages::Snapshot;
 
 use super::answer_hash::{AnswerHasher, StatementProgress, is_stop};
 use super::targets::ClaimStatus;
-use super::transcript::{TranscriptStep, Transcript};
-use crate::sqlite::connection::{StepBudget, Cancel, Connection, SqlError, SqlText, check_may_block};
+use super::transcript::{Transcript, TranscriptStep};
+use crate::sqlite::connection::{
+    Cancel, Connection, SqlError, SqlText, StepBudget, check_may_block,
+};
 use crate::sqlite::inputs::ReplayTime;
 use crate::sqlite::link::schema_cookie;
 
@@ -77,7 +79,9 @@ impl Connection {
         check_may_block();
 
         // The replay takes the transcript, so that its own rollbacks do not end it.
-        let Some(mut transcript) = self.transcriber.take() else { return Ok(ReplayResult::Conflict) };
+        let Some(mut transcript) = self.transcriber.take() else {
+            return Ok(ReplayResult::Conflict);
+        };
         let replayed = Replay { connection: self, transcript: &mut transcript }.run(writers);
         self.transcriber.put(transcript);
         replayed
@@ -138,7 +142,10 @@ impl Replay<'_> {
     }
 
     /// Begins the transaction again at head, and runs its statements there.
-    fn attempt(&mut self, writers: OtherWriters) -> (Result<ReplayResult, SqlError>, TransactionRemains) {
+    fn attempt(
+        &mut self,
+        writers: OtherWriters,
+    ) -> (Result<ReplayResult, SqlError>, TransactionRemains) {
         let was_private = self.connection.link.is_private();
         let old_snapshot = match self.begin_again() {
             Ok(snapshot) => snapshot,
@@ -226,7 +233,11 @@ impl Replay<'_> {
             }
             self.begin_again()?;
         }
-        if may_use_present { self.run_steps(ReplayTime::Present) } else { Ok(ReplayResult::Conflict) }
+        if may_use_present {
+            self.run_steps(ReplayTime::Present)
+        } else {
+            Ok(ReplayResult::Conflict)
+        }
     }
 
     /// Runs all statements in order, and stops at the first difference.

@@ -15,9 +15,10 @@ use quire_base::memory::Reservation;
 use quire_base::sql::{self, Control, Verb};
 
 use super::answer_hash::{AnswerHash, AnswerHasher, StatementProgress};
-use super::targets::{RowidClaim, NumberedInsert};
+use super::targets::{NumberedInsert, RowidClaim};
 use crate::sqlite::connection::{
-    Connection, SessionCounters, ExecSummary, RowSink, SqlError, SqlText, ExtraParams, Value, ValueRef,
+    Connection, ExecSummary, ExtraParams, RowSink, SessionCounters, SqlError, SqlText, Value,
+    ValueRef,
 };
 use crate::sqlite::inputs::Inputs;
 use crate::sqlite::pragma;

@@ -11,7 +11,7 @@ use rusqlite::{OptionalExtension as _, params};
 
 use quire_base::limits;
 
-use super::{NewestRow, OF_CLIENTS, OF_FOLLOWERS, OnceRequest, IdTable, UNSTORED, first, millis};
+use super::{IdTable, NewestRow, OF_CLIENTS, OF_FOLLOWERS, OnceRequest, UNSTORED, first, millis};
 use crate::sqlite::connection::{Connection, SqlError};
 use crate::sqlite::stored::{StoredResult, from_malformed};
 
@@ -130,9 +130,8 @@ impl Connection {
         })?;
         for (position, result) in large {
             let fingerprint = match StoredResult::decode(&result).map_err(from_malformed)? {
-                StoredResult::Statement { fingerprint, .. } | StoredResult::Failure { fingerprint, .. } => {
-                    fingerprint
-                }
+                StoredResult::Statement { fingerprint, .. }
+                | StoredResult::Failure { fingerprint, .. } => fingerprint,
                 StoredResult::Transaction { .. } => StoredResult::OF_TRANSACTION,
             };
             let (code, message) = (OnceRequest::FORGOTTEN, UNSTORED.to_owned());

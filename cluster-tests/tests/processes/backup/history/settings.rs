@@ -249,7 +249,8 @@ async fn a_full_destination_allows_the_undo_and_a_shorter_time() -> Result<()> {
     warned(&history, "the newest commits may be missing")?;
     ensure!(began.elapsed() < 10 * SECOND, "the leader has waited for the destination");
 
-    let shorter = cluster.quire(&["archive", "on", "shop", DESTINATION, "--keep", "1s", "--yes"])?;
+    let shorter =
+        cluster.quire(&["archive", "on", "shop", DESTINATION, "--keep", "1s", "--yes"])?;
     warned(&shorter, "the archive fails")?;
     wait_for("the expiry", async || Ok((!store.keys().contains(&first_backup)).then_some(())))
         .await?;

@@ -20,7 +20,9 @@ async fn a_new_cluster_must_choose_between_its_own_archive_and_the_lost_one() ->
     let new = Cluster::start(1).await?;
     create(&new, "shop", []).await?;
     run(&new, &format!("archive on shop {destination}"))?;
-    for command in [format!("shop {destination}"), "shop".to_owned(), format!("--all {destination}")] {
+    for command in
+        [format!("shop {destination}"), "shop".to_owned(), format!("--all {destination}")]
+    {
         let command = format!("restore {command} --as-of latest --replace");
         let said = says(&new, &command, 1, &["nothing was changed"])?;
         assert_eq!(options(&said).len(), 2, "{said}");
@@ -359,7 +361,8 @@ async fn a_namesake_does_not_hide_a_lost_archive() -> Result<()> {
 
     fs::rename(&aside, &second)?;
     fs::remove_dir_all(&first)?;
-    says(&new, &format!("restore shop {destination} --as-of latest"), 0, &["shop began empty"]).map(drop)
+    says(&new, &format!("restore shop {destination} --as-of latest"), 0, &["shop began empty"])
+        .map(drop)
 }
 
 /// A recovery loses the removal of a user. The new leader's own writes take that version's number.
@@ -440,7 +443,8 @@ async fn the_timeline_from_before_a_recovery_does_not_stand_for_a_lost_one() -> 
     }
 
     let new = Cluster::start(1).await?;
-    let said = says(&new, &format!("restore shop {destination} --as-of latest"), 1, &["outdated", &id])?;
+    let said =
+        says(&new, &format!("restore shop {destination} --as-of latest"), 1, &["outdated", &id])?;
     run(&new, &format!("restore shop {destination} {}", option(&said, "shop of")?))?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
@@ -493,7 +497,8 @@ async fn a_dropped_timeline_stays_listed_and_must_fit_the_time() -> Result<()> {
     let said = says(&cluster, "restore shop --as-of latest", 1, &["dropped or replaced"])?;
     let line = option(&said, "then it was dropped")?.split(' ').nth(1).context("a timeline")?;
 
-    let all = format!("restore --all {destination} --replace --line {line} --as-of {}", moment().await);
+    let all =
+        format!("restore --all {destination} --replace --line {line} --as-of {}", moment().await);
     says(&cluster, &all, 1, &[&format!("--line {line} does not have")])?;
 
     run(&cluster, "archive off shop")?;

@@ -47,7 +47,12 @@ async fn a_database_without_an_archive_is_named() -> Result<()> {
     let new = Cluster::start(1).await?;
     let one = format!("restore shop {destination} --as-of latest");
     says(&new, &one, 1, &["the last database shop has no archive here"])?;
-    says(&new, &format!("archive verify --all {destination}"), 0, &[&format!("to {destination}: shop")])?;
+    says(
+        &new,
+        &format!("archive verify --all {destination}"),
+        0,
+        &[&format!("to {destination}: shop")],
+    )?;
     let all = format!("restore --all {destination} --as-of latest --no-archives");
     says(&new, &all, 1, &["shop: this place has no file of it, because it had no archive"])?;
     assert_eq!(databases(&new).await?, ["bad"]);
@@ -185,7 +190,8 @@ async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand()
     let third = Cluster::start(1).await?;
     for restore in ["--all", "shop"] {
         for as_of in ["--as-of latest", ""] {
-            let words = format!("restore {restore} {destination} {as_of} --from-cluster production");
+            let words =
+                format!("restore {restore} {destination} {as_of} --from-cluster production");
             says(&third, &words, 1, &[&format!("--from-cluster {successor}")])?;
         }
     }

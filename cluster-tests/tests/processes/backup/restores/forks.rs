@@ -97,7 +97,8 @@ async fn fork_by_snapshot(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
-    let (_production, destination) = fork_by_snapshot(async |it| insert(it, "conf", [-1]).await).await?;
+    let (_production, destination) =
+        fork_by_snapshot(async |it| insert(it, "conf", [-1]).await).await?;
 
     let new = Cluster::start(1).await?;
     let one = format!("restore conf {destination} --as-of latest");
@@ -182,7 +183,8 @@ async fn a_database_that_only_the_copy_has_replaced_is_offered() -> Result<()> {
     let (_production, destination) = fork_by_snapshot(replace).await?;
 
     let new = Cluster::start(1).await?;
-    let said = says(&new, &format!("restore conf {destination} --as-of latest"), 1, &["two copies"])?;
+    let said =
+        says(&new, &format!("restore conf {destination} --as-of latest"), 1, &["two copies"])?;
     run(&new, &format!("restore conf {destination} {}", option(&said, "all copies have")?))?;
     assert_eq!(rows(&new, "conf").await?, [1]);
     Ok(())

@@ -18,7 +18,8 @@ async fn state(cluster: &Cluster) -> Result<String> {
 async fn check_all(destination: &str, expected: &str) -> Result<()> {
     for form in FORMS {
         let new = Cluster::start(1).await?;
-        let said = says(&new, &format!("restore --all {destination} {form} --no-archives"), 0, &[])?;
+        let said =
+            says(&new, &format!("restore --all {destination} {form} --no-archives"), 0, &[])?;
         ensure!(!said.contains("warning:"), "{form}: {said}");
         assert_eq!(state(&new).await?, expected, "{form}: {said}");
     }
@@ -143,8 +144,12 @@ async fn an_operator_who_goes_back_gets_the_backup() -> Result<()> {
     ] {
         insert(&cluster, "shop", [-1]).await?;
         settle(&cluster).await?;
-        let said =
-            says(&cluster, &format!("restore {}", words.replace("DESTINATION", &destination)), 0, &[])?;
+        let said = says(
+            &cluster,
+            &format!("restore {}", words.replace("DESTINATION", &destination)),
+            0,
+            &[],
+        )?;
         assert_eq!(rows(&cluster, name).await?, [1], "{words}: {said}");
     }
     Ok(())
@@ -231,7 +236,8 @@ async fn a_rehearsal_waits_for_the_file_of_a_new_tenant() -> Result<()> {
         manifest["databases"].as_array().and_then(|all| all.last()).context("t_new")?["id"].clone();
     manifest["archived"][id.to_string()] = 0.into();
     fs::write(&list, manifest.to_string())?;
-    let directory = root.join(format!("{}-{id}", manifest["cluster"].as_str().context("a cluster")?));
+    let directory =
+        root.join(format!("{}-{id}", manifest["cluster"].as_str().context("a cluster")?));
     let on_its_way = old.scratch("on_its_way");
     fs::rename(&directory, &on_its_way)?;
 

@@ -286,7 +286,9 @@ impl World {
                 self.was_clock_behind |= self.is_clock_wrong && error == "day-behind";
                 self.clock.set(&self.cluster, self.is_clock_wrong.then_some(error))?;
             }
-            Step::BackUp => drop(run(&self.cluster, &format!("backup --all {}", self.destination))?),
+            Step::BackUp => {
+                drop(run(&self.cluster, &format!("backup --all {}", self.destination))?)
+            }
             Step::RemoveFile => self.remove_file()?,
             Step::NoteTime if !self.is_clock_wrong => {
                 self.times.push((moment().await, self.living.clone()));
@@ -301,7 +303,8 @@ impl World {
         let World { cluster, destination, identity, .. } = self;
         let file = cluster.scratch("restored.db");
         let _ = fs::remove_file(&file);
-        let words = format!("restore {name} {destination} {flags} --identity {identity} --file {file}");
+        let words =
+            format!("restore {name} {destination} {flags} --identity {identity} --file {file}");
         let mut command = Command::new(program()?);
         Ok(command.args(words.split(' ')).args(["--server", "127.0.0.1:1"]).output()?)
     }
@@ -398,8 +401,9 @@ impl World {
             new.client()?.drop_database(&name).await?;
         }
         let World { destination, identity, .. } = self;
-        let all =
-            format!("restore --all {destination} --as-of {as_of} --identity {identity} --no-archives");
+        let all = format!(
+            "restore --all {destination} --as-of {as_of} --identity {identity} --no-archives"
+        );
         let copy = if self.has_fork { self.choose_original(&all, new)? } else { String::new() };
         if let Some(name) = expected.keys().next() {
             self.check_written_stays(new, name, &format!("{all} {copy}")).await?;

@@ -101,7 +101,8 @@ async fn a_destination_that_was_not_named_is_not_written() -> Result<()> {
     assert_eq!(run(&staging, "archive status --mode jsonl")?, "");
     assert_eq!(run(&staging, "backup schedule list --mode jsonl")?, "");
 
-    let changes = [&format!("set the archive of shop to {destination}")[..], "set the schedule of shop"];
+    let changes =
+        [&format!("set the archive of shop to {destination}")[..], "set the schedule of shop"];
     says(&staging, &format!("{all} --write-to {destination} --write-to {backups}"), 0, &changes)?;
     says(&staging, "archive status", 0, &[&destination]).map(drop)
 }
@@ -172,11 +173,13 @@ async fn the_keys_come_back_before_the_first_database() -> Result<()> {
     let new = Cluster::start(1).await?;
     let own_destination = new.scratch("own");
     run(&new, &format!("archive on --all {own_destination}"))?;
-    let said = run(&new, &format!("restore --all {destination} --as-of latest --identity {identity}"))?;
+    let said =
+        run(&new, &format!("restore --all {destination} --as-of latest --identity {identity}"))?;
     ensure!(said.starts_with("set encryption for"), "{said}");
 
     settle(&new).await?;
-    let mut names = Vec::from_iter(files(&own_destination)?.iter().map(|it| it.display().to_string()));
+    let mut names =
+        Vec::from_iter(files(&own_destination)?.iter().map(|it| it.display().to_string()));
     names.retain(|name| name.contains("_shop."));
     ensure!(!names.is_empty() && names.iter().all(|name| name.ends_with(".age")), "{names:?}");
     Ok(())

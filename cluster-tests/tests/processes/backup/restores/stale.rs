@@ -454,7 +454,12 @@ async fn a_damaged_manifest_is_named_for_one_database_too() -> Result<()> {
 
     let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify shop {destination}"), 1, &["facts.json is damaged"])?;
-    says(&new, &format!("restore shop {destination} --as-of latest"), 0, &["facts.json is damaged"])?;
+    says(
+        &new,
+        &format!("restore shop {destination} --as-of latest"),
+        0,
+        &["facts.json is damaged"],
+    )?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }

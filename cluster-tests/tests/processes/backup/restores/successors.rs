@@ -161,7 +161,12 @@ async fn a_trial_from_backups_succeeds_no_cluster() -> Result<()> {
     run(&staging, &format!("restore --all {destination} --no-archives"))?;
     insert(&staging, "shop", [-1]).await?;
     run(&staging, &format!("backup --all {destination}"))?;
-    says(&Cluster::start(1).await?, &format!("restore --all {destination}"), 1, &["--from-cluster"])?;
+    says(
+        &Cluster::start(1).await?,
+        &format!("restore --all {destination}"),
+        1,
+        &["--from-cluster"],
+    )?;
     Ok(())
 }
 

@@ -126,7 +126,10 @@ impl Team {
         self.run("archive verify --all")?;
         settle(&self.cluster).await?;
         let trial = self.start_new().await?;
-        briefly(&trial, &format!("restore --all {} --as-of latest --no-archives", self.destination))?;
+        briefly(
+            &trial,
+            &format!("restore --all {} --as-of latest --no-archives", self.destination),
+        )?;
         assert_eq!(read_all(&trial).await?, self.ledger);
         Ok(())
     }
@@ -153,7 +156,8 @@ async fn each_command_of_an_ordinary_year_works_as_written() -> Result<()> {
     let destination = cluster.scratch("place");
     let folder = cluster.scratch("migrations");
     let migrations = folder.clone();
-    let mut team = Team { cluster, schema, destination: destination.clone(), migrations, ledger, next_row: 0 };
+    let mut team =
+        Team { cluster, schema, destination: destination.clone(), migrations, ledger, next_row: 0 };
     team.run("cluster name production")?;
     team.run(&format!("archive on --all {destination} --except cache"))?;
     team.run("user add app --role t_*=write")?;

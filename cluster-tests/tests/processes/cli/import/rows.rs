@@ -149,8 +149,14 @@ async fn a_name_that_may_mean_another_column_is_refused() -> Result<()> {
 
     for text in ["Credit,debit\n1,2\n", r#"[["Credit","debit"],[1,2]]"#] {
         let command = "import --header --columns debit,credit";
-        desk.check_ambiguity(NEW, command, text, "another position", &[("--accept moved-name", "1,2")])
-            .await?;
+        desk.check_ambiguity(
+            NEW,
+            command,
+            text,
+            "another position",
+            &[("--accept moved-name", "1,2")],
+        )
+        .await?;
     }
     let import = "import --columns id,paid";
     let ways = [("--no-header", "1,'Paid' 2,'Open'")];

@@ -179,7 +179,8 @@ async fn two_readings_are_refused_with_the_option_for_each() -> Result<()> {
     let marks =
         [("--decimal point", "'A',12.5 'B',850.0"), ("--decimal comma", "'A',12500 'B',850")];
     for text in ["name\tqty\nA\t12.500\nB\t850\n", "name;qty\nA;12.500\nB;850\n"] {
-        desk.check_ambiguity(NEW, "import", text, "mark is unclear (line 2: \"12.500\")", &marks).await?;
+        desk.check_ambiguity(NEW, "import", text, "mark is unclear (line 2: \"12.500\")", &marks)
+            .await?;
     }
     for text in
         ["name,qty\nA,12.500\nB,850\n", r#"{"name":"A","qty":"12.500"} {"name":"B","qty":850}"#]
@@ -220,7 +221,8 @@ async fn a_declared_type_refuses_what_does_not_fit() -> Result<()> {
     for (command, text) in
         [("import", r#"{"name":"a","qty":"tbd"}"#), (".import", "name,qty\na,tbd\n")]
     {
-        desk.check_ambiguity(REAL, command, text, "column qty: a value is no number", &words).await?;
+        desk.check_ambiguity(REAL, command, text, "column qty: a value is no number", &words)
+            .await?;
     }
 
     for (declared, value, cause, ways) in [

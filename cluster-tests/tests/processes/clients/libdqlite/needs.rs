@@ -73,7 +73,8 @@ async fn a_deletion_works_in_each_kind_of_request() -> Result<()> {
     other.run("CREATE TABLE t(v)").await?;
     for sql in ["BEGIN EXCLUSIVE", "PRAGMA delete_database", "COMMIT"] {
         let prepare = Request::Prepare { database: 0, sql: sql.into(), tail: false };
-        let RawResponse::Message(Response::Stmt { statement, .. }) = raw.ask(&prepare).await? else {
+        let RawResponse::Message(Response::Stmt { statement, .. }) = raw.ask(&prepare).await?
+        else {
             anyhow::bail!("{sql} cannot be prepared");
         };
         let exec = Request::Exec { database: 0, statement, params: Default::default() };

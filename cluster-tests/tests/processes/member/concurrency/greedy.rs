@@ -36,7 +36,11 @@ async fn endless_queries_leave_threads_to_other_clients() -> Result<()> {
     }
     assert_eq!(other.integer(&count_to(5_000)).await?, 5_000);
     let large = other.query(&format!("{NUMBERS} SELECT zeroblob(9000) FROM c LIMIT 50")).await?;
-    ensure!(matches!(&large, RawResponse::Rows(rows, 2..) if rows.len() == 50), "{:?}", large.failure());
+    ensure!(
+        matches!(&large, RawResponse::Rows(rows, 2..) if rows.len() == 50),
+        "{:?}",
+        large.failure()
+    );
     // Only the first queries run; the last ones still wait for a thread. The loop goes backwards,
     // so that it interrupts those queries while they still wait.
     for raw in endless.iter_mut().rev() {

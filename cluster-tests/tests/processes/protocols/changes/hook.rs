@@ -5,9 +5,9 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{refused, run};
 use cluster_tests::{Cluster, wait_for};
 use quire::internal::raft::connection::PeerConnection;
-use quire::internal::raft::frames::{Channel, Hello, PREAMBLE, ListedRole, VERSION};
+use quire::internal::raft::frames::{Channel, Hello, ListedRole, PREAMBLE, VERSION};
+use quire::internal::raft::high_water::HighWaterMark;
 use quire::internal::raft::messages::{PeerRequest, decode_answer, encode_request};
-use quire::internal::raft::promises::HighWaterMark;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 

@@ -96,7 +96,9 @@ async fn run(node: &Node, protocol: Protocol, name: &str, script: &Script) -> Re
     for step in &script.steps {
         let checked = async {
             let given = protocol.run(node, name, &step.statements).await?;
-            let Some((_, reason)) = step.refusal.filter(|(protocols, _)| protocols.contains(&protocol)) else {
+            let Some((_, reason)) =
+                step.refusal.filter(|(protocols, _)| protocols.contains(&protocol))
+            else {
                 return compare(protocol, &given, &run_on_sqlite(&sqlite, step)?);
             };
             let is_refused = given.as_ref().is_err_and(|message| message.contains(reason));

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use cluster_tests::quire_on;
 use cluster_tests::raw::{Raw, add_rows, query_sql};
 use quire::node::Node;
-use quire_client::wire::{RowsEnd, Response, RowsDecoder};
+use quire_client::wire::{Response, RowsDecoder, RowsEnd};
 use quire_client::{Options, Rows, Value};
 use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::{Value as Json, json};
@@ -63,7 +63,8 @@ impl Protocol {
 
     /// Returns the form in which the protocol sends a value of SQLite: see docs/differences.md.
     pub fn form_of(self, value: &Value) -> Value {
-        let is_json = !matches!(self, Protocol::Dqlite | Protocol::EmbeddedSession | Protocol::EmbeddedPool);
+        let is_json =
+            !matches!(self, Protocol::Dqlite | Protocol::EmbeddedSession | Protocol::EmbeddedPool);
         match value {
             Value::Text(text)
                 if is_json && text.as_str().is_none()

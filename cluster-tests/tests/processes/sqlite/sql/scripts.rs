@@ -140,7 +140,8 @@ fn pragmas(script: &mut Script) {
          INSERT INTO n VALUES (new.i + 1); END",
         "INSERT INTO n VALUES ($n)",
     ]);
-    script.step(&["PRAGMA writable_schema = ON"]).refusal = Some((Protocol::ALL, "writable_schema"));
+    script.step(&["PRAGMA writable_schema = ON"]).refusal =
+        Some((Protocol::ALL, "writable_schema"));
     script.shuffled(&[
         "SELECT 'a' LIKE 'A' AS is_like",
         "INSERT INTO n VALUES ($n)",
@@ -155,7 +156,8 @@ fn pragmas(script: &mut Script) {
 /// The session of a request to `/query` ends at once, so the PRAGMA cannot have an effect.
 fn one_shot_pragma(script: &mut Script) {
     script.family();
-    script.step(&["PRAGMA foreign_keys = OFF"]).refusal = Some((&[Protocol::Shell], "foreign_keys"));
+    script.step(&["PRAGMA foreign_keys = OFF"]).refusal =
+        Some((&[Protocol::Shell], "foreign_keys"));
     let over_http = &[Protocol::Query, Protocol::QueryLines, Protocol::Pipeline, Protocol::Cursor];
     script.step(&["DELETE FROM parent"]).refusal = Some((over_http, "child tables"));
 }

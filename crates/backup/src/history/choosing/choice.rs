@@ -22,7 +22,7 @@ use super::lineage::show_cluster;
 use super::readings::{VersionChoice, other_reading_by_clock, readings};
 use super::unclear::{Alternative, AmbiguityError, listed};
 use crate::encryption::Identities;
-use crate::history::manifest::{ManifestEntry, Manifest};
+use crate::history::manifest::{Manifest, ManifestEntry};
 use crate::history::summary::spans;
 use crate::history::timeline::Timeline;
 
@@ -221,7 +221,8 @@ fn is_name_taken(choice: &VersionChoice<'_>, all: &[Timeline], database: &str) -
 /// True when another database existed at the time `ms`, which has had the name `database`.
 fn has_listed_holder(timeline: &Timeline, database: &str, ms: u64) -> bool {
     let Some(manifest) = &timeline.manifest else { return false };
-    let existed = |it: &ManifestEntry| it.since_ms <= ms && it.until_ms.is_none_or(|until| ms < until);
+    let existed =
+        |it: &ManifestEntry| it.since_ms <= ms && it.until_ms.is_none_or(|until| ms < until);
     manifest
         .databases
         .iter()
@@ -266,7 +267,11 @@ fn check_undisputed(
 }
 
 /// Says why the operator may mean another cluster than that of `choice`.
-fn why_other_cluster(choice: &VersionChoice<'_>, all: &[Timeline], wanted: &VersionQuery<'_>) -> Option<String> {
+fn why_other_cluster(
+    choice: &VersionChoice<'_>,
+    all: &[Timeline],
+    wanted: &VersionQuery<'_>,
+) -> Option<String> {
     if !wanted.timelines.is_empty() {
         return None;
     }
@@ -380,7 +385,8 @@ fn why_outlived(timeline: &Timeline, wanted: &VersionQuery<'_>) -> Option<String
     if !wanted.timelines.is_empty() || wanted.from_cluster == Some(timeline.cluster()) {
         return None;
     }
-    let is_living = |known: &ManifestEntry| known.name == wanted.database && known.until_ms.is_none();
+    let is_living =
+        |known: &ManifestEntry| known.name == wanted.database && known.until_ms.is_none();
     let mut successors =
         timeline.namesakes.iter().filter(|it| it.descends_from(timeline.cluster()));
     let successor = successors.find(|it| it.databases.iter().any(is_living))?;

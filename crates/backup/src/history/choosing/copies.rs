@@ -17,7 +17,7 @@ use super::unclear::{Alternative, AmbiguityError};
 use crate::history::manifest::{LeaderRecord, Manifest};
 use crate::history::name::{began_ms, token_of};
 use crate::history::summary::show_time;
-use crate::history::timeline::{TimelineFile, Timeline};
+use crate::history::timeline::{Timeline, TimelineFile};
 
 /// Databases that describe a copy.
 const NAMES_MAX: usize = 8;

@@ -7,7 +7,7 @@ use quire_base::DatabaseId;
 
 use super::as_of::AsOf;
 use crate::format::Header;
-use crate::history::manifest::{Manifest, DatabaseOrigin};
+use crate::history::manifest::{DatabaseOrigin, Manifest};
 use crate::history::name::RunLink;
 use crate::history::summary::show_time;
 use crate::history::timeline::Timeline;
@@ -90,7 +90,8 @@ impl Timeline {
     /// True if an operator is known to have given the database this name: by a rename, an import,
     /// a restore or a copy.
     pub(super) fn is_named_on_purpose(&self, name: &str) -> bool {
-        self.names().any(|it| it != name) || self.origin().is_some_and(DatabaseOrigin::is_deliberate)
+        self.names().any(|it| it != name)
+            || self.origin().is_some_and(DatabaseOrigin::is_deliberate)
     }
 
     /// Returns the first database that this one continues, which may be itself, as `CLUSTER-ID`.
@@ -289,7 +290,9 @@ impl Timeline {
     /// Says what tells this timeline from others.
     pub fn describe(&self) -> String {
         let began = match (self.link, self.origin()) {
-            (RunLink::Gap(0), _) => "began after lost files or an outage, or on a copy of the cluster",
+            (RunLink::Gap(0), _) => {
+                "began after lost files or an outage, or on a copy of the cluster"
+            }
             (RunLink::Gap(_), _) => "began after a gap",
             (RunLink::Follows(1..), _) => "began when the archive was turned on again",
             (RunLink::Continues(_), _) => "its start has expired or is lost",

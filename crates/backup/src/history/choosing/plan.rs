@@ -19,11 +19,11 @@ use super::as_of::AsOf;
 use super::choice::{explain, list_spans};
 use super::clusters::PlanScope;
 use super::lineage::{last_timelines, show_cluster};
-use super::readings::{VersionChoice, STEP_MIN_MS, other_reading_by_clock, readings};
+use super::readings::{STEP_MIN_MS, VersionChoice, other_reading_by_clock, readings};
 use super::survey::ArchiveSurvey;
 use super::unclear::{Alternative, AmbiguityError};
 use crate::encryption::Identities;
-use crate::history::manifest::{Manifest, DatabaseOrigin};
+use crate::history::manifest::{DatabaseOrigin, Manifest};
 use crate::history::root::REQUESTS_MAX;
 use crate::history::summary::show_time;
 use crate::history::timeline::Timeline;
@@ -120,7 +120,9 @@ async fn find<'a>(
         return DatabaseFinding::Absent(DROPPED);
     }
 
-    let AsOf::Time(ms) = as_of else { return DatabaseFinding::Missing("it has no last version".into()) };
+    let AsOf::Time(ms) = as_of else {
+        return DatabaseFinding::Missing("it has no last version".into());
+    };
     if timelines.iter().all(|it| ms < it.first_ms()) {
         return DatabaseFinding::TooEarly;
     }
@@ -306,7 +308,12 @@ impl<'a> ClusterPlan<'a> {
     }
 
     fn add_missing(&mut self, id: DatabaseId, database: &str, why: String) {
-        self.missing.push(MissingDatabase { id, database: database.to_owned(), why, lack: MissingCause::Version });
+        self.missing.push(MissingDatabase {
+            id,
+            database: database.to_owned(),
+            why,
+            lack: MissingCause::Version,
+        });
     }
 
     /// Records a name that the operator must give to one of its databases.
@@ -413,7 +420,8 @@ impl<'a> ClusterPlan<'a> {
                 }
                 !has_forks && b.is_open_end() && a.timeline.follows(b.timeline)
             };
-            let wins = |a: &VersionChoice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
+            let wins =
+                |a: &VersionChoice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
             let Some(winner) = rivals.iter().position(wins) else {
                 disputes.push(NameConflict {
                     name,

@@ -15,7 +15,7 @@ use crate::encryption::Identities;
 use crate::history::rebuild::is_damage;
 use crate::history::segment::{self, CommitTime};
 use crate::history::summary::{SpanEnd, spans};
-use crate::history::timeline::{ArchiveFile, TimelineFile, Timeline};
+use crate::history::timeline::{ArchiveFile, Timeline, TimelineFile};
 
 /// A step back of this size means that a clock was set. A smaller one is skew between members.
 pub(super) const STEP_MIN_MS: u64 = 1000;
@@ -42,7 +42,12 @@ pub struct VersionChoice<'a> {
 impl<'a> VersionChoice<'a> {
     fn new(timeline: &'a Timeline, piece: &'a TimelineFile, version: u64) -> VersionChoice<'a> {
         let database = &piece.file.name.database;
-        VersionChoice { version, database, file: Some(&piece.file), ..VersionChoice::last(timeline) }
+        VersionChoice {
+            version,
+            database,
+            file: Some(&piece.file),
+            ..VersionChoice::last(timeline)
+        }
     }
 
     pub(crate) fn last(timeline: &'a Timeline) -> VersionChoice<'a> {
@@ -104,13 +109,17 @@ async fn periods(
     let mut end_period = |head: &segment::SegmentHead, next: TimedVersion| {
         let first = TimedVersion { version: head.begin.version, time: head.begin.time };
         let begin = previous.replace(next).unwrap_or(first);
-        let period = VersionPeriod { version: begin.version, from: begin.time, until_ms: next.time.ms };
+        let period =
+            VersionPeriod { version: begin.version, from: begin.time, until_ms: next.time.ms };
         if next.version <= piece.to && is_wanted(&period) {
             found.push(period);
         }
     };
     let mut each = |head: &segment::SegmentHead, record: segment::DeltaRecord<'_>| {
-        end_period(head, TimedVersion { version: record.header.base_version + 1, time: record.time });
+        end_period(
+            head,
+            TimedVersion { version: record.header.base_version + 1, time: record.time },
+        );
         Ok(())
     };
 
@@ -135,7 +144,10 @@ pub(super) async fn other_reading_by_clock<'a>(
 /// A clock that was behind has stamped commits too early. If the time goes back before `choice`, and
 /// has not caught up there, those commits may be from after the wanted time. Returns the version
 /// before them.
-async fn earlier_reading<'a>(choice: &VersionChoice<'a>, keys: &Identities) -> Result<Option<VersionChoice<'a>>> {
+async fn earlier_reading<'a>(
+    choice: &VersionChoice<'a>,
+    keys: &Identities,
+) -> Result<Option<VersionChoice<'a>>> {
     let Some(unseen_ms) = &choice.unseen_ms else { return Ok(None) };
     let since_ms = *unseen_ms.start();
     let may_have_step = |piece: &&TimelineFile| {
@@ -261,7 +273,8 @@ async fn in_segments<'a>(
     ms: u64,
     keys: &Identities,
 ) -> Result<Vec<VersionChoice<'a>>> {
-    let covers = |it: &&TimelineFile| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
+    let covers =
+        |it: &&TimelineFile| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
     let has_time = |it: &VersionPeriod| (it.from.ms..it.until_ms).contains(&ms);
 
     let mut found = Vec::new();
@@ -321,7 +334,11 @@ pub(crate) async fn readings<'a>(
             .any(|next| timeline.meets(next) && has_same_name(next) && ms < next.first_ms());
         let is_open = last.iter().any(|it| it.name == timeline.name);
         let unseen_ms = Some(timeline.end_ms()..=ms);
-        let choice = VersionChoice { is_past_end: !is_unchanged, unseen_ms, ..VersionChoice::last(timeline) };
+        let choice = VersionChoice {
+            is_past_end: !is_unchanged,
+            unseen_ms,
+            ..VersionChoice::last(timeline)
+        };
 
         // Several timelines in a row may have that one version.
         if (is_unchanged || is_open) && !found.iter().any(|it| choice.equals(it)) {

@@ -17,7 +17,7 @@ use crate::history::manifest::Manifest;
 use crate::history::root::{REQUESTS_MAX, root_of};
 use crate::history::segment::read_head;
 use crate::history::timeline::Timeline;
-use crate::place::StoragePath;
+use crate::storage_path::StoragePath;
 
 /// The directories that a survey lists.
 #[derive(Clone, Copy)]
@@ -56,9 +56,14 @@ impl ArchiveSurvey {
     /// Like [`ArchiveSurvey::read`] for one name, but the manifests spare it the listings of all other
     /// databases. They can lag behind a rename, so `ids` are those that have the name in a running
     /// cluster. If the files show that a manifest is outdated, it lists all.
-    pub async fn read_one(archive: &StoragePath, name: &str, ids: &[DatabaseId]) -> Result<ArchiveSurvey> {
+    pub async fn read_one(
+        archive: &StoragePath,
+        name: &str,
+        ids: &[DatabaseId],
+    ) -> Result<ArchiveSurvey> {
         let survey =
-            ArchiveSurvey::read_view(archive, Some(name), DirectoryFilter::Likely(name, ids), None).await?;
+            ArchiveSurvey::read_view(archive, Some(name), DirectoryFilter::Likely(name, ids), None)
+                .await?;
         let agrees = |timeline: &Timeline| {
             let is_as_listed = timeline.known().is_some_and(|known| {
                 known.name == timeline.database()
@@ -74,7 +79,11 @@ impl ArchiveSurvey {
     }
 
     /// Reads the destination again, without the files of all copies of the cluster but `copy`.
-    pub async fn read_copy(&self, archive: &StoragePath, copy: &Arc<Manifest>) -> Result<ArchiveSurvey> {
+    pub async fn read_copy(
+        &self,
+        archive: &StoragePath,
+        copy: &Arc<Manifest>,
+    ) -> Result<ArchiveSurvey> {
         let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
         ArchiveSurvey::read_view(archive, None, DirectoryFilter::All, Some((copy, all))).await
     }

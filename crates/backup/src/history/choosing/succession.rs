@@ -16,7 +16,7 @@ use quire_base::DatabaseName;
 use super::as_of::AsOf;
 use super::survey::ArchiveSurvey;
 use crate::format::Predecessor;
-use crate::history::manifest::{ManifestEntry, Manifest, DatabaseOrigin};
+use crate::history::manifest::{DatabaseOrigin, Manifest, ManifestEntry};
 use crate::history::timeline::{Succession, Timeline};
 
 /// What a destination knows of one cluster.
@@ -120,8 +120,9 @@ impl ArchiveSurvey {
         let Some(own) = self.manifest_of(cluster) else { return Vec::new() };
         // Any client can create an empty database of that name. A restore from its own archive only
         // continues that one.
-        let lineage =
-            |it: &ManifestEntry| it.lineage.clone().unwrap_or_else(|| format!("{cluster}-{}", it.id));
+        let lineage = |it: &ManifestEntry| {
+            it.lineage.clone().unwrap_or_else(|| format!("{cluster}-{}", it.id))
+        };
         let living = own.databases.iter().filter(|it| it.until_ms.is_none());
         let created = own.databases.iter().filter(|it| it.origin == Some(DatabaseOrigin::Created));
         let strays =
@@ -238,10 +239,15 @@ mod tests {
             since_ms: 5,
             is_partial: false,
         }];
-        let heir =
-            |cluster, name| SuccessorClaim { cluster, name, restored_from: &from_a, is_written: true };
+        let heir = |cluster, name| SuccessorClaim {
+            cluster,
+            name,
+            restored_from: &from_a,
+            is_written: true,
+        };
         let successor = |heirs: Vec<SuccessorClaim<'_>>, has_gone_on: bool| {
-            let mut clusters = vec![SuccessorClaim { restored_from: &[], ..heir("a", Some("production")) }];
+            let mut clusters =
+                vec![SuccessorClaim { restored_from: &[], ..heir("a", Some("production")) }];
             clusters.extend(heirs);
             let found = successors(&clusters, |_| has_gone_on);
             let next = |cluster: &&str| found.get(cluster).map(|(it, _)| *it);

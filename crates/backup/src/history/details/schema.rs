@@ -152,13 +152,19 @@ impl SchemaRows {
     }
 
     fn equals_but_for_positions(&self, other: &SchemaRows) -> bool {
-        let is_equal = |(a, b): (&SchemaRow, &SchemaRow)| a.sql == b.sql && a.has_rows == b.has_rows;
+        let is_equal =
+            |(a, b): (&SchemaRow, &SchemaRow)| a.sql == b.sql && a.has_rows == b.has_rows;
         self.0.len() == other.0.len() && self.0.values().zip(other.0.values()).all(is_equal)
     }
 
     /// Returns statements that lead to the schema `after`. The commit wrote the pages `changed`.
-    pub(super) fn statements_to(&self, after: &SchemaRows, changed: &BTreeSet<PageNo>) -> Vec<String> {
-        let by_rowid: BTreeMap<i64, &SchemaRow> = after.0.values().map(|it| (it.rowid, it)).collect();
+    pub(super) fn statements_to(
+        &self,
+        after: &SchemaRows,
+        changed: &BTreeSet<PageNo>,
+    ) -> Vec<String> {
+        let by_rowid: BTreeMap<i64, &SchemaRow> =
+            after.0.values().map(|it| (it.rowid, it)).collect();
 
         // First the tables that have kept their row and root page, with another name or definition.
         let mut alterations = Vec::new();

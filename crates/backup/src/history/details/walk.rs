@@ -18,7 +18,7 @@ use crate::encryption::Identities;
 use crate::history::rebuild::{RebuiltFile, rebuild};
 use crate::history::segment::{self, DeltaRecord};
 use crate::history::summary::spans;
-use crate::history::timeline::{TimelineFile, Timeline};
+use crate::history::timeline::{Timeline, TimelineFile};
 
 /// Each step reads the whole database, so a walk through a large one has fewer steps.
 const WALKED_BYTES_MAX: u64 = 64 << 20;
@@ -122,7 +122,8 @@ impl<'a> Walk<'a> {
         std::fs::copy(rebuilt.file.path(), earlier.path())?;
 
         let mut pages = BTreeSet::new();
-        let mut watched = self.table.map(|name| WatchedTable::at(&mut rebuilt, name)).transpose()?;
+        let mut watched =
+            self.table.map(|name| WatchedTable::at(&mut rebuilt, name)).transpose()?;
         let (segments, _) = self.timeline.chain(self.from, self.to);
         for TimelineFile { file, to } in segments {
             let mut each = |_: &segment::SegmentHead, record: DeltaRecord<'_>| {
@@ -278,7 +279,11 @@ fn counters(connection: &Connection) -> Result<BTreeMap<String, i64>> {
 }
 
 /// Brings `earlier` to the version of `rebuilt`, from which it differs in `pages`.
-fn copy_pages(rebuilt: &RebuiltFile, earlier: &NamedTempFile, pages: &BTreeSet<PageNo>) -> Result<()> {
+fn copy_pages(
+    rebuilt: &RebuiltFile,
+    earlier: &NamedTempFile,
+    pages: &BTreeSet<PageNo>,
+) -> Result<()> {
     let mut page = vec![0; rebuilt.page_size as usize];
     for number in pages {
         let offset = rebuilt.offset(*number);

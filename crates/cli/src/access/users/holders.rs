@@ -47,7 +47,10 @@ impl NameHolders {
     }
 }
 
-async fn granted(api: &Api, names: &BTreeSet<&str>) -> Result<(ClusterIdentity, Vec<ListedDatabase>)> {
+async fn granted(
+    api: &Api,
+    names: &BTreeSet<&str>,
+) -> Result<(ClusterIdentity, Vec<ListedDatabase>)> {
     let listed = unless_refused(sets::list(api, &DatabaseSet::all()).await)?;
     let mut databases = listed.unwrap_or_default();
     databases.retain(|it| names.contains(it.name.as_str()));

@@ -150,7 +150,11 @@ async fn databases_reached_by(api: &Api, client: &Client, saved: &Json) -> Resul
 
 /// Removes the new tokens and roles that would reach another database than they were given for.
 /// Returns their names.
-async fn withhold_grants(api: &Api, accounts: &mut Json, holders: &NameHolders) -> Result<Vec<String>> {
+async fn withhold_grants(
+    api: &Api,
+    accounts: &mut Json,
+    holders: &NameHolders,
+) -> Result<Vec<String>> {
     let present: AccountsBody = api.get_as("/accounts").await?;
     let mut saved = AccountsBody::deserialize(&*accounts)?;
     let reassigned = holders.reassigned(api, &present.names_granted_by(&saved)).await?;

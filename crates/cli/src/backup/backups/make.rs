@@ -21,7 +21,7 @@ use quire_client::{Client, Digest, DriverError, Dump};
 use quire_store::pages::PAGE_SIZE;
 
 use super::{BackupArgs, names_file};
-use crate::api::answers::{ArchiveList, CallerInfo, ClusterState, Encryption, ClusterIdentity};
+use crate::api::answers::{ArchiveList, CallerInfo, ClusterIdentity, ClusterState, Encryption};
 use crate::data::database::{explain, look_up};
 use crate::data::sets::{self, TenantRun};
 use crate::piped::{self, PipeSpool};
@@ -175,7 +175,8 @@ async fn back_up_set(copier: &Copier<'_>, set: &DatabaseSet, names: &[String]) -
     round.run(&names, back_up, |_, ()| ()).await?;
 
     let count = |outcome| outcomes.borrow().values().filter(|it| **it == outcome).count();
-    let [made, unchanged, empty] = [BackupOutcome::Made, BackupOutcome::Unchanged, BackupOutcome::Empty].map(count);
+    let [made, unchanged, empty] =
+        [BackupOutcome::Made, BackupOutcome::Unchanged, BackupOutcome::Empty].map(count);
     let tally = format!("{set}: {made} backed up, {unchanged} unchanged, {empty} empty");
     round.finish(&tally)?;
     say(tally);
@@ -322,7 +323,11 @@ impl Copier<'_> {
     }
 
     /// Returns the database's id if the newest of `earlier` can stand for a new backup.
-    async fn id_if_unchanged(&self, name: &str, earlier: &[ListedBackup]) -> Result<Option<DatabaseId>> {
+    async fn id_if_unchanged(
+        &self,
+        name: &str,
+        earlier: &[ListedBackup],
+    ) -> Result<Option<DatabaseId>> {
         let Some(newest) = earlier.last() else { return Ok(None) };
         // Unlike a request for the digest, this one makes sure that the member is up to date.
         let (dump, digest) = self.begin_copy(name).await?;

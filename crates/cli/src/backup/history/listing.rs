@@ -8,10 +8,12 @@ use jiff::tz::TimeZone;
 use serde_json::{Value as Json, json};
 
 use crate::api::answers::ArchiveList;
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use crate::scratch;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{self, NotableCommit, REPLAYED_BYTES_MAX, HistoryReport, VersionSpan, Timeline, show_time};
+use quire_backup::history::{
+    self, HistoryReport, NotableCommit, REPLAYED_BYTES_MAX, Timeline, VersionSpan, show_time,
+};
 use quire_base::DatabaseName;
 use quire_client::Value;
 

@@ -15,7 +15,7 @@ use rusqlite::fallible_iterator::FallibleIterator as _;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
 
-use crate::api::answers::{ArchiveList, ClusterState, FlushedArchives, ClusterIdentity};
+use crate::api::answers::{ArchiveList, ClusterIdentity, ClusterState, FlushedArchives};
 use crate::output::table::Output;
 use crate::scratch;
 use quire_backup::StoragePath;
@@ -23,7 +23,9 @@ use quire_backup::destination::find_same;
 use quire_backup::encryption::Identities;
 use quire_backup::erasures::SavedState;
 use quire_backup::history::show_time;
-use quire_backup::history::{self, AsOf, VersionChoice, RebuiltFile, ArchiveSurvey, Timeline, AmbiguityError, VersionQuery};
+use quire_backup::history::{
+    self, AmbiguityError, ArchiveSurvey, AsOf, RebuiltFile, Timeline, VersionChoice, VersionQuery,
+};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Value;
 
@@ -33,7 +35,7 @@ use crate::backup::keys::IdentityArgs;
 use crate::data::Functions;
 use crate::data::database::ClusterArgs;
 use crate::data::upload::{UNCHANGED, UnchangedError};
-use crate::events::erasures::{LocatedState, ErasureSources};
+use crate::events::erasures::{ErasureSources, LocatedState};
 use crate::process::{note, shell_word, unless_interrupted};
 
 /// A leader may merge files while they are read. This is the most listings of one restore.
@@ -64,7 +66,9 @@ async fn parse_all(texts: Vec<String>) -> Result<Vec<StoragePath>> {
 }
 
 pub(super) async fn timelines_at(destination: &str, name: &DatabaseName) -> Result<Vec<Timeline>> {
-    let survey = ArchiveSurvey::read_one(&StoragePath::parse(destination).await?, name.as_str(), &[]).await?;
+    let survey =
+        ArchiveSurvey::read_one(&StoragePath::parse(destination).await?, name.as_str(), &[])
+            .await?;
     Ok(survey.require_directories()?.timelines)
 }
 
@@ -119,7 +123,11 @@ impl State {
 
 impl ArchiveSource {
     /// Has the cluster complete the archive. With `destination`, no cluster need answer.
-    async fn find(api: &Api, database: &DatabaseName, destination: Option<&str>) -> Result<ArchiveSource> {
+    async fn find(
+        api: &Api,
+        database: &DatabaseName,
+        destination: Option<&str>,
+    ) -> Result<ArchiveSource> {
         let path = format!("/db/{database}/archive");
         let flushed = api.call_as(Method::POST, &path, serde_json::Value::Null).await;
         let mut ids = Vec::new();
@@ -167,12 +175,14 @@ impl ArchiveSource {
         let destinations = parse_all(texts).await?;
         let cluster = api.get_as::<ClusterState>("/cluster").await?.cluster;
         let is_behind = !state.is_current;
-        let source = ArchiveSource { destinations, ids: None, cluster, is_complete: false, is_behind };
+        let source =
+            ArchiveSource { destinations, ids: None, cluster, is_complete: false, is_behind };
         Ok((source, Some(state)))
     }
 
     fn show_destinations(&self) -> String {
-        let destinations: Vec<String> = self.destinations.iter().map(StoragePath::to_string).collect();
+        let destinations: Vec<String> =
+            self.destinations.iter().map(StoragePath::to_string).collect();
         destinations.join(" or ")
     }
 
@@ -224,7 +234,8 @@ pub(crate) async fn completed_destinations(
     database: &DatabaseName,
     except: &[DatabaseId],
 ) -> Result<Vec<StoragePath>> {
-    let Some((source, _)) = unless_refused(ArchiveSource::find_soon(api, database, None).await)? else {
+    let Some((source, _)) = unless_refused(ArchiveSource::find_soon(api, database, None).await)?
+    else {
         return Ok(Vec::new());
     };
     if source.ids.is_some_and(|ids| ids.iter().all(|id| except.contains(id))) {
@@ -416,7 +427,11 @@ pub(crate) struct VersionRequest<'a> {
 }
 
 impl VersionRequest<'_> {
-    async fn select<'a>(&self, source: &ArchiveSource, timelines: &'a [Timeline]) -> Result<VersionChoice<'a>> {
+    async fn select<'a>(
+        &self,
+        source: &ArchiveSource,
+        timelines: &'a [Timeline],
+    ) -> Result<VersionChoice<'a>> {
         // A cluster without timelines at a named destination is to get another cluster's data.
         let own = if self.destination.is_some() {
             source.own_in(timelines)
@@ -438,7 +453,8 @@ impl VersionRequest<'_> {
 
     /// Finds the archive. It waits for the cluster to complete it only if the target needs that.
     async fn find_source(&self, api: &Api) -> Result<ArchiveSource> {
-        let (source, stuck) = ArchiveSource::find_soon(api, self.database, self.destination).await?;
+        let (source, stuck) =
+            ArchiveSource::find_soon(api, self.database, self.destination).await?;
         let Some(state) = stuck else { return Ok(source) };
 
         let lacks_target = if self.as_of == AsOf::Latest && !state.is_current {
@@ -550,7 +566,8 @@ pub async fn query(
 
     // A past version still has the keys that were erased since, and must not show their data.
     let sources = ErasureSources::new(cluster, &keys)?;
-    let found = LocatedState { state: SavedState::of_timeline(&timeline, version), destination: None };
+    let found =
+        LocatedState { state: SavedState::of_timeline(&timeline, version), destination: None };
     let erased = unless_interrupted(sources.repeat_in(rebuilt.file.path(), &found)).await;
     erased.map_err(|error| {
         let advice = "`quire restore --file` with --no-erasures gives the version as it was";

@@ -228,7 +228,9 @@ impl<'a> SettingsChanges<'a> {
         let keeps_own = (self.is_same_cluster() || !own.is_empty()) && !request.with_keys;
         let archived = match request.keys {
             ArchivedKeys::Known(keys) => keys,
-            ArchivedKeys::Unknown(_) if keeps_own || request.write_to.is_none() => return keeps_own,
+            ArchivedKeys::Unknown(_) if keeps_own || request.write_to.is_none() => {
+                return keeps_own;
+            }
             ArchivedKeys::Unknown(why) => {
                 let why = format!(
                     "they stay off, because the last keys of the archived cluster are unknown \
@@ -335,7 +337,12 @@ impl<'a> SettingsChanges<'a> {
 
     /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
     /// Returns true if the rule is set, or the operator is told the command that sets it.
-    async fn restore_rule(&mut self, rule: &SavedRule, allowed: &[String], has_archives: bool) -> bool {
+    async fn restore_rule(
+        &mut self,
+        rule: &SavedRule,
+        allowed: &[String],
+        has_archives: bool,
+    ) -> bool {
         let SavedRule { destination, keep_seconds, .. } = rule;
         let Ok(Some(set)) = DatabaseSet::parse(&rule.set) else { return false };
         let of = if set.is_all() { "all databases" } else { &rule.set };

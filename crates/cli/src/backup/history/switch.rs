@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
-use crate::api::answers::{ArchiveChange, ArchiveStatus, ArchiveList};
+use crate::api::answers::{ArchiveChange, ArchiveList, ArchiveStatus};
 use crate::backup::statuses::{SYSTEM, route_of, show_keep};
 use crate::data::sets::{Selector, progress_bar, some_of};
 use crate::process::{note, say, unless_interrupted};
@@ -131,8 +131,7 @@ pub(super) async fn turn_on(
 fn report(listed: &ArchiveList, which: &Selector, except: &[String]) -> Result<()> {
     let mut own = covered(listed, which);
     let failure = own.iter().find_map(|it| it.error.clone());
-    if let Some(gap) =
-        own.iter().filter(|it| !it.gaps.is_empty()).find_map(|it| it.alarm.as_ref())
+    if let Some(gap) = own.iter().filter(|it| !it.gaps.is_empty()).find_map(|it| it.alarm.as_ref())
     {
         note(format_args!("warning: {gap}: see `quire archive status`"));
     }

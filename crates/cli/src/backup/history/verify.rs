@@ -14,7 +14,8 @@ use serde_json::Value as Json;
 use quire_backup::destination::find_same;
 use quire_backup::encryption::{Identities, KeyError};
 use quire_backup::history::{
-    self, AsOf, MissingDatabase, PlanScope, VersionSpan, SpanEnd, ArchiveSurvey, Timeline, show_time,
+    self, ArchiveSurvey, AsOf, MissingDatabase, PlanScope, SpanEnd, Timeline, VersionSpan,
+    show_time,
 };
 use quire_backup::{BackupReader, StoragePath, listing};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
@@ -23,7 +24,7 @@ use super::absolute;
 use super::past;
 use super::settings::ArchivedSettings;
 use crate::api::Api;
-use crate::api::answers::{ArchiveStatus, ArchiveList, DatabaseNames, FlushedArchives};
+use crate::api::answers::{ArchiveList, ArchiveStatus, DatabaseNames, FlushedArchives};
 use crate::backup::brief::{TopicSummary, lists_each};
 use crate::backup::room::{AT_ONCE, ReadBudget};
 use crate::backup::statuses::{SYSTEM, route_of};
@@ -67,7 +68,10 @@ async fn check_timeline(timeline: &mut Timeline, keys: &Identities) -> Result<Ti
         Err(error) if error.is::<KeyError>() => return check_end(timeline, keys, &error).await,
         Err(error) if error.is::<io::Error>() => return Err(error),
         Err(error) => {
-            return Ok(TimelineVerdict { faults: vec![format!("{error:#}")], ..TimelineVerdict::default() });
+            return Ok(TimelineVerdict {
+                faults: vec![format!("{error:#}")],
+                ..TimelineVerdict::default()
+            });
         }
     };
     let mut verdict = TimelineVerdict { faults, lacks_key: !is_read, ..TimelineVerdict::default() };
@@ -266,7 +270,8 @@ impl<'a> ArchiveCheck<'a> {
         let mut of_databases = survey.timelines.iter().filter(|it| it.database() != SYSTEM);
         let has_only_settings = of_databases.clone().any(Timeline::is_off)
             && of_databases.all(|it| it.is_off() || it.is_dropped());
-        if has_only_settings || survey.timelines.iter().all(|timeline| has_left(timeline.cluster())) {
+        if has_only_settings || survey.timelines.iter().all(|timeline| has_left(timeline.cluster()))
+        {
             self.fault(
                 "all archives here were turned off, so this destination lacks what came later",
             );
@@ -481,7 +486,9 @@ pub(super) async fn one(
                 find_same(&absolute(destination), destinations).await.last() == Some(&true);
             (vec![destination.to_owned()], Some(cluster), is_same)
         }
-        (None, Ok(FlushedArchives { destinations, cluster, .. })) => (destinations, Some(cluster), true),
+        (None, Ok(FlushedArchives { destinations, cluster, .. })) => {
+            (destinations, Some(cluster), true)
+        }
         (None, Err(error)) => {
             // A destination that takes no writes can still be read.
             let Ok(listed) = ArchiveList::get(api, Some(name)).await else { return Err(error) };
@@ -588,7 +595,10 @@ async fn check_destination(
     ensure!(!survey.timelines.is_empty(), "{text} has no archive");
     let set = check.set;
     let is_in_set = |timeline: &Timeline| timeline.names().any(|name| set.contains(name));
-    ensure!(set.is_all() || survey.timelines.iter().any(is_in_set), "{text} has no archive of {set}");
+    ensure!(
+        set.is_all() || survey.timelines.iter().any(is_in_set),
+        "{text} has no archive of {set}"
+    );
 
     // First check the destination as a whole, and then the files of each timeline.
     let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);

@@ -24,7 +24,7 @@ use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::plan::RestorePlan;
 use super::report::RestoreReport;
 use super::running::TargetCluster;
-use super::source::{SETTINGS, SavedVersion, SavedSettings, RestoreSource};
+use super::source::{RestoreSource, SETTINGS, SavedSettings, SavedVersion};
 use crate::api::{Api, UnansweredRequest};
 use crate::backup::brief::lists_each;
 use crate::backup::history::settings::{self, SettingsChanges};
@@ -144,7 +144,8 @@ impl<'a> RestoreApplier<'a> {
         // The gated database waits for all others.
         let is_gated = |it: &&SavedVersion| self.running.gated.as_deref() == Some(it.name.as_str());
         for group in steps.chunk_by(|a, b| is_gated(a) == is_gated(b)) {
-            let restore = async |saved: &'s SavedVersion| (saved, self.restore_database(saved).await);
+            let restore =
+                async |saved: &'s SavedVersion| (saved, self.restore_database(saved).await);
             let mut results = stream::iter(group.iter().copied()).map(restore).buffered(AT_ONCE);
             while let Some((saved, result)) = results.next().await {
                 progress.inc(1);
@@ -267,6 +268,9 @@ impl<'a> RestoreApplier<'a> {
 
         let verb = if self.request.args.dry_run { "would be restored" } else { "restored" };
         let left = format!("{} left as they are: {}", names.len(), some_of(&names));
-        report.add(Diagnostic::new(DiagnosticKind::Remark, format!("{set}: {} {verb}, {left}", back.len())));
+        report.add(Diagnostic::new(
+            DiagnosticKind::Remark,
+            format!("{set}: {} {verb}, {left}", back.len()),
+        ));
     }
 }

@@ -18,7 +18,8 @@ use serde_json::Value as Json;
 
 use quire_backup::encryption::Identities;
 use quire_backup::history::{
-    self, AsOf, VersionChoice, ClusterPlan, PlanScope, ArchiveSurvey, Timeline, AmbiguityError, show_time,
+    self, AmbiguityError, ArchiveSurvey, AsOf, ClusterPlan, PlanScope, Timeline, VersionChoice,
+    show_time,
 };
 use quire_backup::{StoragePath, listing};
 use quire_base::{DatabaseName, DatabaseSet};
@@ -27,7 +28,7 @@ use super::RestoreRequest;
 use super::backups::Inventories;
 use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::running::{read_identity, written_names};
-use super::source::{TimelineEnd, SavedFiles, SavedVersion, RestoreSource};
+use super::source::{RestoreSource, SavedFiles, SavedVersion, TimelineEnd};
 use crate::api::answers::ArchiveList;
 use crate::api::{Api, unless_refused};
 use crate::backup::history::past::{self, list_readings};
@@ -102,9 +103,10 @@ pub(super) fn saved_of(
     is_end: bool,
     earlier: Option<String>,
 ) -> SavedVersion {
-    let renamed =
-        past::why_renamed(name.as_str(), timeline).map(|it| Diagnostic::new(DiagnosticKind::Renamed, it));
-    let emptied = past::why_emptied(timeline).map(|it| Diagnostic::new(DiagnosticKind::BeganEmpty, it));
+    let renamed = past::why_renamed(name.as_str(), timeline)
+        .map(|it| Diagnostic::new(DiagnosticKind::Renamed, it));
+    let emptied =
+        past::why_emptied(timeline).map(|it| Diagnostic::new(DiagnosticKind::BeganEmpty, it));
     let stale = timeline.why_stale().filter(|_| is_end).map(|why| {
         Diagnostic::new(
             DiagnosticKind::Ended,
@@ -358,8 +360,10 @@ impl ClusterSurvey<'_> {
     /// Names the clusters and the timelines that the restore does not use.
     fn report_unused(&self, diagnostics: &mut Vec<Diagnostic>) {
         let ClusterSurvey { survey, plan, .. } = self;
-        diagnostics
-            .push(Diagnostic::new(DiagnosticKind::Remark, format!("taking the archives of {}", plan.title)));
+        diagnostics.push(Diagnostic::new(
+            DiagnosticKind::Remark,
+            format!("taking the archives of {}", plan.title),
+        ));
         let mut clusters: Vec<&str> = survey.timelines.iter().map(Timeline::cluster).collect();
         clusters.dedup();
         for cluster in clusters.into_iter().filter(|it| *it != plan.cluster) {
@@ -382,8 +386,10 @@ impl ClusterSurvey<'_> {
         for (_, choice) in self.targets() {
             let others = self.timelines_of(choice.timeline.id()).iter();
             for timeline in others.filter(|it| it.name != choice.timeline.name) {
-                diagnostics
-                    .push(Diagnostic::new(DiagnosticKind::PassedTimeline, past::passed_over(timeline)));
+                diagnostics.push(Diagnostic::new(
+                    DiagnosticKind::PassedTimeline,
+                    past::passed_over(timeline),
+                ));
             }
         }
     }

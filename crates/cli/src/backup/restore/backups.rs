@@ -18,7 +18,7 @@ use quire_base::{DatabaseId, DatabaseName};
 
 use super::RestoreRequest;
 use super::diagnostics::{Diagnostic, DiagnosticKind};
-use super::source::{SavedFiles, SavedVersion, RestoreSource, UnsavedDatabase};
+use super::source::{RestoreSource, SavedFiles, SavedVersion, UnsavedDatabase};
 use crate::api::answers::ClusterIdentity;
 use crate::backup::backups::{LAYOUT, names_file};
 use crate::backup::history::settings::is_among;
@@ -76,7 +76,12 @@ async fn read_file(
     Ok(RestoreSource {
         cluster: cluster.clone().unwrap_or_default(),
         cluster_name: cluster_name.clone(),
-        saved: vec![SavedVersion::of_backup(request.target_of(name), file, header, reader.is_encrypted())],
+        saved: vec![SavedVersion::of_backup(
+            request.target_of(name),
+            file,
+            header,
+            reader.is_encrypted(),
+        )],
         diagnostics,
         is_chosen: true,
         ..RestoreSource::default()
@@ -90,7 +95,8 @@ pub(super) async fn find_all(
 ) -> Result<(Vec<BackupCandidates>, Vec<Diagnostic>)> {
     let mut names = listing::databases(destination).await?;
     names.retain(|name| request.covers(name.as_str()));
-    let searches = stream::iter(names.clone()).map(|name| BackupCandidates::find(destination, name));
+    let searches =
+        stream::iter(names.clone()).map(|name| BackupCandidates::find(destination, name));
     let results: Vec<_> = searches.buffered(AT_ONCE).collect().await;
 
     let mut found = Vec::new();
@@ -98,9 +104,11 @@ pub(super) async fn find_all(
     for (name, result) in names.into_iter().zip(results) {
         match result {
             Ok(candidates) => found.extend(candidates),
-            Err(error) => {
-                unlisted.push(Diagnostic::about(name, DiagnosticKind::Lacking, format!("{error:#}")))
-            }
+            Err(error) => unlisted.push(Diagnostic::about(
+                name,
+                DiagnosticKind::Lacking,
+                format!("{error:#}"),
+            )),
         }
     }
     Ok((found, unlisted))
@@ -137,7 +145,10 @@ pub(super) fn may_succeed(backup: &Backup, header: &Header, timeline: &Timeline)
 }
 
 /// Finds the newest backup of each database. Fails if the operator must choose a cluster first.
-pub(super) async fn several(request: &RestoreRequest<'_>, destination: &StoragePath) -> Result<RestoreSource> {
+pub(super) async fn several(
+    request: &RestoreRequest<'_>,
+    destination: &StoragePath,
+) -> Result<RestoreSource> {
     let lists = Inventories::read(destination).await?;
     let (found, mut unlisted) = find_all(request, destination).await?;
     if found.is_empty() {
@@ -224,7 +235,11 @@ fn find_emptied(request: &RestoreRequest<'_>, backups: &Path) -> Result<Vec<Diag
 }
 
 /// The manifest lists all databases of its cluster. Adds each one without a backup.
-pub(super) fn add_without_backup(request: &RestoreRequest<'_>, source: &mut RestoreSource, survey: &ArchiveSurvey) {
+pub(super) fn add_without_backup(
+    request: &RestoreRequest<'_>,
+    source: &mut RestoreSource,
+    survey: &ArchiveSurvey,
+) {
     let Some(manifest) = survey.manifests.get(&source.cluster) else { return };
     let saved = source.saved.iter().map(|it| it.name.to_string());
     let settled: BTreeSet<String> =

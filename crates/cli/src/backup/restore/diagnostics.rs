@@ -121,14 +121,19 @@ impl Diagnostic {
         Diagnostic::about("", kind, text)
     }
 
-    pub(super) fn about(about: impl ToString, kind: DiagnosticKind, text: impl ToString) -> Diagnostic {
+    pub(super) fn about(
+        about: impl ToString,
+        kind: DiagnosticKind,
+        text: impl ToString,
+    ) -> Diagnostic {
         Diagnostic { kind, about: about.to_string(), text: text.to_string(), options: Vec::new() }
     }
 
     pub(super) fn of_error(about: impl ToString, error: &anyhow::Error) -> Diagnostic {
         // Of several databases, others may have been changed.
         let cause = cause_of(error);
-        let kind = if cause.is::<KeyError>() { DiagnosticKind::NoKey } else { DiagnosticKind::Lacking };
+        let kind =
+            if cause.is::<KeyError>() { DiagnosticKind::NoKey } else { DiagnosticKind::Lacking };
         Diagnostic::about(about, kind, format!("{cause:#}"))
     }
 }

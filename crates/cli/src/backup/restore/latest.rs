@@ -9,7 +9,7 @@
 use anyhow::{Context as _, Result};
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{AsOf, DatabaseOrigin, ArchiveSurvey, Timeline};
+use quire_backup::history::{ArchiveSurvey, AsOf, DatabaseOrigin, Timeline};
 use quire_backup::listing::{self, ListedBackup};
 use quire_backup::{Header, StoragePath};
 use quire_base::DatabaseName;
@@ -17,12 +17,17 @@ use quire_base::DatabaseName;
 use super::archives::PriorChoice;
 use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::running::{read_identity, written_names};
-use super::source::{SavedFiles, SavedVersion, RestoreSource};
+use super::source::{RestoreSource, SavedFiles, SavedVersion};
 use super::{RestoreExtent, RestoreRequest, archives, backups};
 
-pub(super) async fn survey(request: &RestoreRequest<'_>, keys: &Identities) -> Result<RestoreSource> {
+pub(super) async fn survey(
+    request: &RestoreRequest<'_>,
+    keys: &Identities,
+) -> Result<RestoreSource> {
     match (request.args.past.as_of, &request.extent) {
-        (Some(AsOf::Latest), RestoreExtent::One(name)) => one_from_archive(request, name, keys).await,
+        (Some(AsOf::Latest), RestoreExtent::One(name)) => {
+            one_from_archive(request, name, keys).await
+        }
         (Some(as_of), RestoreExtent::One(name)) => {
             archives::one(request, name, as_of, PriorChoice::default(), keys).await
         }
@@ -33,7 +38,11 @@ pub(super) async fn survey(request: &RestoreRequest<'_>, keys: &Identities) -> R
 }
 
 /// False if the operator may want an earlier state of the database `name` of `cluster`.
-async fn wants_latest(request: &RestoreRequest<'_>, cluster: &str, name: &DatabaseName) -> Result<bool> {
+async fn wants_latest(
+    request: &RestoreRequest<'_>,
+    cluster: &str,
+    name: &DatabaseName,
+) -> Result<bool> {
     let args = request.args;
     if args.into.is_some() || !args.replace {
         return Ok(args.into.is_none());
@@ -133,7 +142,8 @@ async fn one_from_backups(
 
     let destination = StoragePath::parse(request.destination.unwrap_or_default()).await?;
     // The key of a bucket may not reach the archives.
-    let survey = ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await.unwrap_or_default();
+    let survey =
+        ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await.unwrap_or_default();
     let cluster = heir_of(request, &survey, header.cluster_or_unnamed());
     if !survey
         .timelines
@@ -153,8 +163,13 @@ async fn one_from_backups(
 
 /// Returns the timeline that goes on from `backup`, unless a client has written another database of
 /// its name since. An empty one is no rival, because any client creates it after a drop.
-fn continuation<'a>(survey: &'a ArchiveSurvey, cluster: &str, backup: &Header) -> Option<&'a Timeline> {
-    let written = survey.timelines.iter().filter(|it| it.cluster() == cluster && it.last_version() > 0);
+fn continuation<'a>(
+    survey: &'a ArchiveSurvey,
+    cluster: &str,
+    backup: &Header,
+) -> Option<&'a Timeline> {
+    let written =
+        survey.timelines.iter().filter(|it| it.cluster() == cluster && it.last_version() > 0);
     let last = written.max_by_key(|it| (it.id(), it.last_version()))?;
     let is_same =
         backup.cluster.as_deref() == Some(cluster) && backup.database_id == Some(last.id());
@@ -162,7 +177,10 @@ fn continuation<'a>(survey: &'a ArchiveSurvey, cluster: &str, backup: &Header) -
     (goes_on && outruns(last, backup) && last.is_unforked()).then_some(last)
 }
 
-async fn several_from_backups(request: &RestoreRequest<'_>, keys: &Identities) -> Result<RestoreSource> {
+async fn several_from_backups(
+    request: &RestoreRequest<'_>,
+    keys: &Identities,
+) -> Result<RestoreSource> {
     let destination = StoragePath::parse(request.destination.unwrap_or_default()).await?;
     let mut source = backups::several(request, &destination).await?;
     let survey = ArchiveSurvey::read(&destination, None).await.unwrap_or_default();
@@ -188,7 +206,9 @@ async fn several_from_backups(request: &RestoreRequest<'_>, keys: &Identities) -
             (Some(timeline.cluster()), Some(timeline.id())) == (saved.cluster.as_deref(), saved.id)
                 && timeline.last_version() > saved.version
         };
-        if let Some(timeline) = survey.timelines.iter().rfind(is_later).filter(|it| it.is_unforked()) {
+        if let Some(timeline) =
+            survey.timelines.iter().rfind(is_later).filter(|it| it.is_unforked())
+        {
             *saved = archives::saved_of(&saved.name, timeline, timeline.last_version(), true, None);
         }
     }
@@ -197,7 +217,11 @@ async fn several_from_backups(request: &RestoreRequest<'_>, keys: &Identities) -
 }
 
 /// Returns the cluster whose archives go on from the backups of `cluster`.
-fn heir_of<'a>(request: &RestoreRequest<'_>, survey: &'a ArchiveSurvey, cluster: &'a str) -> &'a str {
+fn heir_of<'a>(
+    request: &RestoreRequest<'_>,
+    survey: &'a ArchiveSurvey,
+    cluster: &'a str,
+) -> &'a str {
     let is_meant = request.args.from_cluster.as_deref() == Some(cluster);
     if is_meant { cluster } else { survey.last_heir(cluster) }
 }

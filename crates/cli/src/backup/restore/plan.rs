@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 
 use super::RestoreRequest;
 use super::diagnostics::{Consequence, Diagnostic, DiagnosticKind};
-use super::running::{TargetDatabase, Relation, TargetCluster};
-use super::source::{SETTINGS, SavedVersion, SavedSettings, RestoreSource, UnsavedDatabase};
+use super::running::{Relation, TargetCluster, TargetDatabase};
+use super::source::{RestoreSource, SETTINGS, SavedSettings, SavedVersion, UnsavedDatabase};
 use crate::backup::history::settings::ArchivedKeys;
 
 #[derive(Default)]
@@ -39,7 +39,8 @@ pub(super) fn make<'a>(
 ) -> RestorePlan<'a> {
     let nothing = TargetCluster::default();
     let planner = RestorePlanner { request, source, running: running.unwrap_or(&nothing) };
-    let mut plan = RestorePlan { diagnostics: source.diagnostics.clone(), ..RestorePlan::default() };
+    let mut plan =
+        RestorePlan { diagnostics: source.diagnostics.clone(), ..RestorePlan::default() };
 
     for saved in &source.saved {
         planner.add_saved(&mut plan, saved);
@@ -106,7 +107,9 @@ impl<'a> RestorePlanner<'a, '_> {
         let name = &diagnostic.about;
         let Some(present) = self.present(name) else { return Some(diagnostic.clone()) };
         if self.request.args.only_missing && !present.awaits_data() {
-            return self.judge_kept(name, *id).filter(|_| diagnostic.kind != DiagnosticKind::NotKept);
+            return self
+                .judge_kept(name, *id)
+                .filter(|_| diagnostic.kind != DiagnosticKind::NotKept);
         }
 
         // Any other database of that name may be empty, even one that an import has made.
@@ -208,15 +211,19 @@ impl<'a> RestorePlanner<'a, '_> {
             plan.keys = &self.source.keys;
         }
 
-        let is_exposed = |it: &&&SavedVersion| self.running.copied_in_plain.contains(it.name.as_str());
+        let is_exposed =
+            |it: &&&SavedVersion| self.running.copied_in_plain.contains(it.name.as_str());
         let exposed = plan.steps.iter().filter(|it| it.is_encrypted).find(is_exposed);
-        let Some(SavedVersion { name, .. }) = exposed.filter(|_| plan.keys.is_empty()) else { return };
+        let Some(SavedVersion { name, .. }) = exposed.filter(|_| plan.keys.is_empty()) else {
+            return;
+        };
         let text = format!(
             "{name} comes from encrypted files, but this cluster would archive it or back it up \
              without encryption: run `quire backup encrypt` first, or give --allow-plain"
         );
         let diagnostic = Diagnostic::new(DiagnosticKind::PlainCopies, text);
-        let gets_keys = |it: &SavedSettings| matches!(&it.keys, ArchivedKeys::Known(keys) if !keys.is_empty());
+        let gets_keys =
+            |it: &SavedSettings| matches!(&it.keys, ArchivedKeys::Known(keys) if !keys.is_empty());
         if plan.settings.is_some_and(gets_keys) && (!is_own || args.with_keys) && !args.allow_plain
         {
             plan.without_keys = Some(diagnostic);

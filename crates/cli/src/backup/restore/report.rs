@@ -117,7 +117,8 @@ impl<'a> RestoreReport<'a> {
         let has_several = self.failures.len() > 1;
         let shown_max = if args.verbose { usize::MAX } else { FAILURES_MAX };
         // A forgotten key is one cause, however many databases it keeps away.
-        let is_one_cause = !args.verbose && self.failures.iter().all(|it| it.kind == DiagnosticKind::NoKey);
+        let is_one_cause =
+            !args.verbose && self.failures.iter().all(|it| it.kind == DiagnosticKind::NoKey);
         for failure in self.failures.iter().take(shown_max) {
             if has_several && !is_one_cause {
                 note(format_args!("error: {}", with_options(failure)));

@@ -13,7 +13,9 @@ use quire_client::{Client, Database, DriverError};
 
 use super::RestoreRequest;
 use super::source::RestoreSource;
-use crate::api::answers::{AccessMode, ArchiveList, DatabasePage, ClusterIdentity, ListedDatabase, Users};
+use crate::api::answers::{
+    AccessMode, ArchiveList, ClusterIdentity, DatabasePage, ListedDatabase, Users,
+};
 use crate::api::{Api, unless_refused};
 use crate::backup::history::settings::is_among;
 use crate::data::database::list_one_by_one;
@@ -108,7 +110,10 @@ impl TargetDatabase {
     }
 }
 
-async fn list(api: &Api, client: &Client) -> Result<impl Iterator<Item = (String, TargetDatabase)>> {
+async fn list(
+    api: &Api,
+    client: &Client,
+) -> Result<impl Iterator<Item = (String, TargetDatabase)>> {
     let all = DatabaseSet::all();
     let listed = match unless_refused(sets::list(api, &all).await)? {
         Some(listed) => listed,
@@ -145,7 +150,10 @@ fn relation_of(own: &ClusterIdentity, source: &RestoreSource) -> Relation {
 }
 
 impl TargetCluster {
-    pub(super) async fn read(request: &RestoreRequest<'_>, source: &RestoreSource) -> Result<TargetCluster> {
+    pub(super) async fn read(
+        request: &RestoreRequest<'_>,
+        source: &RestoreSource,
+    ) -> Result<TargetCluster> {
         let api = request.args.cluster.api();
         let client = request.args.cluster.client()?;
         let identity = read_identity(&api).await?;
@@ -190,7 +198,12 @@ impl TargetCluster {
     }
 
     /// Asks more about the databases whose names the restore wants.
-    async fn read_targets(&mut self, api: &Api, client: &Client, source: &RestoreSource) -> Result<()> {
+    async fn read_targets(
+        &mut self,
+        api: &Api,
+        client: &Client,
+        source: &RestoreSource,
+    ) -> Result<()> {
         let wanted: BTreeSet<&str> = source.saved.iter().map(|it| it.name.as_str()).collect();
         let is_namesake = self.relation == Relation::Namesake;
         let ask = async |name: &str, present: &mut TargetDatabase| {
@@ -232,7 +245,9 @@ impl TargetCluster {
     }
 
     async fn read_archives(&mut self, api: &Api, request: &RestoreRequest<'_>) -> Result<()> {
-        let Some(listed) = unless_refused(ArchiveList::get(api, None).await)? else { return Ok(()) };
+        let Some(listed) = unless_refused(ArchiveList::get(api, None).await)? else {
+            return Ok(());
+        };
         let mut here = BTreeSet::new();
         for destination in BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination)) {
             let is_here = match request.destination {
@@ -255,7 +270,12 @@ impl TargetCluster {
         Ok(())
     }
 
-    async fn read_encryption(&mut self, api: &Api, client: &Client, source: &RestoreSource) -> Result<()> {
+    async fn read_encryption(
+        &mut self,
+        api: &Api,
+        client: &Client,
+        source: &RestoreSource,
+    ) -> Result<()> {
         self.has_keys = !api.recipients().await?.is_empty();
         if self.has_keys {
             return Ok(());

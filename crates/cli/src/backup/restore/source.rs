@@ -10,7 +10,7 @@ use quire_backup::{BackupReader, Header, StoragePath, encryption};
 use quire_base::{DatabaseId, DatabaseName, millis};
 
 use super::diagnostics::Diagnostic;
-use crate::backup::history::settings::{ArchivedSettings, ArchivedKeys};
+use crate::backup::history::settings::{ArchivedKeys, ArchivedSettings};
 
 /// What the command calls the users and settings, when they are not back.
 pub(super) const SETTINGS: &str = "the users and settings";
@@ -187,6 +187,12 @@ fn lineage_of(header: &Header) -> Option<String> {
 impl UnsavedDatabase {
     /// For a database of which only the name is known.
     pub(super) fn of(diagnostic: Diagnostic) -> UnsavedDatabase {
-        UnsavedDatabase { id: None, diagnostic, may_stay: false, version_min: None, is_awaited: false }
+        UnsavedDatabase {
+            id: None,
+            diagnostic,
+            may_stay: false,
+            version_min: None,
+            is_awaited: false,
+        }
     }
 }

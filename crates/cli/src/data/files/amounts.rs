@@ -82,7 +82,9 @@ impl Amounts {
     fn add_style(&mut self, style: NumberStyle, word: &str, line: u64) {
         self.is_formatted = true;
         let is_long = word.len() > PHONE_DIGITS_MIN;
-        if style == NumberStyle::Code || style == NumberStyle::Ambiguous && word.starts_with('+') && is_long {
+        if style == NumberStyle::Code
+            || style == NumberStyle::Ambiguous && word.starts_with('+') && is_long
+        {
             self.code.get_or_insert_with(|| Example::new(line, word));
         } else if style == NumberStyle::Ambiguous && !word.starts_with('(') {
             self.has_plus_or_exponent = true;

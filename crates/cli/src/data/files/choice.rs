@@ -11,7 +11,7 @@ use crate::process::shell_word;
 use super::column::{Column, ColumnKind, FirstValue};
 use super::field::Notation;
 use super::plan::Options;
-use super::reading::{ReadingRule, ColumnReader, FieldReading};
+use super::reading::{ColumnReader, FieldReading, ReadingRule};
 use super::remarks::{Example, FileFinding, excerpt};
 use super::survey::{Candidate, ColumnSurvey};
 use super::values::dates::{self, SPREADSHEET, TIME};
@@ -138,12 +138,15 @@ impl<'a> ColumnChoice<'a> {
         {
             self.changes.push(format!("{} as NULL", excerpt(gap)));
         }
-        if *has_marked_text && matches!(self.reader.allowed, ReadingRule::Numbers | ReadingRule::Dates) {
+        if *has_marked_text
+            && matches!(self.reader.allowed, ReadingRule::Numbers | ReadingRule::Dates)
+        {
             self.changes.push("values in quotes as text".into());
         }
         if !self.changes.is_empty() {
-            self.findings
-                .push(FileFinding::note(self.changes.join(", ")).in_column(&self.reader.column.name));
+            self.findings.push(
+                FileFinding::note(self.changes.join(", ")).in_column(&self.reader.column.name),
+            );
         }
         self.reader
     }
@@ -321,8 +324,10 @@ impl<'a> ColumnChoice<'a> {
     fn refuse_misfit(&mut self) -> Option<&'a Candidate> {
         let ColumnSurvey { reader, candidates, requires_form: is_demanded, .. } = self.survey;
         let column = &reader.column;
-        let is_declared =
-            matches!(reader.allowed, ReadingRule::Numbers | ReadingRule::Dates | ReadingRule::Bytes);
+        let is_declared = matches!(
+            reader.allowed,
+            ReadingRule::Numbers | ReadingRule::Dates | ReadingRule::Bytes
+        );
         if !is_declared && !is_demanded && column.spelling.date_format.is_none() {
             return None;
         }
@@ -352,7 +357,8 @@ impl<'a> ColumnChoice<'a> {
         }
 
         // The advice begins with the option that loses no data.
-        let may_be_text = column.is_bare || matches!(column.kind, ColumnKind::Any | ColumnKind::Blob);
+        let may_be_text =
+            column.is_bare || matches!(column.kind, ColumnKind::Any | ColumnKind::Blob);
         let keep = if may_be_text && !is_demanded && !reader.is_given {
             format!("{} to store the column as text", self.option("--type", "TEXT"))
         } else {

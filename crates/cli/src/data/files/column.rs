@@ -113,7 +113,9 @@ impl Column {
 
     /// True when SQLite itself would make a number of this text, in a type such as UUID or DATE.
     pub(super) fn converts(&self, text: &str) -> bool {
-        self.kind == ColumnKind::Loose && text.parse::<f64>().is_ok() && text.contains(char::is_numeric)
+        self.kind == ColumnKind::Loose
+            && text.parse::<f64>().is_ok()
+            && text.contains(char::is_numeric)
     }
 
     pub(super) fn is_named_date(&self) -> bool {
@@ -161,7 +163,11 @@ impl ColumnFinder {
             by_letters.entry(letters(name)).and_modify(|found| *found = None).or_insert(Some(at));
         }
         by_letters.remove("");
-        ColumnFinder { by_name, by_letters, names: columns.iter().map(|it| it.name.clone()).collect() }
+        ColumnFinder {
+            by_name,
+            by_letters,
+            names: columns.iter().map(|it| it.name.clone()).collect(),
+        }
     }
 
     pub(super) fn find(&self, name: &str) -> Option<usize> {

@@ -26,8 +26,8 @@ use quire_client::Value;
 
 use super::choice;
 use super::column::Column;
-use super::field::{RawField, Notation};
-use super::plan::{RowEmitter, TextOpener, Options, FilePlan};
+use super::field::{Notation, RawField};
+use super::plan::{FilePlan, Options, RowEmitter, TextOpener};
 use super::reading::ReadingRule;
 use super::remarks::{self, Example, FileFinding};
 use super::survey::ColumnSurvey;

@@ -116,7 +116,9 @@ pub fn mysql_quotes(input: &mut dyn BufRead) -> impl BufRead {
                 LexerState::BlockComment
             }
             (LexerState::Quotes(quote), ..) if byte == quote => LexerState::Code,
-            (LexerState::LineComment, _, b'\n') | (LexerState::BlockComment, b'*', b'/') => LexerState::Code,
+            (LexerState::LineComment, _, b'\n') | (LexerState::BlockComment, b'*', b'/') => {
+                LexerState::Code
+            }
             _ => within,
         };
         out.push(byte);

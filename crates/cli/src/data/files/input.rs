@@ -126,9 +126,10 @@ impl InputFile {
             begin(Box::new(rest), metadata.is_file(), stamp)?
         };
         let decoder = match input.head[..] {
-            [0x1F, 0x8B, ..] => {
-                Decompressor("gzip", Box::new(flate2::read::MultiGzDecoder::new(input.into_stream())))
-            }
+            [0x1F, 0x8B, ..] => Decompressor(
+                "gzip",
+                Box::new(flate2::read::MultiGzDecoder::new(input.into_stream())),
+            ),
             [0x28, 0xB5, 0x2F, 0xFD, ..] | [0x50, 0x2A, 0x4D, 0x18, ..] => {
                 Decompressor("zstd", Box::new(zstd::Decoder::new(input.into_stream())?))
             }
@@ -176,7 +177,10 @@ impl InputFile {
     }
 
     /// Returns a refusal if the user's encoding would garble characters that are UTF-8.
-    pub(crate) fn encoding_conflict(&self, encoding: Option<&'static Encoding>) -> Option<FileFinding> {
+    pub(crate) fn encoding_conflict(
+        &self,
+        encoding: Option<&'static Encoding>,
+    ) -> Option<FileFinding> {
         // A byte order mark wins over the user's encoding.
         if !encoding?.is_single_byte() || Encoding::for_bom(&self.head).is_some() {
             return None;

@@ -17,9 +17,9 @@ use quire_client::Value;
 use quire_client::wire::ValueRef;
 
 use super::column::{self, COLUMNS_MAX, Column, ColumnFinder, ColumnKind};
-use super::field::{RawField, Notation};
+use super::field::{Notation, RawField};
 use super::objects::{LABELS, ScanExtras, scan};
-use super::plan::{RowEmitter, TextOpener, Options, FilePlan};
+use super::plan::{FilePlan, Options, RowEmitter, TextOpener};
 use super::reading::ColumnReader;
 use super::remarks::{self, FileFinding, excerpt};
 use super::survey::ColumnSurvey;
@@ -138,7 +138,12 @@ fn read_rows(
     Ok(())
 }
 
-fn column_of(key: &str, table: &[Column], finder: &ColumnFinder, options: &Options) -> Result<Column> {
+fn column_of(
+    key: &str,
+    table: &[Column],
+    finder: &ColumnFinder,
+    options: &Options,
+) -> Result<Column> {
     match finder.find(key) {
         Some(at) => options.retyped(&table[at]),
         None if table.is_empty() => Ok(options.new_column(key)),
@@ -158,7 +163,8 @@ fn column_of(key: &str, table: &[Column], finder: &ColumnFinder, options: &Optio
 
 /// Returns the position of a column in `seen`, and adds the column if it is missing.
 fn position_of(column: Column, seen: &mut Vec<ColumnTally>, options: &Options) -> usize {
-    let is_same = |it: &ColumnTally| it.survey.reader.column.name.eq_ignore_ascii_case(&column.name);
+    let is_same =
+        |it: &ColumnTally| it.survey.reader.column.name.eq_ignore_ascii_case(&column.name);
     seen.iter().position(is_same).unwrap_or_else(|| {
         seen.push(ColumnTally { survey: ColumnSurvey::new(column, options), rows: 0, last_row: 0 });
         seen.len() - 1

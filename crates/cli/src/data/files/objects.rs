@@ -44,7 +44,8 @@ pub(super) fn scan(
     let position = ParserPosition::default();
     let mut input = json_without_nan(input);
     let input = BufReader::new(&mut input as &mut dyn BufRead);
-    let mut parser = serde_json::Deserializer::from_reader(PositionTracker { input, position: &position });
+    let mut parser =
+        serde_json::Deserializer::from_reader(PositionTracker { input, position: &position });
     let mut objects = ObjectVisitor {
         position: &position,
         options,
@@ -322,21 +323,22 @@ fn transposed(columns: &[ObjectEntry]) -> Result<Vec<(String, Vec<ObjectEntry>)>
     let mut positions = HashMap::new();
     let mut length = None;
     for (name, raw) in columns {
-        let cells: Vec<ObjectEntry> = if let Ok(ObjectEntries(cells)) = serde_json::from_str(raw.get()) {
-            cells
-        } else if let Ok(values) = serde_json::from_str::<Vec<Box<RawValue>>>(raw.get()) {
-            // With a value too few, all later ones may be in the wrong row.
-            let expected = *length.get_or_insert(values.len());
-            ensure!(
-                values.len() == expected,
-                "the list {} has {} values, but the first has {expected}",
-                excerpt(name),
-                values.len()
-            );
-            (0_usize..).map(|at| at.to_string()).zip(values).collect()
-        } else {
-            bail!("--transpose needs a list in each key, but {} has none", excerpt(name));
-        };
+        let cells: Vec<ObjectEntry> =
+            if let Ok(ObjectEntries(cells)) = serde_json::from_str(raw.get()) {
+                cells
+            } else if let Ok(values) = serde_json::from_str::<Vec<Box<RawValue>>>(raw.get()) {
+                // With a value too few, all later ones may be in the wrong row.
+                let expected = *length.get_or_insert(values.len());
+                ensure!(
+                    values.len() == expected,
+                    "the list {} has {} values, but the first has {expected}",
+                    excerpt(name),
+                    values.len()
+                );
+                (0_usize..).map(|at| at.to_string()).zip(values).collect()
+            } else {
+                bail!("--transpose needs a list in each key, but {} has none", excerpt(name));
+            };
 
         for (label, value) in cells {
             let at = *positions.entry(label.clone()).or_insert(rows.len());

@@ -3,12 +3,12 @@
 use quire_client::Value;
 
 use super::column::{Column, ColumnKind, FirstValue};
-use super::field::{self, RawField, Notation};
+use super::field::{self, Notation, RawField};
 use super::plan::Options;
 use super::values::booleans::{self, Booleans};
 use super::values::dates::{self, DateForm, ParsedDate};
 use super::values::numbers::{self, Amount, Decimal, NumberStyle};
-use super::values::{is_placeholder, is_null_marker};
+use super::values::{is_null_marker, is_placeholder};
 
 /// The readings that a column's type and its stored values allow.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -36,11 +36,15 @@ impl ReadingRule {
         let has_numbers = column.sample == FirstValue::Number;
         match column.kind {
             _ if column.awaits_type && !options.keeps_text => ReadingRule::NewType,
-            ColumnKind::Text if is_given || options.as_sqlite3 || has_own_spelling => ReadingRule::Text,
+            ColumnKind::Text if is_given || options.as_sqlite3 || has_own_spelling => {
+                ReadingRule::Text
+            }
             ColumnKind::Text => ReadingRule::DatesOrText,
             ColumnKind::Number if column.is_boolean && has_own_spelling => ReadingRule::Mixed,
             ColumnKind::Number => ReadingRule::Numbers,
-            ColumnKind::Loose if column.is_date && !has_own_spelling && !has_numbers => ReadingRule::Dates,
+            ColumnKind::Loose if column.is_date && !has_own_spelling && !has_numbers => {
+                ReadingRule::Dates
+            }
             ColumnKind::Loose => ReadingRule::Mixed,
             ColumnKind::Any | ColumnKind::Blob if options.keeps_text => ReadingRule::Text,
             ColumnKind::Any if column.is_searched || has_own_spelling => ReadingRule::Mixed,
@@ -168,7 +172,9 @@ impl ColumnReader {
             FieldClass::Fixed(value) => Some(value),
             FieldClass::Text => None,
             FieldClass::Empty => self.read_empty(field, options),
-            FieldClass::Placeholder(word) => self.is_null(word, field.notation, options).then_some(Value::Null),
+            FieldClass::Placeholder(word) => {
+                self.is_null(word, field.notation, options).then_some(Value::Null)
+            }
             FieldClass::Word(word) => self.read_word(RawField { text: word, ..field }, options),
         };
         value.unwrap_or_else(|| field.unguarded(options).into())
@@ -202,7 +208,10 @@ impl ColumnReader {
     pub(super) fn is_null(&self, placeholder: &str, notation: Notation, options: &Options) -> bool {
         match self.reading {
             _ if self.needs_text() => false,
-            FieldReading::Numbers(_) | FieldReading::Booleans | FieldReading::Dates(_) | FieldReading::Bytes => true,
+            FieldReading::Numbers(_)
+            | FieldReading::Booleans
+            | FieldReading::Dates(_)
+            | FieldReading::Bytes => true,
             _ if self.is_given || options.as_sqlite3 || options.escapes => false,
             _ if notation != Notation::Bare => false,
             // In a file that quotes each text, an unquoted placeholder is no text.
@@ -243,7 +252,11 @@ impl ColumnReader {
 
     /// Returns `None` if no form fits, or the date stays as it is.
     #[inline]
-    pub(super) fn read_date(forms: &[DateForm], word: &str, options: &Options) -> Option<ParsedDate> {
+    pub(super) fn read_date(
+        forms: &[DateForm],
+        word: &str,
+        options: &Options,
+    ) -> Option<ParsedDate> {
         // A form of the user may give another meaning to what looks like ISO's form.
         if options.date_format.is_empty() && dates::is_sqlite_date(word) {
             return None;
@@ -253,7 +266,8 @@ impl ColumnReader {
 
     /// Reads a number whose spelling says no more than its value.
     fn plain_number(&self, word: &str) -> Option<Value> {
-        let number = numbers::parse(word, Decimal::Point).filter(|it| it.style == NumberStyle::Plain)?;
+        let number =
+            numbers::parse(word, Decimal::Point).filter(|it| it.style == NumberStyle::Plain)?;
         let is_usual = match number.amount {
             // FTS finds a value by its spelling.
             Amount::Float(float) if self.column.is_searched => numbers::float_text(float) == word,
@@ -284,8 +298,12 @@ impl ColumnReader {
         let is_number = || numbers::by_any_mark(word).is_some();
         match self.allowed {
             ReadingRule::Text => true,
-            ReadingRule::DatesOrText if self.column.spelling.date_format.is_none() => !is_rewritten(),
-            ReadingRule::Dates | ReadingRule::DatesOrText => dates::is_sqlite_date(word) && !is_rewritten(),
+            ReadingRule::DatesOrText if self.column.spelling.date_format.is_none() => {
+                !is_rewritten()
+            }
+            ReadingRule::Dates | ReadingRule::DatesOrText => {
+                dates::is_sqlite_date(word) && !is_rewritten()
+            }
             ReadingRule::Mixed => !is_number(),
             ReadingRule::Any | ReadingRule::NewType => {
                 !is_number() && !is_rewritten() && booleans::usual(word, &self.column).is_none()

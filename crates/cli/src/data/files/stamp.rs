@@ -17,7 +17,10 @@ impl FileStamp {
         if !metadata.is_file() {
             return Ok(None);
         }
-        Ok(Some(FileStamp { file: file.try_clone()?, before: (metadata.len(), metadata.modified()?) }))
+        Ok(Some(FileStamp {
+            file: file.try_clone()?,
+            before: (metadata.len(), metadata.modified()?),
+        }))
     }
 
     pub fn check(&self) -> io::Result<()> {

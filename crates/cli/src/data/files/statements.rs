@@ -22,7 +22,10 @@ pub enum DumpPart<'a> {
 }
 
 /// Calls `visit` with each statement. `input` must return whole characters.
-pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(DumpPart<'_>) -> Result<()>) -> Result<()> {
+pub fn split(
+    input: &mut dyn BufRead,
+    visit: &mut dyn FnMut(DumpPart<'_>) -> Result<()>,
+) -> Result<()> {
     let (mut text, mut lines, mut is_end) = (String::new(), 0, false);
     while !is_end {
         let wanted = text.len() + text.len() / 4;
@@ -152,8 +155,9 @@ mod tests {
             let (mut scanned, mut statements) = (0, 0);
             split(&mut BufReader::with_capacity(100, dump.as_bytes()), &mut |part| {
                 statements += usize::from(matches!(part, DumpPart::Statement(_)));
-                let (DumpPart::Statement(piece) | DumpPart::Unfinished(piece) | DumpPart::Comment(piece)) =
-                    part;
+                let (DumpPart::Statement(piece)
+                | DumpPart::Unfinished(piece)
+                | DumpPart::Comment(piece)) = part;
                 scanned += piece.text.len();
                 Ok(())
             })

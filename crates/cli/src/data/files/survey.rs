@@ -8,9 +8,9 @@ use quire_client::Value;
 
 use super::amounts::Amounts;
 use super::column::Column;
-use super::field::{RawField, Notation};
+use super::field::{Notation, RawField};
 use super::plan::Options;
-use super::reading::{ReadingRule, FieldClass, ColumnReader, FieldReading};
+use super::reading::{ColumnReader, FieldClass, FieldReading, ReadingRule};
 use super::remarks::Example;
 use super::values::booleans;
 use super::values::dates::{self, DateForm, ParsedDate};
@@ -66,7 +66,9 @@ impl ColumnSurvey {
         let dates = FieldReading::Dates(Vec::new());
         let readings = match allowed {
             _ if !reader.booleans.is_empty() => vec![FieldReading::Booleans],
-            ReadingRule::NewType | ReadingRule::Any => [numbers, [FieldReading::Booleans, dates]].concat(),
+            ReadingRule::NewType | ReadingRule::Any => {
+                [numbers, [FieldReading::Booleans, dates]].concat()
+            }
             ReadingRule::Numbers => numbers.into(),
             ReadingRule::Dates | ReadingRule::DatesOrText => vec![dates],
             ReadingRule::Bytes => vec![FieldReading::Bytes],
@@ -75,7 +77,8 @@ impl ColumnSurvey {
         };
 
         let is_named = options.names_dates(&column.name);
-        let takes_forms = *allowed != ReadingRule::Numbers && (!is_given || column.is_date || is_named);
+        let takes_forms =
+            *allowed != ReadingRule::Numbers && (!is_given || column.is_date || is_named);
         let forms = options.date_forms(&column.name).chain(column.spelling.date_format.as_deref());
         let forms = forms.filter(|_| takes_forms).map(|text| DateForm::new(text, &options.zone));
         ColumnSurvey {
@@ -243,9 +246,13 @@ impl Candidate {
                 number.is_none_or(|number| self.amounts.add(number, word, line))
             }
             FieldReading::Booleans if reader.booleans.is_empty() => is_boolean(),
-            FieldReading::Booleans => is_boolean() || booleans::is_plain_bit(word, &reader.booleans),
+            FieldReading::Booleans => {
+                is_boolean() || booleans::is_plain_bit(word, &reader.booleans)
+            }
             // A view says BLOB for a column without a type, where `10` is no byte.
-            FieldReading::Bytes if column.may_lack_type && !reader.is_given => word.starts_with("\\x"),
+            FieldReading::Bytes if column.may_lack_type && !reader.is_given => {
+                word.starts_with("\\x")
+            }
             FieldReading::Bytes => field.bytes_or_number().is_some(),
             FieldReading::Text => true,
         };

@@ -52,8 +52,10 @@ pub(super) fn look_inside(
         let has_labels = |(key, value): &&ObjectEntry| {
             key == "index" && !value.get().replace(char::is_whitespace, "").starts_with("[0")
         };
-        let refusal =
-            first.iter().find(has_labels).map(|it| FileFinding::new(remarks::NESTED, &excerpt(&it.0)));
+        let refusal = first
+            .iter()
+            .find(has_labels)
+            .map(|it| FileFinding::new(remarks::NESTED, &excerpt(&it.0)));
         return (Options { rows_in: Some(key), columns, ..options }, Vec::from_iter(refusal));
     }
 
@@ -63,8 +65,9 @@ pub(super) fn look_inside(
     let is_own_text =
         |(key, value): &ObjectEntry| value.get().starts_with('"') && !is_any(key, ANSWER_KEYS);
     let is_own = has_id || first.iter().any(is_own_text);
-    let has_rows =
-        |entry: &&ObjectEntry| is_list_of_objects(entry) || is_page(&entry.0) && entry.1.get() == "[]";
+    let has_rows = |entry: &&ObjectEntry| {
+        is_list_of_objects(entry) || is_page(&entry.0) && entry.1.get() == "[]"
+    };
     let lists: Vec<&String> = first.iter().filter(has_rows).map(|it| &it.0).collect();
 
     let mut findings = Vec::new();
@@ -76,12 +79,13 @@ pub(super) fn look_inside(
         [key, ..] => findings.push(unclear(key)),
         [] => {
             let has_rows_inside = |(_, value): &&ObjectEntry| {
-                let inner =
-                    serde_json::from_str(value.get()).map_or(Vec::new(), |ObjectEntries(inner)| inner);
+                let inner = serde_json::from_str(value.get())
+                    .map_or(Vec::new(), |ObjectEntries(inner)| inner);
                 inner.iter().any(is_list_of_objects)
             };
             // pandas can write each row under its number.
-            let is_numbered = |(key, value): &&ObjectEntry| key == "0" && value.get().starts_with('{');
+            let is_numbered =
+                |(key, value): &&ObjectEntry| key == "0" && value.get().starts_with('{');
             let inside = first.iter().find(|it| has_rows_inside(it) || is_numbered(it));
             if let Some((key, _)) = inside.filter(|_| !is_own) {
                 findings.push(FileFinding::new(remarks::NESTED, &excerpt(key)));

@@ -87,7 +87,11 @@ pub(super) struct UnfinishedImports {
 }
 
 impl UnfinishedImports {
-    pub(super) async fn read(session: &mut Session, table: &ClusterTable, run: LoadArgs) -> Result<Self> {
+    pub(super) async fn read(
+        session: &mut Session,
+        table: &ClusterTable,
+        run: LoadArgs,
+    ) -> Result<Self> {
         const BOOKMARKS: &str = "SELECT stored, checksum FROM main.quire_imports WHERE target = ?
             ORDER BY stored DESC LIMIT ?";
         if session.query(SCHEMA, params![]).await?.rows.is_empty() {
@@ -150,7 +154,8 @@ impl UnfinishedImports {
                  all its rows, or none are there, so count them before you import the file again"
             ),
             Some(Bookmark { rows, .. }) if resume == 0 => {
-                let finding = FileFinding::new(remarks::UNFINISHED, &format!("it stored {rows} rows"));
+                let finding =
+                    FileFinding::new(remarks::UNFINISHED, &format!("it stored {rows} rows"));
                 Ok((Bookmark::default(), Some(finding)))
             }
             Some(Bookmark { rows, .. }) => bail!(
@@ -187,7 +192,11 @@ pub(super) async fn check_last_row(
 }
 
 /// Records the first part of an import, in the open transaction.
-pub(super) async fn add(session: &mut Session, table: &ClusterTable, bookmark: Bookmark) -> Result<()> {
+pub(super) async fn add(
+    session: &mut Session,
+    table: &ClusterTable,
+    bookmark: Bookmark,
+) -> Result<()> {
     const INSERT: &str = "INSERT OR IGNORE INTO main.quire_imports VALUES(?, ?, ?)";
     if session.query(SCHEMA, params![]).await?.rows.is_empty() {
         let create = format!("CREATE TABLE main.{DEFINITION} {TEMPORARY})");

@@ -146,7 +146,11 @@ async fn texts(db: &dyn Database, query: Statement) -> Result<Vec<String>, DbErr
 }
 
 /// `client` must not create databases.
-pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> Result<ExistingDatabase> {
+pub(super) async fn compare(
+    client: &Client,
+    name: &str,
+    file: &Connection,
+) -> Result<ExistingDatabase> {
     match client.databases().await {
         Ok(names) if names.iter().any(|it| it == name) => {}
         Ok(_) => return Ok(ExistingDatabase::Missing),
@@ -190,5 +194,9 @@ pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> R
         let more = lost.split_off(SHOWN_TABLES).len();
         lost.push(format!("and {more} more"));
     }
-    Ok(if lost.is_empty() { ExistingDatabase::Covered } else { ExistingDatabase::Larger(lost.join(", ")) })
+    Ok(if lost.is_empty() {
+        ExistingDatabase::Covered
+    } else {
+        ExistingDatabase::Larger(lost.join(", "))
+    })
 }

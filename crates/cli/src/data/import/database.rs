@@ -12,7 +12,7 @@ use bytesize::ByteSize;
 
 use crate::data::Functions;
 use crate::data::upload::{UNCHANGED, UnchangedError, upload};
-use crate::events::erasures::{PendingErasures, ErasureSources};
+use crate::events::erasures::{ErasureSources, PendingErasures};
 use crate::output::escape;
 use crate::process::{note, remember_interruption, say, unless_interrupted};
 use quire_backup::encryption::Identities;
@@ -188,7 +188,8 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<OpenedIm
 
     if is_dump {
         ensure!(
-            [args.format.unwrap_or(input.format()), input.format_of_words()].contains(&FileFormat::Sql),
+            [args.format.unwrap_or(input.format()), input.format_of_words()]
+                .contains(&FileFormat::Sql),
             "{name} is neither an SQLite database nor a dump of one: for CSV or JSON, use --table \
              NAME (or is it encrypted?)"
         );

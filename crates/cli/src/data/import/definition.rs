@@ -85,7 +85,11 @@ pub(super) fn read(create: &str, columns: &mut [Column]) {
 }
 
 /// Gives the table the types and comments of `columns`, in the open transaction. That copies it.
-pub(super) async fn change(session: &mut Session, table: &ClusterTable, columns: &[Column]) -> Result<()> {
+pub(super) async fn change(
+    session: &mut Session,
+    table: &ClusterTable,
+    columns: &[Column],
+) -> Result<()> {
     let Some(create) = &table.create else { return Ok(()) };
     let mut changed = create.clone();
     let all: Vec<DefinitionSpan> = definitions(create).collect();
@@ -137,7 +141,8 @@ async fn may_retype(
 async fn rebuild(session: &mut Session, table: &ClusterTable, create: &str) -> Result<()> {
     let described: Vec<String> =
         session.query_as(alter_column::DESCRIBE, params![&*table.name]).await?;
-    let described = alter_column::TableSchema::parse(&table.name, described.first().map(String::as_str))?;
+    let described =
+        alter_column::TableSchema::parse(&table.name, described.first().map(String::as_str))?;
     ensure!(Some(&described.create) == table.create.as_ref(), "the table has changed meanwhile");
 
     // With foreign keys on, dropping the old table would delete the rows that refer to it.

@@ -193,7 +193,8 @@ pub(super) fn load(
     }))?;
 
     let mut remarks = Remarks::default();
-    let mut literals = Literals::new(reading.origin == DumpOrigin::Mysql || reading.options.escapes);
+    let mut literals =
+        Literals::new(reading.origin == DumpOrigin::Mysql || reading.options.escapes);
     let mut inserts = BoundInserts::new(&sqlite)?;
     let mut visit = |part: DumpPart<'_>| match part {
         DumpPart::Statement(piece) => {

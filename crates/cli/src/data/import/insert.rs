@@ -33,7 +33,11 @@ pub(super) struct ImportPart<'a> {
 }
 
 impl<'a> ImportPart<'a> {
-    pub(super) fn new(table: &'a ClusterTable, columns: &'a [Column], is_own: bool) -> ImportPart<'a> {
+    pub(super) fn new(
+        table: &'a ClusterTable,
+        columns: &'a [Column],
+        is_own: bool,
+    ) -> ImportPart<'a> {
         let list = |of: fn(&Column) -> String| columns.iter().map(of).collect::<Vec<_>>().join(",");
         let row =
             list(|it| it.default.as_ref().map_or("?".into(), |sql| format!("iif(?,?,{sql}\n)")));
@@ -86,7 +90,11 @@ impl<'a> ImportPart<'a> {
     }
 
     /// If SQLite refuses the batch, inserts its rows one by one to find the line.
-    pub(super) async fn insert(&mut self, session: &mut Session, batch: &InsertBatch) -> Result<()> {
+    pub(super) async fn insert(
+        &mut self,
+        session: &mut Session,
+        batch: &InsertBatch,
+    ) -> Result<()> {
         let InsertBatch { lines, values, .. } = batch;
         let sql = self.first.clone() + &self.next.repeat(lines.len() - 1);
         match session.execute(&sql, &values[..]).await {
@@ -112,8 +120,10 @@ impl<'a> ImportPart<'a> {
     pub(super) async fn losses(&self, session: &mut Session) -> Result<Vec<FileFinding>> {
         let mut findings = Vec::new();
         if self.stored < self.sent {
-            findings
-                .push(FileFinding::new(remarks::SKIPPED_ROWS, &(self.sent - self.stored).to_string()));
+            findings.push(FileFinding::new(
+                remarks::SKIPPED_ROWS,
+                &(self.sent - self.stored).to_string(),
+            ));
         }
         if let Some(before) = self.before {
             let replaced = (before + self.stored).saturating_sub(self.count(session).await?);

@@ -187,7 +187,8 @@ fn is_bit(column: &Column) -> bool {
 /// Returns the SQL of SQLite for a value that means bytes or bits in MySQL, if it needs other SQL.
 fn translate_bytes(value: &str, column: &Column) -> Option<String> {
     if let Some(digits) = hexadecimal_digits(value) {
-        return (column.kind != ColumnKind::Number && !is_bit(column)).then(|| bytes(digits, column));
+        return (column.kind != ColumnKind::Number && !is_bit(column))
+            .then(|| bytes(digits, column));
     }
 
     let first_word = lexer::tokens(&column.declared).next()?;
@@ -232,9 +233,13 @@ fn loses_digits(value: &str, column: &Column, is_mysql: bool) -> bool {
         }
         _ if number.style == NumberStyle::Code => true,
         // Another database keeps the text in a type such as UUID or ENUM.
-        _ if is_string && column.kind == ColumnKind::Loose => number.style == NumberStyle::Ambiguous || is_padded,
+        _ if is_string && column.kind == ColumnKind::Loose => {
+            number.style == NumberStyle::Ambiguous || is_padded
+        }
         // SQLite reads a number first, and then writes its own text for it.
-        Amount::Float(_) if column.kind == ColumnKind::Text => is_padded || text.contains(['e', 'E']),
+        Amount::Float(_) if column.kind == ColumnKind::Text => {
+            is_padded || text.contains(['e', 'E'])
+        }
         // An exact decimal may have many places.
         Amount::Float(float) if column.declared.contains('(') => {
             let digits = |text: &str| numbers::significant(text).trim_end_matches('0').to_owned();

@@ -130,7 +130,8 @@ impl TableLoad {
         let resume = self.run.resume;
         let bookmarks = self.unfinished.bookmarks.clone();
         let rehearsal = spawn_blocking(move || file.rehearse(resume, &bookmarks)).await??;
-        let (start, mut conflict) = self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
+        let (start, mut conflict) =
+            self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
         if let (None, Some(session), Some(row)) = (&conflict, session, &rehearsal.last_skipped) {
             let columns = &self.file.plan.columns;
             conflict = bookmark::check_last_row(session, &self.table, columns, row).await?;
@@ -244,7 +245,8 @@ impl TableLoad {
         ending: PartEnding,
         progress: &mut LoadProgress,
     ) -> Result<()> {
-        let mut part = ImportPart::new(&self.table, &self.file.plan.columns, !session.in_transaction());
+        let mut part =
+            ImportPart::new(&self.table, &self.file.plan.columns, !session.in_transaction());
         let result = self.fill(session, &mut part, ending, progress).await;
         part.undo(session).await;
         result
@@ -348,7 +350,9 @@ impl TableLoad {
 
         match extent {
             PartExtent::UpTo(end) => bookmark::add(session, table, end).await,
-            PartExtent::Rest if has_bookmark || !obsolete.is_empty() => bookmark::tidy(session).await,
+            PartExtent::Rest if has_bookmark || !obsolete.is_empty() => {
+                bookmark::tidy(session).await
+            }
             PartExtent::Rest => Ok(()),
         }
     }

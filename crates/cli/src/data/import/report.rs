@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 
 use crate::output::literal;
-use crate::output::table::{OutputMode, Output};
+use crate::output::table::{Output, OutputMode};
 use crate::process::{note, shell_word};
 use quire_client::Value;
 
@@ -43,7 +43,11 @@ pub(crate) struct LoadArgs {
 
 impl LoadArgs {
     /// Fails if a finding is a refusal that the user has not accepted. Otherwise returns the notes.
-    pub(super) fn judge(self, findings: Vec<FileFinding>, options: &Options) -> Result<Vec<FileFinding>> {
+    pub(super) fn judge(
+        self,
+        findings: Vec<FileFinding>,
+        options: &Options,
+    ) -> Result<Vec<FileFinding>> {
         let mut findings = merged(findings);
         let open = |severity: Severity| {
             let is_accepted = |it: &FileFinding| options.accept.iter().any(|kind| kind == it.kind);

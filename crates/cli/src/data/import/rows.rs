@@ -19,7 +19,7 @@ use super::bookmark::{Bookmark, RowHasher};
 use super::report::{SHOWN_ROWS, advice_to_add, first_rows};
 use crate::data::files::column::Column;
 use crate::data::files::input::{FileFormat, InputFile, name_of};
-use crate::data::files::plan::{RowEmitter, Options, FilePlan};
+use crate::data::files::plan::{FilePlan, Options, RowEmitter};
 use crate::data::files::stamp::FileStamp;
 use crate::data::files::{csv, json};
 
@@ -254,7 +254,10 @@ fn text<'a>(
     doing: &'static str,
 ) -> Result<Reader<Box<dyn Read + 'a>>> {
     let progress = progress_bar(file.metadata()?.len()).with_message(doing);
-    Ok(Reader::with_encoding(Box::new(progress.wrap_read(PassReader { file, offset: 0 })), encoding))
+    Ok(Reader::with_encoding(
+        Box::new(progress.wrap_read(PassReader { file, offset: 0 })),
+        encoding,
+    ))
 }
 
 /// Reads a file from its start. A cancelled pass may still be reading while the next one begins, so

@@ -33,12 +33,20 @@ impl ClusterTable {
     pub(crate) fn missing(name: &str) -> ClusterTable {
         let (schema, name) = split_schema(name);
         let schema = schema.map(|schema| format!("{schema}.")).unwrap_or_default();
-        ClusterTable { name: name.to_owned(), quoted: schema + &quoted(name), ..ClusterTable::default() }
+        ClusterTable {
+            name: name.to_owned(),
+            quoted: schema + &quoted(name),
+            ..ClusterTable::default()
+        }
     }
 
     /// `main.t` means `t`, unless a table has that whole name.
-    pub(crate) async fn look_up(session: &mut Session, name: &str) -> Result<ClusterTable, DriverError> {
-        let mut table = ClusterTable { name: name.to_owned(), quoted: quoted(name), ..ClusterTable::default() };
+    pub(crate) async fn look_up(
+        session: &mut Session,
+        name: &str,
+    ) -> Result<ClusterTable, DriverError> {
+        let mut table =
+            ClusterTable { name: name.to_owned(), quoted: quoted(name), ..ClusterTable::default() };
         for (schema, bare) in [(None, name), split_schema(name)] {
             let sql = "SELECT name, type, dflt_value, [notnull], pk > 0 FROM pragma_table_info";
             let schema = schema.map(|schema| format!(", '{schema}'")).unwrap_or_default();
@@ -110,7 +118,8 @@ impl ClusterTable {
     pub(super) async fn read_samples(&mut self, session: &mut Session) -> Result<(), DriverError> {
         let is_open = |column: &&mut Column| {
             !column.awaits_type
-                && (column.is_boolean || !matches!(column.kind, ColumnKind::Number | ColumnKind::Blob))
+                && (column.is_boolean
+                    || !matches!(column.kind, ColumnKind::Number | ColumnKind::Blob))
         };
         let open: Vec<&mut Column> = self.columns.iter_mut().filter(is_open).collect();
         if open.is_empty() || self.create.is_none() {
@@ -130,7 +139,9 @@ impl ClusterTable {
         for (column, value) in open.into_iter().zip(found.iter().flatten()) {
             column.sample = match value {
                 Value::Null => FirstValue::Missing,
-                Value::Text(text) if text.as_str().is_some_and(dates::is_sqlite_date) => FirstValue::Date,
+                Value::Text(text) if text.as_str().is_some_and(dates::is_sqlite_date) => {
+                    FirstValue::Date
+                }
                 Value::Text(_) => FirstValue::Text,
                 _ => FirstValue::Number,
             };

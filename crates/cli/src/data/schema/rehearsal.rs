@@ -91,7 +91,10 @@ pub(super) async fn run(
             Ok(rehearsed) => Ok((rehearsed, bytes)),
             Err(error) if error.is_transient() => {
                 let directory = crate::scratch::directory();
-                Err(anyhow!("the copy in {} has failed, not the update: {error}", directory.display()))
+                Err(anyhow!(
+                    "the copy in {} has failed, not the update: {error}",
+                    directory.display()
+                ))
             }
             Err(error) => Err(anyhow!("on a copy of {name}: {error}")),
         }

@@ -55,7 +55,13 @@ impl<'a> ErasureSources<'a> {
     pub(crate) fn new(cluster: &ClusterArgs, keys: &'a Identities) -> Result<ErasureSources<'a>> {
         let api = cluster.api();
         let client = cluster.client_no_create()?;
-        Ok(ErasureSources { api, client, keys, running: OnceCell::new(), surveys: Mutex::default() })
+        Ok(ErasureSources {
+            api,
+            client,
+            keys,
+            running: OnceCell::new(),
+            surveys: Mutex::default(),
+        })
     }
 
     /// Repeats the later erasures in a temporary file with the state `found`.
@@ -65,7 +71,9 @@ impl<'a> ErasureSources<'a> {
             return Ok(());
         }
         let running = async || match self.read_running().await {
-            Err(error) if error.is::<UnansweredRequest>() && found.destination.is_some() => Ok(None),
+            Err(error) if error.is::<UnansweredRequest>() && found.destination.is_some() => {
+                Ok(None)
+            }
             read => read,
         };
         self.running.get_or_try_init(running).await?;

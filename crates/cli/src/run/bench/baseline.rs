@@ -19,7 +19,7 @@ use quire_client::Value;
 
 use super::measure::{Figures, LatencySample};
 use super::workload::{
-    RandomData, INSERT, PAGE_READS, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+    INSERT, PAGE_READS, ROWS_BEFORE, RandomData, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
 const SYNCS: u64 = 100;
@@ -83,7 +83,12 @@ impl BaselineFile {
         })
     }
 
-    fn client(&self, workload: Workload, data: &RandomData, deadline: Instant) -> Result<LatencySample> {
+    fn client(
+        &self,
+        workload: Workload,
+        data: &RandomData,
+        deadline: Instant,
+    ) -> Result<LatencySample> {
         let mut sample = LatencySample::new()?;
         while Instant::now() < deadline {
             let start = Instant::now();

@@ -17,7 +17,10 @@ pub(crate) struct LatencySample {
 
 impl LatencySample {
     pub(crate) fn new() -> anyhow::Result<LatencySample> {
-        Ok(LatencySample { latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)?, retries: 0 })
+        Ok(LatencySample {
+            latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)?,
+            retries: 0,
+        })
     }
 
     pub(crate) fn record(&mut self, latency: Duration) {

@@ -13,7 +13,7 @@ use quire_client::{Client, Database, DriverError, Options, Session, Statement, p
 
 use super::measure::{Figures, LatencySample};
 use super::workload::{
-    Case, RandomData, INSERT, PAGE_READS, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+    Case, INSERT, PAGE_READS, ROWS_BEFORE, RandomData, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
 /// Name of the benchmark's database. Each run of the benchmark recreates the table `bench` there.

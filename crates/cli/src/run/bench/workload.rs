@@ -180,7 +180,7 @@ impl RandomData {
 
 #[cfg(test)]
 mod tests {
-    use super::{RandomData, ROWS_BEFORE};
+    use super::{ROWS_BEFORE, RandomData};
 
     #[test]
     fn data_is_as_promised() {

@@ -3,7 +3,7 @@
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 use serde::Deserialize as _;
 
-use super::{VisitorTime, SqliteTime, as_rfc3339, seconds, text};
+use super::{SqliteTime, VisitorTime, as_rfc3339, seconds, text};
 use crate::types::probe::is_visitor_of;
 use crate::wire::Value;
 

@@ -4,7 +4,7 @@ use serde::Deserialize as _;
 use time::format_description::well_known::Rfc3339;
 use time::{Date, OffsetDateTime, PrimitiveDateTime, Time, UtcDateTime, UtcOffset};
 
-use super::{VisitorTime, SqliteTime, as_rfc3339, seconds, text};
+use super::{SqliteTime, VisitorTime, as_rfc3339, seconds, text};
 use crate::types::probe::is_visitor_of;
 use crate::wire::Value;
 

@@ -11,7 +11,9 @@ use bytes::{Bytes, BytesMut};
 use super::super::response::{Digest, Status, StatusMember};
 use super::super::*;
 use super::{encode_request, encode_response, encode_rows, frame, rows, unhex};
-use crate::wire::supervisor::{CommittedVersion, CommitPiece, SupervisorRequest, SupervisorResponse, SupervisorAction};
+use crate::wire::supervisor::{
+    CommitPiece, CommittedVersion, SupervisorAction, SupervisorRequest, SupervisorResponse,
+};
 
 const MESSAGES: &str = include_str!("../testdata/messages.txt");
 
@@ -74,8 +76,9 @@ fn database_requests() -> Vec<(&'static str, Request)> {
     let pages = |pages| ImportAction::Pages { id: 258, first: 2, pages: Bytes::from_static(pages) };
     let finish = |digest| ImportAction::Finish { id: 258, target: target(false, true), digest };
     let remove = ScheduleAction::Remove(name(), "/backups".into());
-    let supervise =
-        |action| Request::Supervise(SupervisorRequest { supervisor: 258, databases: vec![name()], action });
+    let supervise = |action| {
+        Request::Supervise(SupervisorRequest { supervisor: 258, databases: vec![name()], action })
+    };
     let piece = CommitPiece {
         base: DatabaseVersion { database: 2, version: 3 },
         page_count: 7,

@@ -17,7 +17,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::pool::{Connector, PoolGuard, Pool};
+use super::pool::{Connector, Pool, PoolGuard};
 use crate::db::{
     Access, Batch, Begun, Database, DbError, Dialect, Done, EngineTx, PoolOptions, Retries, Row,
     Signals, Statement, Tx, Value, Watch, WriteId,

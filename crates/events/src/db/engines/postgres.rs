@@ -123,7 +123,10 @@ where
         }) as Dialing
     };
     let poll_every = options.or_default().poll_every.min(LISTEN_CHECK);
-    PooledDatabase::open(Server { dial: Arc::new(dial), feed: SignalTask::default(), poll_every }, options)
+    PooledDatabase::open(
+        Server { dial: Arc::new(dial), feed: SignalTask::default(), poll_every },
+        options,
+    )
 }
 
 /// Returns true if the handshake has failed, or if `pg_hba.conf` has refused the connection.

@@ -94,14 +94,20 @@ impl Applier<'_> {
 impl OperationVisitor for Applier<'_> {
     type Error = OperationError;
 
-    fn visit_save_aggregate_meta_data(&mut self, it: &SaveAggregateMetaData) -> Result<(), OperationError> {
+    fn visit_save_aggregate_meta_data(
+        &mut self,
+        it: &SaveAggregateMetaData,
+    ) -> Result<(), OperationError> {
         let it = &it.meta_data;
         let key = self.key(Table::Aggregates).text(&it.handler_key).text(&it.instance_id);
         let (revision, last_event_id) = (it.revision, it.last_event_id.clone());
         self.save_instance(&key, Instance { revision, last_event_id, ..Instance::default() })
     }
 
-    fn visit_save_event(&mut self, SaveEvent { envelope }: &SaveEvent) -> Result<(), OperationError> {
+    fn visit_save_event(
+        &mut self,
+        SaveEvent { envelope }: &SaveEvent,
+    ) -> Result<(), OperationError> {
         let (by_id, offset) =
             (self.key(Table::EventIds).text(&envelope.message_id), self.counters.events);
         require(self.map.get(by_id.bytes())?.is_none())?;
@@ -115,7 +121,10 @@ impl OperationVisitor for Applier<'_> {
         Ok(())
     }
 
-    fn visit_save_process_instance(&mut self, it: &SaveProcessInstance) -> Result<(), OperationError> {
+    fn visit_save_process_instance(
+        &mut self,
+        it: &SaveProcessInstance,
+    ) -> Result<(), OperationError> {
         let it = &it.instance;
         let key = self.key(Table::Processes).text(&it.handler_key).text(&it.instance_id);
         let (media_type, data) = (it.packet.media_type.clone(), it.packet.data.clone());
@@ -123,7 +132,10 @@ impl OperationVisitor for Applier<'_> {
         self.save_instance(&key, instance)
     }
 
-    fn visit_remove_process_instance(&mut self, it: &RemoveProcessInstance) -> Result<(), OperationError> {
+    fn visit_remove_process_instance(
+        &mut self,
+        it: &RemoveProcessInstance,
+    ) -> Result<(), OperationError> {
         let it = &it.instance;
         let [key, timeouts] = [Table::Processes, Table::Timeouts]
             .map(|table| self.key(table).text(&it.handler_key).text(&it.instance_id));
@@ -154,7 +166,10 @@ impl OperationVisitor for Applier<'_> {
         self.put(&self.key(Table::Queue).text(message.id()), &queued)
     }
 
-    fn visit_remove_queue_message(&mut self, it: &RemoveQueueMessage) -> Result<(), OperationError> {
+    fn visit_remove_queue_message(
+        &mut self,
+        it: &RemoveQueueMessage,
+    ) -> Result<(), OperationError> {
         let stored = self.dequeue(it.message.id())?;
         require(stored.is_some_and(|stored| stored.revision == it.message.revision))
     }

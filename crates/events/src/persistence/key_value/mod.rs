@@ -12,5 +12,5 @@ mod layout;
 mod storage;
 mod store;
 
-pub(super) use storage::{WriteView, PairVisitor, Storage, View};
+pub(super) use storage::{PairVisitor, Storage, View, WriteView};
 pub(super) use store::Stores;

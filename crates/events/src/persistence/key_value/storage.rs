@@ -13,7 +13,10 @@ pub(crate) trait Storage: Send + Sync + 'static {
     fn read<T>(&self, work: impl FnOnce(&dyn View) -> Result<T, Error>) -> Result<T, Error>;
 
     /// Runs `work` alone, and keeps its changes if it succeeds.
-    fn write<T>(&self, work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>) -> Result<T, Error>;
+    fn write<T>(
+        &self,
+        work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>,
+    ) -> Result<T, Error>;
 }
 
 pub(crate) trait View {

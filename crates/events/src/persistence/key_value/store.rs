@@ -69,8 +69,12 @@ impl<S: Storage> Stores<S> {
         if !self.open.lock().insert(application.to_owned()) {
             return Err(Error::DataStoreLocked);
         }
-        let part = Arc::new(Partition { stores: self.clone(), application: application.to_owned() });
-        Ok(Arc::new(Store { claim: Arc::new(RwLock::new(Some(PartitionLock(part.clone())))), part }))
+        let part =
+            Arc::new(Partition { stores: self.clone(), application: application.to_owned() });
+        Ok(Arc::new(Store {
+            claim: Arc::new(RwLock::new(Some(PartitionLock(part.clone())))),
+            part,
+        }))
     }
 }
 

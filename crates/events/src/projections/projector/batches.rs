@@ -13,7 +13,7 @@ use futures::TryStreamExt as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::load::{LoadedEvent, EventOrigin, EventRange};
+use super::load::{EventOrigin, EventRange, LoadedEvent};
 use super::options::ProjectorOptions;
 use super::storage::{ProjectionRawState, ProjectorTransaction};
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
@@ -213,7 +213,8 @@ impl<P: Projection> Job<'_, P> {
                 return Ok(false);
             }
             Err(error @ Error::ProjectionHandler(_)) => {
-                care.failed = Some(EventFailure { no: scanned_to, kind: pending.kind.clone(), error });
+                care.failed =
+                    Some(EventFailure { no: scanned_to, kind: pending.kind.clone(), error });
                 return Ok(false);
             }
             committed => committed?,

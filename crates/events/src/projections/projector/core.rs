@@ -239,7 +239,8 @@ impl<P: Projection> Core<P> {
     ) -> Result<ProjectorOutcome, Error> {
         let Core { projection, registry, source, options, storage, presence, .. } = self;
         let aggregate_type = storage.aggregate_type.as_deref();
-        let wanted = EventRange { notification, aggregate_type, after: 0, last: tx.projection.head };
+        let wanted =
+            EventRange { notification, aggregate_type, after: 0, last: tx.projection.head };
         let mut orders = tx.poisons().orders(&**storage.db()).await?;
         // A parked event stays parked until a build that handles it comes back.
         orders.due.retain(|parked| !foreign.contains(&parked.kind));
@@ -380,7 +381,10 @@ impl<P: Projection> Core<P> {
         for _ in 0..2 {
             let projection = self.storage.registration().await?;
             let is_complete = match projection.aggregate_type {
-                None => matches!(self.repeat(Some(generation), None, stop).await?, ProjectorOutcome::Done),
+                None => matches!(
+                    self.repeat(Some(generation), None, stop).await?,
+                    ProjectorOutcome::Done
+                ),
                 Some(_) => self.build_aggregates(&projection, generation, stop).await?,
             };
             if !is_complete || stop.is_cancelled() {

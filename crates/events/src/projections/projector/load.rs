@@ -89,7 +89,13 @@ fn of_store(no: u64, kind: String, message: Result<Message, Error>) -> LoadedEve
     LoadedEvent { no, kind, message: (!is_unknown).then_some(message) }
 }
 
-fn of_feed(feed: SqlFeed, registry: Arc<Registry>, filter: Filter, after: u64, last: u64) -> LoadedEvents {
+fn of_feed(
+    feed: SqlFeed,
+    registry: Arc<Registry>,
+    filter: Filter,
+    after: u64,
+    last: u64,
+) -> LoadedEvents {
     let next = move |(after, mut size): (Position, PageSize)| {
         let (feed, registry, any_of) = (feed.clone(), registry.clone(), [filter.clone()]);
         async move {
@@ -105,7 +111,11 @@ fn of_feed(feed: SqlFeed, registry: Arc<Registry>, filter: Filter, after: u64, l
                 page => page?,
             };
             size.adapt(&page);
-            let end = LoadedEvent { no: page.next.number().min(last), kind: String::new(), message: None };
+            let end = LoadedEvent {
+                no: page.next.number().min(last),
+                kind: String::new(),
+                message: None,
+            };
             let events = page.events.into_iter().take_while(move |event| event.position <= last);
             let items = events.map(move |event| LoadedEvent {
                 no: event.position,

@@ -48,7 +48,8 @@ impl Script<'_> {
     pub(super) fn check_text(&mut self, text: &str) -> Result<(), DatabaseError> {
         // `quire migrate` has filled them, and a value may look like a placeholder.
         if !self.is_migration
-            && let Some(found) = placeholders::find(text).iter().find(|it| it.need == ValueNeed::Always)
+            && let Some(found) =
+                placeholders::find(text).iter().find(|it| it.need == ValueNeed::Always)
         {
             self.object(format!(
                 "the placeholder {} would stay as it is, because the gate has no value for it: \

@@ -9,7 +9,7 @@ use crate::log::Log;
 use crate::log::entry::{LogCallback, LogId, Vote, index_of};
 use quire_base::{Executor, Randomness, SplitMix};
 use quire_disk::Disk;
-use quire_fake_disk::{PowerCut, FakeDisk, DiskFault};
+use quire_fake_disk::{DiskFault, FakeDisk, PowerCut};
 
 /// Sequence of random calls to a log. `states` has the log's expected content after each record.
 struct Run {

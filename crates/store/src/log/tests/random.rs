@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::{Model, entry, id, ignore, open, wait};
 use crate::log::entry::{LogId, Vote, index_of};
-use quire_fake_disk::{PowerCut, FakeDisk};
+use quire_fake_disk::{FakeDisk, PowerCut};
 
 #[derive(Clone, Debug)]
 enum Step {

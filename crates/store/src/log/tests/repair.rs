@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::{Model, SMALL, all, entries, entry, id, open, wait};
 use crate::log::Log;
 use crate::log::entry::{Entry, EntryKind, LogError, Vote};
-use crate::log::repair::{RepairVerdict, KEPT_DIR, examine, newest_membership};
+use crate::log::repair::{KEPT_DIR, RepairVerdict, examine, newest_membership};
 use quire_base::Executor;
 use quire_disk::Disk;
-use quire_fake_disk::{PowerCut, FakeDisk};
+use quire_fake_disk::{FakeDisk, PowerCut};
 
 fn try_open(disk: &FakeDisk) -> Result<Log, LogError> {
     Log::open(Arc::new(disk.clone()), Executor::Inline, SMALL)
@@ -234,7 +234,10 @@ fn a_segment_that_is_gone_is_refused_as_damage() {
         disk.remove(&format!("log/{name}")).unwrap();
         if let Err(LogError::Damaged { segment, offset, .. }) = try_open(&disk) {
             refused += 1;
-            assert!(matches!(examine(&disk, segment, offset), Ok(RepairVerdict::Unprovable)), "{name}");
+            assert!(
+                matches!(examine(&disk, segment, offset), Ok(RepairVerdict::Unprovable)),
+                "{name}"
+            );
         }
     }
     assert!(refused > 0);

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use quire_base::DatabaseName;
 use quire_disk::{Disk, if_found};
 
-use super::fold::{ckpt_path, temporary_path};
+use super::database::{ckpt_path, temporary_path};
 use super::record::FileMove;
 use crate::pages::base_file::{pages_path, sums_path};
 use crate::pages::store::Store;

@@ -208,7 +208,8 @@ mod tests {
             digest: 0x55 << 64 | 0x44,
             delta: DeltaId { term: 1, sequence: 6 },
         };
-        let position = DatabasePosition { point, log_position: LogPosition { index: 11, ordinal: 7 } };
+        let position =
+            DatabasePosition { point, log_position: LogPosition { index: 11, ordinal: 7 } };
         let name = DatabaseName::new("shop").unwrap();
         let last = Some(LogId { term: 1, index: 11 });
         let record = CheckpointRecord {

@@ -18,13 +18,13 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DeltaId, limits};
 use quire_disk::{OpenError as _, with_descriptor};
 
-use super::encoded::{EncodedDelta, DeltaParts};
+use super::encoded::{DeltaParts, EncodedDelta};
 use super::{ChangedPage, DeltaHeader};
 use crate::pages::page::{Image, PageNo, page_hash};
 use crate::pages::spill::Spill;
 use crate::pages::store::snapshot::ALWAYS_VALID;
 use crate::pages::store::{ApplyOutcome, PendingVersion, State, Store};
-use crate::pages::{AppliedState, PagesError, LogPosition, Point};
+use crate::pages::{AppliedState, LogPosition, PagesError, Point};
 
 /// One part of a delta, as a log entry contains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -247,7 +247,11 @@ impl Store {
     }
 
     /// Begins a stage with the first part. Returns `None` if the fence refuses the delta.
-    fn begin_stage(&self, part: &DeltaPart<'_>, before: &AppliedState) -> Result<Option<Stage>, PagesError> {
+    fn begin_stage(
+        &self,
+        part: &DeltaPart<'_>,
+        before: &AppliedState,
+    ) -> Result<Option<Stage>, PagesError> {
         let header = self.decode_header(part.bytes)?;
         if header.id != part.id || !self.fence(&header) {
             return Ok(None);
@@ -308,7 +312,11 @@ impl Store {
     }
     // ANCHOR_END: fence
 
-    fn begin_patch(&self, header: &DeltaHeader, heap_bytes: usize) -> Result<DeltaPatch, PagesError> {
+    fn begin_patch(
+        &self,
+        header: &DeltaHeader,
+        heap_bytes: usize,
+    ) -> Result<DeltaPatch, PagesError> {
         let before = self.applied();
         if header.digest_before != before.digest {
             return Err(self.set_damaged(format!(

@@ -15,7 +15,7 @@ use quire_base::{DeltaId, limits};
 use super::encoded::{EncodedDelta, PagesWriter, WrittenPages};
 use crate::pages::delta::{self, DeltaHeader};
 use crate::pages::overlay::PageMap;
-use crate::pages::page::{PageBody, Image, PageNo, page_hash};
+use crate::pages::page::{Image, PageBody, PageNo, page_hash};
 use crate::pages::spill::{HeapPage, Spill};
 use crate::pages::store::PublishPermit;
 use crate::pages::store::snapshot::{Snapshot, StillValid};

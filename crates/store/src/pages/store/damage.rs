@@ -19,7 +19,9 @@ impl Store {
 
     /// True if this copy is in use, and needs no check or repair.
     pub(in crate::pages) fn is_sound(&self) -> bool {
-        self.check_damage().is_ok() && !self.is_partial() && !self.maybe_diverged.load(Ordering::Acquire)
+        self.check_damage().is_ok()
+            && !self.is_partial()
+            && !self.maybe_diverged.load(Ordering::Acquire)
     }
 
     /// Marks this copy as damaged. From then on it serves nothing and applies nothing.

@@ -141,7 +141,8 @@ impl Store {
             let crosses = PagesError::Refused("a read crosses the end of a page");
             part.map(|part| out.copy_from_slice(part)).ok_or(crosses)
         };
-        if let Some(PageBody::Heap(bytes)) = self.overlay.read().find(page, version).map(|it| &it.body)
+        if let Some(PageBody::Heap(bytes)) =
+            self.overlay.read().find(page, version).map(|it| &it.body)
         {
             return copy(bytes);
         }

@@ -42,8 +42,12 @@ impl Script {
     /// Renames a database. Replaces the database `to`, if there is one.
     fn rename(&mut self, from: &str, to: &str) {
         let replaces = self.leader.catalog.by_name(&named(to)).map(|store| store.id());
-        let rename =
-            CatalogChange::Rename { id: self.id(from), from: named(from), name: named(to), replaces };
+        let rename = CatalogChange::Rename {
+            id: self.id(from),
+            from: named(from),
+            name: named(to),
+            replaces,
+        };
         assert_eq!(self.change(rename), CatalogOutcome::Done);
     }
 
@@ -85,7 +89,9 @@ impl Script {
     fn fetch(&self, member: &Member, id: DatabaseId) -> ReadyTransfer {
         let view = self.leader.catalog.view(Some(id)).unwrap();
         let mut traffic = Traffic::default();
-        receive(&view, &member.catalog, TransferScope::Part, u64::MAX, &mut traffic).unwrap().unwrap()
+        receive(&view, &member.catalog, TransferScope::Part, u64::MAX, &mut traffic)
+            .unwrap()
+            .unwrap()
     }
 
     /// Receives all of the leader's databases. The replay then begins after `covered` entries. The
@@ -178,7 +184,10 @@ fn a_drop_ends_the_readers_and_frees_the_files() {
     script.check(&follower);
     assert!(second_page(&reader).is_err());
     assert_eq!(follower.disk.open_files(), 0);
-    assert_eq!(script.change(CatalogChange::Drop { id: old.id(), name: old.name() }), CatalogOutcome::Missing);
+    assert_eq!(
+        script.change(CatalogChange::Drop { id: old.id(), name: old.name() }),
+        CatalogOutcome::Missing
+    );
 }
 
 #[test]
@@ -210,7 +219,10 @@ fn a_renamed_database_takes_its_files_along() {
         assert_eq!(script.change(onto_b), CatalogOutcome::NameTaken(b));
     }
     // A drop that was proposed before a renaming must not remove the database under its new name.
-    assert_eq!(script.change(CatalogChange::Drop { id: a, name: named("b") }), CatalogOutcome::Missing);
+    assert_eq!(
+        script.change(CatalogChange::Drop { id: a, name: named("b") }),
+        CatalogOutcome::Missing
+    );
     script.rename("a", "c");
     script.check(&follower);
     follower.catalog.node.close_bases(0);
@@ -441,7 +453,12 @@ impl Model {
             }
             (kind @ 4..=7, Some(store)) => {
                 let replaces = other.filter(|_| kind == 4);
-                CatalogChange::Rename { id: store.id(), from: store.name(), name: named(name), replaces }
+                CatalogChange::Rename {
+                    id: store.id(),
+                    from: store.name(),
+                    name: named(name),
+                    replaces,
+                }
             }
             (8, Some(store)) => CatalogChange::Drop { id: store.id(), name: store.name() },
             (9, _) if other.is_none() => return self.script.create(name),

@@ -21,7 +21,7 @@ use crate::log::LogId;
 use quire_base::DatabaseName;
 use quire_base::codec::Reader;
 use quire_disk::Disk;
-use quire_fake_disk::{FakeDisk, DiskFault};
+use quire_fake_disk::{DiskFault, FakeDisk};
 
 const PAGE: usize = 512;
 
@@ -328,7 +328,8 @@ fn what_is_wrong_is_not_taken() {
     let follower = follower_of(&script, known, FakeDisk::unrecorded());
     let before = follower.state();
     let described: Vec<_> = view.databases().iter().map(|v| v.description().clone()).collect();
-    let begin = || IncomingTransfer::begin(&follower.catalog, whole(&view), described.clone()).unwrap();
+    let begin =
+        || IncomingTransfer::begin(&follower.catalog, whole(&view), described.clone()).unwrap();
     let viewed = view.by_id(script.leader.store("changed").id()).unwrap();
     let (id, hashes) = (viewed.description().id, viewed.hashes(1, 11).unwrap());
 
@@ -368,8 +369,11 @@ fn the_newest_transfer_takes_over_and_a_complete_one_is_left_alone() {
     let follower = follower_of(&script, known, FakeDisk::unrecorded());
     let described: Vec<_> = view.databases().iter().map(|v| v.description().clone()).collect();
     let id = described[0].id;
-    let mut old = IncomingTransfer::begin(&follower.catalog, whole(&view), described.clone()).unwrap();
-    assert!(IncomingTransfer::begin(&follower.catalog, TransferScope::Part, described.clone()).is_err());
+    let mut old =
+        IncomingTransfer::begin(&follower.catalog, whole(&view), described.clone()).unwrap();
+    assert!(
+        IncomingTransfer::begin(&follower.catalog, TransferScope::Part, described.clone()).is_err()
+    );
     let mut traffic = Traffic::default();
     let ready = receive(&view, &follower.catalog, whole(&view), u64::MAX, &mut traffic);
     let ready = ready.unwrap().unwrap();
@@ -683,13 +687,20 @@ fn a_new_transfer_first_finishes_an_interrupted_install() {
         let damaged = follower.store("changed");
         let _ = damaged.set_damaged("for a test".to_owned());
         let view = script.leader.catalog.view(Some(damaged.id())).unwrap();
-        let ready =
-            receive(&view, &follower.catalog, TransferScope::Part, u64::MAX, &mut Traffic::default());
+        let ready = receive(
+            &view,
+            &follower.catalog,
+            TransferScope::Part,
+            u64::MAX,
+            &mut Traffic::default(),
+        );
         follower.disk.fail_from(follower.disk.calls() + skip, DiskFault::Io);
         let installed = follower.catalog.install(ready.unwrap().unwrap(), |_| Ok(()));
         follower.disk.heal();
-        let whole =
-            TransferScope::Whole { applied: script.leader.catalog.applied().clone(), last_change: None };
+        let whole = TransferScope::Whole {
+            applied: script.leader.catalog.applied().clone(),
+            last_change: None,
+        };
         drop(IncomingTransfer::begin(&follower.catalog, whole, Vec::new()).unwrap());
         let restarted = Member::new(follower.disk.clone());
         assert!(restarted.store("changed").verify().is_ok(), "error at call {skip}");

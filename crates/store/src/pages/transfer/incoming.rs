@@ -131,7 +131,8 @@ impl IncomingTransfer {
         }
         check_room(&*disk, &differing)?;
 
-        let pages_total = databases.iter().map(|one| u64::from(one.position.point.page_count)).sum();
+        let pages_total =
+            databases.iter().map(|one| u64::from(one.position.point.page_count)).sum();
         *claim.claims.progress.lock() = Some(TransferProgress { pages: 0, pages_total });
         let mut receiving = BTreeMap::new();
         for description in databases {
@@ -139,7 +140,10 @@ impl IncomingTransfer {
             let file = (!kept.contains(id)).then(|| allocate(catalog, &description)).transpose()?;
             let own = catalog.by_id(id).filter(|store| store.page_size() == description.page_size);
             let awaited = BTreeMap::new();
-            receiving.insert(id, IncomingDatabase { description, file, own, next: 1, digest: 0, awaited });
+            receiving.insert(
+                id,
+                IncomingDatabase { description, file, own, next: 1, digest: 0, awaited },
+            );
         }
         drop(entered);
         let count = PageCount::default();
@@ -235,7 +239,8 @@ impl IncomingTransfer {
             }
         }
 
-        let received: Vec<&IncomingDatabase> = databases.values().filter(|it| it.file.is_some()).collect();
+        let received: Vec<&IncomingDatabase> =
+            databases.values().filter(|it| it.file.is_some()).collect();
         overlap(&*disk, &received, |it| it.sync()).into_iter().collect::<Result<(), _>>()?;
         disk.sync_dir(DIR)?;
 

@@ -35,7 +35,7 @@ use quire_disk::{self, Disk, if_found, with_descriptor};
 
 use super::incoming::{DIR, ReadyTransfer, TransferScope, staged_path, take_back_staged};
 use crate::pages::base_file::{pages_path, sums_path};
-use crate::pages::checkpoint::fold::{ckpt_path, temporary_path};
+use crate::pages::checkpoint::database::{ckpt_path, temporary_path};
 use crate::pages::checkpoint::moves::{StoreMove, remove, stems_on};
 use crate::pages::checkpoint::record::{
     CheckpointRecord, FileMove, decode_record, encode_record, write_record,
@@ -188,7 +188,8 @@ impl Catalog {
         let stems = with_descriptor(|| stems_on(&**self.disk()))?;
         let Some(plan) = self.plan(&ready, stems).map(Arc::new) else {
             // The database is gone, so nothing will ever use the received files.
-            for (description, kind) in ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
+            for (description, kind) in
+                ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
             {
                 remove(&**self.disk(), &staged_path(description.id, kind))?;
             }
@@ -248,7 +249,11 @@ impl Catalog {
 
     /// Returns `None` if a repaired database was dropped or replaced meanwhile. `stems` are the
     /// stems of the files on the disk.
-    fn plan(&self, ready: &ReadyTransfer, mut stems: BTreeSet<DatabaseName>) -> Option<InstallPlan> {
+    fn plan(
+        &self,
+        ready: &ReadyTransfer,
+        mut stems: BTreeSet<DatabaseName>,
+    ) -> Option<InstallPlan> {
         let offered = ready.databases.iter().map(|description| description.id);
         let moved = offered.filter(|id| !ready.kept.contains(*id)).collect();
         let listing = {
@@ -273,7 +278,8 @@ impl Catalog {
         let removals: Vec<StoreMove> = listing.removed.iter().map(removal).collect();
         let mut record = listing.record(self.recorded(), &removals);
         for received in &ready.databases {
-            record.databases.iter_mut().find(|it| it.id == received.id)?.position = received.position;
+            record.databases.iter_mut().find(|it| it.id == received.id)?.position =
+                received.position;
         }
         Some(InstallPlan { whole: false, moved, dropped: Vec::new(), record })
     }
@@ -281,7 +287,8 @@ impl Catalog {
     fn open_installed(&self, plan: &InstallPlan) -> Vec<Arc<Store>> {
         let installed = plan.record.databases.iter().filter(|entry| plan.replaces(entry.id));
         let open = |description: &DatabaseDescription| {
-            let store = Store::open(&self.node, description.clone(), plan.record.stem_of(description));
+            let store =
+                Store::open(&self.node, description.clone(), plan.record.stem_of(description));
             store.continue_ids_of(self.by_id(description.id).as_deref());
             if !plan.whole {
                 store.begin_catching_up("its repaired copy is catching up");
@@ -383,11 +390,14 @@ mod tests {
         let name = |name: &str| DatabaseName::new(name).unwrap();
         let applied =
             AppliedState { last: Some(LogId { term: 3, index: 99 }), membership: vec![1, 2, 3] };
-        let position =
-            crate::pages::position::DatabasePosition { point: Default::default(), log_position: Default::default() };
+        let position = crate::pages::position::DatabasePosition {
+            point: Default::default(),
+            log_position: Default::default(),
+        };
         let entry = DatabaseDescription { id: 7, name: name("shop"), page_size: 4096, position };
         let record = CheckpointRecord { applied, databases: vec![entry], ..Default::default() };
-        let plan = InstallPlan { whole: true, moved: [7].into(), dropped: vec![name("old")], record };
+        let plan =
+            InstallPlan { whole: true, moved: [7].into(), dropped: vec![name("old")], record };
         let bytes = plan.encode();
         assert_eq!(InstallPlan::decode(&bytes).unwrap(), plan);
         for at in 0..bytes.len() {

@@ -9,7 +9,8 @@ use quire_base::DatabaseId;
 use crate::log::LogId;
 use crate::pages::base_file::{BaseFile, BaseRead, pages_path};
 use crate::pages::{
-    AppliedState, Catalog, DatabaseDescription, DatabasePosition, PageNo, PagesError, Snapshot, Store, page_hash,
+    AppliedState, Catalog, DatabaseDescription, DatabasePosition, PageNo, PagesError, Snapshot,
+    Store, page_hash,
 };
 
 /// One database of a view.
@@ -90,7 +91,8 @@ impl Catalog {
         };
         let databases = stores.into_iter().map(|store| {
             let snapshot = store.snapshot_applied()?;
-            let position = DatabasePosition { point: snapshot.point(), log_position: store.log_position() };
+            let position =
+                DatabasePosition { point: snapshot.point(), log_position: store.log_position() };
             let (id, name, page_size) = (store.id(), store.name(), store.page_size());
             Ok(ViewedDatabase {
                 snapshot,
@@ -123,7 +125,8 @@ impl Store {
     pub fn remake_hashes(&self) -> Result<bool, PagesError> {
         // The lock keeps a checkpoint from renaming or removing the files meanwhile.
         let _files_stay = self.checkpointing.lock();
-        let (DatabaseDescription { page_size, position, .. }, stem) = (self.description(), self.stem());
+        let (DatabaseDescription { page_size, position, .. }, stem) =
+            (self.description(), self.stem());
         let has_pages = position.point.page_count > 0 && !self.is_retired();
         if !has_pages || !self.node.disk.exists(&pages_path(stem.as_str()))? {
             return Ok(false);

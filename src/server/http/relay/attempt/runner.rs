@@ -26,7 +26,7 @@ use crate::sqlite::{ExecSummary, OnceRequest, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{Permission, limits};
 
-use super::{RelayAttempt, RunningAttempt, AttemptStatus};
+use super::{AttemptStatus, RelayAttempt, RunningAttempt};
 
 /// Largest outcome of a transaction. The rest of a stored result is for its head.
 const OUTCOME_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
@@ -121,7 +121,9 @@ impl AttemptRunner {
         }
 
         match (&mut self.stage, effect) {
-            (_, SqlEffect::Setting | SqlEffect::Rollback) => session.start_into(sql, params, sink).await,
+            (_, SqlEffect::Setting | SqlEffect::Rollback) => {
+                session.start_into(sql, params, sink).await
+            }
             (Stage::Unused(once), SqlEffect::Write | SqlEffect::Begin) => {
                 // The id must not write the first page, because that page fixes `auto_vacuum`. The
                 // follower then sends the request without an id.
@@ -290,8 +292,13 @@ fn replay(
     sink.columns = stored.columns.into_bytes();
     sink.rows = stored.rows.into_bytes();
     let (last_insert_rowid, changes, total_changes) = stored.counts;
-    let ran =
-        ExecSummary { wrote: stored.wrote, last_insert_rowid, changes, total_changes, ..ExecSummary::default() };
+    let ran = ExecSummary {
+        wrote: stored.wrote,
+        last_insert_rowid,
+        changes,
+        total_changes,
+        ..ExecSummary::default()
+    };
     if ran.wrote {
         session.session.count_stored(sql, ran);
     }

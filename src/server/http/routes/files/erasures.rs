@@ -10,8 +10,10 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 
 use crate::backup::history;
-use crate::member::{Member, archives, naming, origins};
-use quire_backup::erasures::{ErasureCoverage, LiveDatabase, SavedState, is_damage, shows_key_table};
+use crate::member::{Member, archives, cluster_info, origins};
+use quire_backup::erasures::{
+    ErasureCoverage, LiveDatabase, SavedState, is_damage, shows_key_table,
+};
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseId, Freshness};
 use quire_client::Client;
@@ -36,7 +38,12 @@ pub(super) struct UploadErasures {
 }
 
 impl UploadErasures {
-    pub(super) fn new(client: Client, name: String, replaces: bool, state: SavedState) -> UploadErasures {
+    pub(super) fn new(
+        client: Client,
+        name: String,
+        replaces: bool,
+        state: SavedState,
+    ) -> UploadErasures {
         let (subjects, unread) = (Vec::new(), None);
         UploadErasures { client, name, replaces, state, has_key_table: false, subjects, unread }
     }
@@ -65,7 +72,7 @@ impl UploadErasures {
         }
         member.check_level(Freshness::default()).await?;
         let mut clusters = Vec::from_iter(cluster_name(member.network().cluster()));
-        clusters.extend(naming::recovered_from(member).await?);
+        clusters.extend(cluster_info::recovered_from(member).await?);
         let is_own = |cluster: &str| clusters.iter().any(|it| it == cluster);
         let imports = origins::from_id(member, 0).await?;
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::member::{Failure, Member, naming, origins};
+use crate::member::{Failure, Member, cluster_info, origins};
 use quire_backup::Header;
 use quire_backup::erasures::SavedState;
 use quire_backup::owner::cluster_name;
@@ -16,7 +16,7 @@ pub(super) async fn are_for(
     backup: &Header,
 ) -> Result<bool, Failure> {
     let mut clusters = Vec::from_iter(cluster_name(member.network().cluster()));
-    clusters.extend(naming::recovered_from(member).await?);
+    clusters.extend(cluster_info::recovered_from(member).await?);
     let state = SavedState::of_backup(backup);
     let own_id = state.id_in(|cluster| clusters.iter().any(|it| it == cluster));
 

@@ -17,7 +17,7 @@ use quire_base::sql::lexer::is_any;
 use quire_base::sql::{self, Verb};
 
 use super::layout::{JsonLayout, NDJSON};
-use super::{ExpectedChanges, QueryRequest, BoundStatement};
+use super::{BoundStatement, ExpectedChanges, QueryRequest};
 
 /// Content type that `curl -d` sends.
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -74,8 +74,10 @@ pub(super) async fn read(call: &HttpRequest) -> Result<QueryRequest, Problem> {
         (Some(script), None) => statements.add_script(&script, body.args)?,
         (None, Some(listed)) if body.args.is_null() => {
             for ListedStatement { sql, args, expect_changes, expect_total_changes } in listed {
-                let expected =
-                    ExpectedChanges { changes: expect_changes, total_changes: expect_total_changes };
+                let expected = ExpectedChanges {
+                    changes: expect_changes,
+                    total_changes: expect_total_changes,
+                };
                 statements.add_one(&sql, args, expected)?;
             }
         }

@@ -85,7 +85,9 @@ impl JsonLayout {
                 out.put_json("\"total_changes\":", &ran.total_changes, ",");
             }
             // The JDBC driver returns this number as the count of an update.
-            JsonLayout::Libsql => return out.put_json("],\"rows_written\":", &changes(sql, ran), "}}"),
+            JsonLayout::Libsql => {
+                return out.put_json("],\"rows_written\":", &changes(sql, ran), "}}");
+            }
         }
         out.put_json("\"last_insert_rowid\":", &ran.last_insert_rowid, "}");
     }

@@ -64,7 +64,9 @@ async fn read(call: &HttpRequest) -> Result<QueryRequest, Problem> {
     let mut statements = StatementCollector::new(call, &BASE64);
     for item in batch.statements {
         match item {
-            LibsqlStatement::Plain(sql) => statements.add_one(&sql, Json::Null, ExpectedChanges::default())?,
+            LibsqlStatement::Plain(sql) => {
+                statements.add_one(&sql, Json::Null, ExpectedChanges::default())?
+            }
             LibsqlStatement::WithValues { q, params } => {
                 statements.add_one(&q, params, ExpectedChanges::default())?
             }

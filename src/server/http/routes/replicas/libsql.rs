@@ -12,7 +12,7 @@ use hyper::http::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::server::http::generations::{Generation, FrameGap, LogPart};
+use crate::server::http::generations::{FrameGap, Generation, LogPart};
 use crate::server::http::output::respond;
 use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;

@@ -41,7 +41,8 @@ pub(in crate::server::http) async fn pull(call: HttpRequest) -> HttpResult {
 
 async fn answer(call: &HttpRequest, known: Option<Revision>, deadline: Instant) -> HttpResult {
     let name = catch_up(call).await?;
-    let (mut source, mut role) = (ReplicaSource::now(call, &name)?, role_for_pages(call, &name).await?);
+    let (mut source, mut role) =
+        (ReplicaSource::now(call, &name)?, role_for_pages(call, &name).await?);
     if known == Some(source.revision) && Instant::now() < deadline {
         drop(source);
         call.unless_ended(wait_for_change(call, &name, known, deadline)).await??;

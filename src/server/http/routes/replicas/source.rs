@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::access::AccessNeed;
 use crate::member::{Failure, replicas};
 use crate::server::admin::AdminAction;
-use crate::server::http::generations::{PartContent, LogPart, AppliedRevision};
+use crate::server::http::generations::{AppliedRevision, LogPart, PartContent};
 use crate::server::http::once::TablePosition;
 use crate::server::http::output::Output;
 use crate::server::http::problem::Problem;
@@ -93,7 +93,8 @@ impl ReplicaSource {
         let store = call.member().catalog().by_name(name);
         let store = store.ok_or_else(|| Failure::NoDatabase(name.clone()))?;
         let snapshot = Arc::new(store.snapshot_applied().map_err(Failure::from)?);
-        let (point, history) = (snapshot.point(), TablePosition::new(call, store.id(), 0, 0).history);
+        let (point, history) =
+            (snapshot.point(), TablePosition::new(call, store.id(), 0, 0).history);
         let revision = Revision { history, version: point.version, digest: point.digest };
         let page_size = if point.page_count == 0 { PAGE_SIZE } else { store.page_size() };
         let (call, page_count) = (call.clone(), point.page_count.max(1));
@@ -144,7 +145,13 @@ impl ReplicaSource {
             }
             None => PartContent::Snapshot(self.snapshot.clone()),
         };
-        Ok(LogPart { pages, is_whole, content, version: self.revision.version, made: Instant::now() })
+        Ok(LogPart {
+            pages,
+            is_whole,
+            content,
+            version: self.revision.version,
+            made: Instant::now(),
+        })
     }
 
     /// Gives each page to `put`, which writes it to the output. Leaves the last pages unsent.

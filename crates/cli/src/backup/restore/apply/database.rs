@@ -28,7 +28,7 @@ use crate::api::answers::{RestoredGrants, SettingsInfo};
 use crate::backup::history::past::{self, describe};
 use crate::backup::keys::persist;
 use crate::data::upload::{RestoreUpload, is_interruption, upload};
-use crate::events::erasures::{PendingErasures, LocatedState, unreadable};
+use crate::events::erasures::{LocatedState, PendingErasures, unreadable};
 use crate::process::unless_interrupted;
 use crate::scratch;
 
@@ -83,7 +83,10 @@ impl SavedPages {
 
 impl RestoreApplier<'_> {
     /// Returns `None` if the restore has ended before this database began.
-    pub(super) async fn restore_database(&self, saved: &SavedVersion) -> Result<Option<RestoreOutcome>> {
+    pub(super) async fn restore_database(
+        &self,
+        saved: &SavedVersion,
+    ) -> Result<Option<RestoreOutcome>> {
         let args = self.request.args;
         let _room = self.room.wait_for(saved.bytes()).await?;
         if self.is_over.get() {
@@ -148,12 +151,19 @@ impl RestoreApplier<'_> {
                 state: SavedState::of_backup(reader.header()),
                 destination: destination_of_backup(file),
             },
-            (SavedFiles::Backup { .. }, SavedPages::Rebuilt(..)) => unreachable!("a backup is not rebuilt"),
+            (SavedFiles::Backup { .. }, SavedPages::Rebuilt(..)) => {
+                unreachable!("a backup is not rebuilt")
+            }
         }
     }
 
     /// Returns a temporary file beside `path`, in which the later erasures are repeated.
-    async fn file_of(&self, saved: &SavedVersion, content: SavedPages, path: &Path) -> Result<NamedTempFile> {
+    async fn file_of(
+        &self,
+        saved: &SavedVersion,
+        content: SavedPages,
+        path: &Path,
+    ) -> Result<NamedTempFile> {
         let found = Self::found(saved, &content);
         let cannot_write = || format!("cannot write {}", path.display());
         let file = match content {
@@ -208,7 +218,11 @@ impl RestoreApplier<'_> {
     }
 
     /// Returns what else there is to say of the database.
-    async fn import(&self, saved: &SavedVersion, mut content: SavedPages) -> Result<Vec<Diagnostic>> {
+    async fn import(
+        &self,
+        saved: &SavedVersion,
+        mut content: SavedPages,
+    ) -> Result<Vec<Diagnostic>> {
         let args = self.request.args;
         let name = saved.name.as_str();
         let settings_before = self.read_replaced_settings(name).await;
@@ -221,7 +235,8 @@ impl RestoreApplier<'_> {
         let target =
             ImportTarget { name: name.into(), page_size, pages, replace: args.replace, check };
         let mark = Self::mark_of(saved);
-        let restored = RestoreUpload { digest, name_suffix: &mark, shows_progress: self.request.is_one() };
+        let restored =
+            RestoreUpload { digest, name_suffix: &mark, shows_progress: self.request.is_one() };
         // The check comes after the last page, just before the database is replaced.
         let next = async || {
             let pages = content.next().await?;
@@ -240,7 +255,11 @@ impl RestoreApplier<'_> {
                 return Err(error);
             }
             let about = format!("the erasures of {name}");
-            diagnostics.push(Diagnostic::about(about, DiagnosticKind::Lacking, format!("{error:#}")));
+            diagnostics.push(Diagnostic::about(
+                about,
+                DiagnosticKind::Lacking,
+                format!("{error:#}"),
+            ));
         }
         if args.with_tokens {
             diagnostics.extend(self.bring_grants_back(name).await);

@@ -12,7 +12,7 @@ use quire_base::{DatabaseId, DatabaseName};
 
 use super::super::backups::{self, BackupCandidate, BackupCandidates, Inventories};
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
-use super::super::source::{TimelineEnd, SavedFiles, SavedVersion, RestoreSource, UnsavedDatabase};
+use super::super::source::{RestoreSource, SavedFiles, SavedVersion, TimelineEnd, UnsavedDatabase};
 use super::ClusterSurvey;
 
 /// The name of a database at one position of the log. It is `None` after a drop.
@@ -101,7 +101,8 @@ impl ClusterSurvey<'_> {
                 continue;
             }
 
-            let mut saved = SavedVersion::of_listed(candidates.name.clone(), &backup.backup, header);
+            let mut saved =
+                SavedVersion::of_listed(candidates.name.clone(), &backup.backup, header);
             if let Some(error) = candidates.damage_after(backup) {
                 saved.diagnostics.push(Diagnostic::of_error(&candidates.name, error));
             }
@@ -207,9 +208,11 @@ impl ClusterSurvey<'_> {
         }
         for candidates in found.iter().filter(|it| self.wants(it.name.as_str())) {
             let Some(choice) = self.plan.targets.get(candidates.name.as_str()) else { continue };
-            let is_later =
-                |it: &&BackupCandidate| backups::may_succeed(&it.backup, &it.header, choice.timeline);
-            if let Some(BackupCandidate { backup, header }) = candidates.all.iter().rfind(is_later) {
+            let is_later = |it: &&BackupCandidate| {
+                backups::may_succeed(&it.backup, &it.header, choice.timeline)
+            };
+            if let Some(BackupCandidate { backup, header }) = candidates.all.iter().rfind(is_later)
+            {
                 let text = format!(
                     "another cluster has made the later backup {}: restore with --from-cluster {} \
                      and without --as-of, or give --allow-stale",
@@ -217,7 +220,11 @@ impl ClusterSurvey<'_> {
                     header.cluster_or_unnamed()
                 );
                 let about = format!("the last commits of {}", candidates.name);
-                source.diagnostics.push(Diagnostic::about(about, DiagnosticKind::LaterBackup, text));
+                source.diagnostics.push(Diagnostic::about(
+                    about,
+                    DiagnosticKind::LaterBackup,
+                    text,
+                ));
             }
         }
     }

@@ -28,7 +28,9 @@ pub(super) fn is_fresh(time_ms: u64) -> bool {
 }
 
 /// Repeats `survey` until the files have arrived that the first one awaited.
-pub(super) async fn await_files(survey: impl AsyncFn() -> Result<RestoreSource>) -> Result<RestoreSource> {
+pub(super) async fn await_files(
+    survey: impl AsyncFn() -> Result<RestoreSource>,
+) -> Result<RestoreSource> {
     let awaited = |source: &RestoreSource| {
         BTreeSet::from_iter(source.unsaved.iter().filter(|it| it.is_awaited).map(|it| it.id))
     };
@@ -42,7 +44,8 @@ pub(super) async fn await_files(survey: impl AsyncFn() -> Result<RestoreSource>)
 
     for later in source.unsaved.iter_mut().filter(|it| it.is_awaited && !first.contains(&it.id)) {
         let text = "it is not restored, because it was made or dropped during this restore";
-        later.diagnostic = Diagnostic::about(&later.diagnostic.about, DiagnosticKind::NotKept, text);
+        later.diagnostic =
+            Diagnostic::about(&later.diagnostic.about, DiagnosticKind::NotKept, text);
     }
     Ok(source)
 }

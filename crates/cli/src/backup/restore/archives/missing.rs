@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quire_backup::history::{AsOf, VersionChoice, MissingCause, Manifest, MissingDatabase};
+use quire_backup::history::{AsOf, Manifest, MissingCause, MissingDatabase, VersionChoice};
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
@@ -55,7 +55,11 @@ impl ClusterSurvey<'_> {
         was_off.then(|| Diagnostic::about(name, DiagnosticKind::Outdated, text))
     }
 
-    pub(super) async fn add_missing(&self, source: &mut RestoreSource, archived: Option<&ArchivedSettings>) {
+    pub(super) async fn add_missing(
+        &self,
+        source: &mut RestoreSource,
+        archived: Option<&ArchivedSettings>,
+    ) {
         source.diagnostics.extend(self.check_list(archived));
         let mut elsewhere = BTreeSet::new();
         let given = [self.request.destination.unwrap_or_default().to_owned()];
@@ -108,7 +112,11 @@ impl ClusterSurvey<'_> {
         let mut diagnostics = Vec::new();
         // The file that cannot be read may be the newest, or that of another copy of the cluster.
         if let Some(error) = self.survey.unread_manifests.get(cluster) {
-            diagnostics.push(Diagnostic::about(LIST, DiagnosticKind::Lacking, format!("{error:#}")));
+            diagnostics.push(Diagnostic::about(
+                LIST,
+                DiagnosticKind::Lacking,
+                format!("{error:#}"),
+            ));
         } else if self.current_manifest().is_none() {
             let text = "the destination has no list of this cluster's databases from its last \
                         leader, so those without an archive cannot be named";
@@ -124,7 +132,10 @@ impl ClusterSurvey<'_> {
         diagnostics
     }
 
-    fn find_absent<'a>(&'a self, archived: Option<&'a ArchivedSettings>) -> Vec<AbsentDatabase<'a>> {
+    fn find_absent<'a>(
+        &'a self,
+        archived: Option<&'a ArchivedSettings>,
+    ) -> Vec<AbsentDatabase<'a>> {
         let plan = self.plan;
         let mut all = Vec::new();
         for MissingDatabase { id, database, why, lack, .. } in &plan.missing {
@@ -198,10 +209,17 @@ impl ClusterSurvey<'_> {
     ) -> UnsavedDatabase {
         let AbsentDatabase { id, name, why, lack } = *absent;
         let version_min = Some(self.last_known_version(id));
-        let unsaved = |diagnostic| UnsavedDatabase { id: Some(id), version_min, ..UnsavedDatabase::of(diagnostic) };
+        let unsaved = |diagnostic| UnsavedDatabase {
+            id: Some(id),
+            version_min,
+            ..UnsavedDatabase::of(diagnostic)
+        };
         let not_kept = |why: &str| {
             let text = format!("it is not restored, because {why}");
-            UnsavedDatabase { id: None, ..unsaved(Diagnostic::about(name, DiagnosticKind::NotKept, text)) }
+            UnsavedDatabase {
+                id: None,
+                ..unsaved(Diagnostic::about(name, DiagnosticKind::NotKept, text))
+            }
         };
         let lacking = || unsaved(Diagnostic::about(name, DiagnosticKind::Lacking, why));
 
@@ -230,7 +248,11 @@ impl ClusterSurvey<'_> {
                     && (has_several_destinations || matches!(lack, MissingCause::Files)) =>
             {
                 let destination = shell_word(&archive.destination);
-                let why = if matches!(lack, MissingCause::Files) { "it has no archive here" } else { why };
+                let why = if matches!(lack, MissingCause::Files) {
+                    "it has no archive here"
+                } else {
+                    why
+                };
                 let text = format!(
                     "{why}. It was archived to {destination}: see `quire history {name} \
                      {destination}`, unless you have restored it from there"

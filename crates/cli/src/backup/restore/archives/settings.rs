@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, anyhow};
 
-use quire_backup::history::{AsOf, VersionChoice, MissingCause, DatabaseOrigin, Timeline};
+use quire_backup::history::{AsOf, DatabaseOrigin, MissingCause, Timeline, VersionChoice};
 use quire_base::DatabaseId;
 
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
-use super::super::source::{SETTINGS, SavedSettings, RestoreSource};
+use super::super::source::{RestoreSource, SETTINGS, SavedSettings};
 use super::ClusterSurvey;
 use crate::backup::history::past;
-use crate::backup::history::settings::{ArchivedSettings, ArchivedKeys, is_among};
+use crate::backup::history::settings::{ArchivedKeys, ArchivedSettings, is_among};
 use crate::backup::statuses::SYSTEM;
 use crate::scratch;
 
@@ -22,7 +22,10 @@ impl ClusterSurvey<'_> {
     }
 
     /// Adds a diagnostic if they cannot be read.
-    pub(super) async fn read_settings(&self, source: &mut RestoreSource) -> Option<ArchivedSettings> {
+    pub(super) async fn read_settings(
+        &self,
+        source: &mut RestoreSource,
+    ) -> Option<ArchivedSettings> {
         let missing = self.plan.missing.iter().find(|it| it.database == SYSTEM);
         let read = match (self.plan.targets.get(SYSTEM), missing) {
             (Some(choice), _) => self.read_version(choice.timeline, choice.version).await,
@@ -87,7 +90,11 @@ impl ClusterSurvey<'_> {
     }
 
     /// Returns the keys that the archived cluster had last. An earlier key may have been given up.
-    async fn newest_keys(&self, system: &VersionChoice<'_>, then: &ArchivedSettings) -> ArchivedKeys {
+    async fn newest_keys(
+        &self,
+        system: &VersionChoice<'_>,
+        then: &ArchivedSettings,
+    ) -> ArchivedKeys {
         let cluster = system.timeline.cluster();
         let is_later = |timeline: &&Timeline| {
             let is_heir = timeline.cluster() == cluster
@@ -112,7 +119,8 @@ impl ClusterSurvey<'_> {
         }
 
         // The file with the first key may be lost.
-        let mut others = self.survey.timelines.iter().filter(|it| it.cluster() == timeline.cluster());
+        let mut others =
+            self.survey.timelines.iter().filter(|it| it.cluster() == timeline.cluster());
         if recipients.is_empty()
             && others.any(|it| it.is_encrypted() && it.end_ms() > timeline.end_ms())
         {
@@ -130,7 +138,8 @@ impl ClusterSurvey<'_> {
             ids_by_name.entry(&archive.database).or_default().push(archive.id);
         }
 
-        let unsettled = self.plan.missing.iter().filter(|it| matches!(it.lack, MissingCause::Choice(_)));
+        let unsettled =
+            self.plan.missing.iter().filter(|it| matches!(it.lack, MissingCause::Choice(_)));
         let mut names: BTreeSet<String> = unsettled.map(|it| it.database.clone()).collect();
         for (name, VersionChoice { timeline, .. }) in self.targets() {
             let known_name = archived.archive_by_id(timeline.id()).map(|it| it.database.as_str());

@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Result, bail, ensure};
 use bytesize::ByteSize;
 
-use quire_backup::history::{Alternative, SuccessorClaim, Predecessor, AmbiguityError, successors};
+use quire_backup::history::{Alternative, AmbiguityError, Predecessor, SuccessorClaim, successors};
 use quire_backup::listing::{self, ListedBackup};
 use quire_backup::owner::{UNNAMED, newest_by_cluster};
 use quire_backup::{Header, StoragePath};
@@ -22,7 +22,7 @@ use quire_base::DatabaseName;
 
 use super::super::RestoreRequest;
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
-use super::super::source::{SavedVersion, RestoreSource, UnsavedDatabase};
+use super::super::source::{RestoreSource, SavedVersion, UnsavedDatabase};
 use super::{Inventories, newest_by_id};
 use crate::api::answers::ClusterIdentity;
 use crate::backup::history::past::list_readings;
@@ -95,7 +95,10 @@ fn describe(header: &Header) -> String {
 
 impl BackupCandidates {
     /// Returns `None` if the database has no backup.
-    pub(super) async fn find(archive: &StoragePath, name: DatabaseName) -> Result<Option<BackupCandidates>> {
+    pub(super) async fn find(
+        archive: &StoragePath,
+        name: DatabaseName,
+    ) -> Result<Option<BackupCandidates>> {
         let mut all = Vec::new();
         let mut unread = None;
         for ListedBackup { backup, header } in listing::survey(archive, &name).await? {
@@ -153,7 +156,8 @@ impl BackupCandidates {
         ensure!(of == name.as_str(), "{file} is a backup of {of}, not of {name}: {ADVICE}");
 
         let is_of_same_cluster = |it: &&BackupCandidate| it.header.cluster == last.header.cluster;
-        let earlier: Vec<&BackupCandidate> = self.all[..at].iter().filter(is_of_same_cluster).collect();
+        let earlier: Vec<&BackupCandidate> =
+            self.all[..at].iter().filter(is_of_same_cluster).collect();
         check_order(&earlier, last)?;
         // A database that was renamed away is not lost.
         let list = lists.covering(last.header.cluster_or_unnamed(), name.as_str());
@@ -316,7 +320,9 @@ fn choose_clusters<'a>(
         }
         _ => format!("{archive} has backups of several clusters"),
     };
-    Err(list_readings(AmbiguityError { why, options: newest.iter().map(option_for).collect() }.into()))
+    Err(list_readings(
+        AmbiguityError { why, options: newest.iter().map(option_for).collect() }.into(),
+    ))
 }
 
 fn option_for((cluster, header): (&&str, &&Header)) -> Alternative {
@@ -407,14 +413,17 @@ pub(super) fn choose(
         match candidates.take(if is_unnamed { &unnamed } else { &clusters }, lists) {
             Ok(Some((BackupCandidate { backup, header }, diagnostic))) => {
                 let saved = SavedVersion::of_listed(request.target_of(&name), &backup, &header);
-                source.saved.push(SavedVersion { diagnostics: Vec::from_iter(diagnostic), ..saved });
+                source
+                    .saved
+                    .push(SavedVersion { diagnostics: Vec::from_iter(diagnostic), ..saved });
             }
             Ok(None) => {
                 let text = format!("{name} is left out: it has no backup of {cluster}");
                 source.diagnostics.push(Diagnostic::new(DiagnosticKind::Stays, text));
             }
             Err(error) => {
-                let diagnostic = Diagnostic::about(name, DiagnosticKind::Lacking, format!("{error:#}"));
+                let diagnostic =
+                    Diagnostic::about(name, DiagnosticKind::Lacking, format!("{error:#}"));
                 source.unsaved.push(UnsavedDatabase::of(diagnostic));
             }
         }

@@ -58,7 +58,10 @@ impl Inventories {
         Ok(lists)
     }
 
-    pub fn of<'a>(&'a self, cluster: &str) -> impl DoubleEndedIterator<Item = &'a IndexedInventory> {
+    pub fn of<'a>(
+        &'a self,
+        cluster: &str,
+    ) -> impl DoubleEndedIterator<Item = &'a IndexedInventory> {
         self.all.iter().filter(move |it| it.inventory.cluster == cluster)
     }
 
@@ -106,7 +109,11 @@ impl Inventories {
         for (_, error) in self.unread.iter().filter(|(of, _)| *of == cluster) {
             let text =
                 format!("{error:#}, so databases may be missing (--allow-stale accepts that)");
-            source.diagnostics.push(Diagnostic::about("the list of databases", DiagnosticKind::NoList, text));
+            source.diagnostics.push(Diagnostic::about(
+                "the list of databases",
+                DiagnosticKind::NoList,
+                text,
+            ));
         }
 
         let own =
@@ -128,13 +135,20 @@ impl Inventories {
                              version {})",
                             saved.version
                         );
-                        saved.diagnostics.push(Diagnostic::about(name, DiagnosticKind::Outdated, text));
+                        saved.diagnostics.push(Diagnostic::about(
+                            name,
+                            DiagnosticKind::Outdated,
+                            text,
+                        ));
                     }
                     None if !is_settled(list, listed) => {
                         let text = "its backups are missing (--allow-unarchived accepts that)";
                         let diagnostic = Diagnostic::about(name, DiagnosticKind::Unarchived, text);
-                        let unsaved =
-                            UnsavedDatabase { id: Some(*id), may_stay: true, ..UnsavedDatabase::of(diagnostic) };
+                        let unsaved = UnsavedDatabase {
+                            id: Some(*id),
+                            may_stay: true,
+                            ..UnsavedDatabase::of(diagnostic)
+                        };
                         source.unsaved.push(unsaved);
                     }
                     Some(_) | None => {}

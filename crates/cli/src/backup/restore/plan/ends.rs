@@ -5,8 +5,8 @@
 
 use super::super::RestoreExtent;
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
-use super::super::running::{TargetDatabase, Relation};
-use super::super::source::{TimelineEnd, SavedVersion};
+use super::super::running::{Relation, TargetDatabase};
+use super::super::source::{SavedVersion, TimelineEnd};
 use super::RestorePlanner;
 
 pub(super) const NEWER: &str = "it is newer than all that this destination knows of its cluster";

@@ -12,7 +12,12 @@ use super::{RestorePlan, RestorePlanner};
 
 impl<'a> RestorePlanner<'a, '_> {
     /// For a database that exists, and may not be replaced.
-    pub(super) fn add_existing(&self, plan: &mut RestorePlan<'a>, saved: &'a SavedVersion, present: &TargetDatabase) {
+    pub(super) fn add_existing(
+        &self,
+        plan: &mut RestorePlan<'a>,
+        saved: &'a SavedVersion,
+        present: &TargetDatabase,
+    ) {
         let name = &saved.name;
         let only_missing = self.request.args.only_missing;
         if self.is_back(saved, present) {
@@ -93,6 +98,10 @@ impl<'a> RestorePlanner<'a, '_> {
             self.source.cluster
         );
         let is_failure = takes_over || is_gated || present.has_rows != Some(true);
-        Some(Diagnostic::about(name, if is_failure { DiagnosticKind::Lacking } else { DiagnosticKind::Stays }, text))
+        Some(Diagnostic::about(
+            name,
+            if is_failure { DiagnosticKind::Lacking } else { DiagnosticKind::Stays },
+            text,
+        ))
     }
 }

@@ -3,7 +3,7 @@
 
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::super::running::TargetDatabase;
-use super::super::source::{TimelineEnd, SavedVersion};
+use super::super::source::{SavedVersion, TimelineEnd};
 use super::RestorePlanner;
 use crate::data::sets::some_of;
 

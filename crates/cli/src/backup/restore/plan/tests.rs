@@ -21,14 +21,25 @@ fn saved(name: &str) -> SavedVersion {
     let mut header = Header::new(name, std::time::Duration::ZERO, 5, (4096, 2), 77);
     header.cluster = Some(OWN.to_owned());
     header.database_id = Some(4);
-    SavedVersion::of_backup(DatabaseName::new(name).unwrap(), StoragePath::local("file"), &header, false)
+    SavedVersion::of_backup(
+        DatabaseName::new(name).unwrap(),
+        StoragePath::local("file"),
+        &header,
+        false,
+    )
 }
 
 fn source(saved: impl IntoIterator<Item = SavedVersion>) -> RestoreSource {
-    RestoreSource { cluster: OWN.to_owned(), saved: Vec::from_iter(saved), ..RestoreSource::default() }
+    RestoreSource {
+        cluster: OWN.to_owned(),
+        saved: Vec::from_iter(saved),
+        ..RestoreSource::default()
+    }
 }
 
-fn own_cluster(databases: impl IntoIterator<Item = (&'static str, TargetDatabase)>) -> TargetCluster {
+fn own_cluster(
+    databases: impl IntoIterator<Item = (&'static str, TargetDatabase)>,
+) -> TargetCluster {
     let mut running = TargetCluster { relation: Relation::Same, ..TargetCluster::default() };
     running.identity.cluster = OWN.to_owned();
     running.databases.extend(databases.into_iter().map(|(name, it)| (name.to_owned(), it)));
@@ -54,7 +65,8 @@ fn outcome(words: &str, source: &RestoreSource, running: &TargetCluster) -> Stri
 #[test]
 fn a_database_that_exists_is_replaced_only_on_request() {
     let source = source([saved("t_a"), saved("t_b")]);
-    let running = own_cluster([("t_a", TargetDatabase { id: 4, version: 9, ..TargetDatabase::default() })]);
+    let running =
+        own_cluster([("t_a", TargetDatabase { id: 4, version: 9, ..TargetDatabase::default() })]);
     for (words, expected) in [
         ("t_* destination", "t_b; Exists Stop"),
         ("--all destination", "t_b; Exists Stop"),
@@ -68,8 +80,12 @@ fn a_database_that_exists_is_replaced_only_on_request() {
 #[test]
 fn a_repeated_restore_goes_on_where_it_was() {
     let source = source([saved("t_a"), saved("t_b")]);
-    let restored =
-        |version| TargetDatabase { id: 9, version, mark: Some(saved("t_a").mark), ..TargetDatabase::default() };
+    let restored = |version| TargetDatabase {
+        id: 9,
+        version,
+        mark: Some(saved("t_a").mark),
+        ..TargetDatabase::default()
+    };
     assert_eq!(outcome("--all destination", &source, &own_cluster([("t_a", restored(1))])), "t_b");
     let written = own_cluster([("t_a", restored(2))]);
     assert_eq!(outcome("--all destination", &source, &written), "t_b; WrittenSince Warn");
@@ -87,7 +103,8 @@ fn tokens_stay_only_with_the_same_tenant() {
         (9, None, "t_a destination --replace", "t_a; GrantsOfOthers Stop"),
         (9, None, "t_* destination --replace --keep-tokens", "t_a"),
     ] {
-        let mut running = own_cluster([("t_a", TargetDatabase { id, lineage, ..TargetDatabase::default() })]);
+        let mut running =
+            own_cluster([("t_a", TargetDatabase { id, lineage, ..TargetDatabase::default() })]);
         running.granted.insert("t_a".to_owned());
         assert_eq!(outcome(words, &source, &running), expected, "{id} {words}");
     }
@@ -105,7 +122,8 @@ fn the_end_of_an_archive_sets_no_later_database_back() {
         (TimelineEnd::Off, 5, one, "shop; ReplacesWithEnded Stop"),
     ] {
         let source = source([SavedVersion { end: Some(end), ..saved("shop") }]);
-        let running = own_cluster([("shop", TargetDatabase { id: 4, version, ..TargetDatabase::default() })]);
+        let running =
+            own_cluster([("shop", TargetDatabase { id: 4, version, ..TargetDatabase::default() })]);
         assert_eq!(outcome(words, &source, &running), expected, "{version} {words}");
     }
 

@@ -308,7 +308,12 @@ impl Footer {
 
     /// Passes on what was held back, because more data follows it.
     #[inline]
-    fn release(&mut self, file: &CsvFile, remarks: &mut Remarks, visit: RecordVisitor<'_>) -> Result<()> {
+    fn release(
+        &mut self,
+        file: &CsvFile,
+        remarks: &mut Remarks,
+        visit: RecordVisitor<'_>,
+    ) -> Result<()> {
         if let Some(totals) = self.totals.take() {
             remarks.add(remarks::SUBTOTALS, totals.line, &totals.shown());
             self.has_label = true;

@@ -8,7 +8,7 @@ use anyhow::{Result, bail, ensure};
 
 use super::table::CsvFile;
 use crate::data::files::column::{self, COLUMNS_MAX, Column, ColumnFinder};
-use crate::data::files::field::{RawField, Notation};
+use crate::data::files::field::{Notation, RawField};
 use crate::data::files::remarks::excerpt;
 use crate::data::files::values::is_data;
 

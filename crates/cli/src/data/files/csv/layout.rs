@@ -295,8 +295,12 @@ impl<'a> RowSample<'a> {
         let is_unit = |field: &usize| {
             let word = row.field(*field).0.trim();
             let below = others.iter().map(|other| other.field(*field).0.trim());
-            let mut values = below.filter(|text| !text.is_empty() && !is_placeholder(text)).peekable();
-            !word.is_empty() && !is_placeholder(word) && values.peek().is_some() && values.all(is_data)
+            let mut values =
+                below.filter(|text| !text.is_empty() && !is_placeholder(text)).peekable();
+            !word.is_empty()
+                && !is_placeholder(word)
+                && values.peek().is_some()
+                && values.all(is_data)
         };
         // A code such as `12a` has a digit first, and a unit such as `m2` has not.
         let is_value = |text: &str| {
@@ -353,7 +357,8 @@ impl<'a> RowSample<'a> {
     fn titles(&self, options: &Options) -> Result<usize> {
         let usual = self.rows.iter().filter(|row| row.width() == self.width);
         let filled = usual.map(|row| row.filled().count()).max().unwrap_or(0);
-        let is_full = |row: &CsvRecord| row.width() == self.width && 2 * row.filled().count() > filled;
+        let is_full =
+            |row: &CsvRecord| row.width() == self.width && 2 * row.filled().count() > filled;
         let top = &self.rows[..self.rows.len().min(TITLE_ROWS_MAX)];
         let Some(at) = top.iter().position(is_full) else { return Ok(0) };
         if self.named(&top[0]) == self.width || self.begins_with_index() || self.has_spare_fields()

@@ -15,7 +15,7 @@ use super::layout::{self, CsvLayout, separator_name};
 use super::records::{CsvRecord, CsvRecords};
 use crate::data::files::column::{Column, ColumnKind};
 use crate::data::files::field::{self, Notation};
-use crate::data::files::plan::{TextOpener, Options};
+use crate::data::files::plan::{Options, TextOpener};
 use crate::data::files::remarks::{self, Remarks};
 use crate::data::files::values::is_data;
 use crate::process::plural;
@@ -47,7 +47,11 @@ pub(super) struct CsvFile {
 }
 
 impl CsvFile {
-    pub(crate) fn new(open: TextOpener<'_>, table: &[Column], options: &Options) -> Result<CsvFile> {
+    pub(crate) fn new(
+        open: TextOpener<'_>,
+        table: &[Column],
+        options: &Options,
+    ) -> Result<CsvFile> {
         let layout = layout::detect(&mut *open()?, table, options)?;
 
         let mut first;
@@ -220,7 +224,11 @@ impl CsvFile {
     }
 
     /// Calls `visit` with each row of data.
-    pub(crate) fn scan(&self, input: &mut dyn BufRead, visit: RecordVisitor<'_>) -> Result<Remarks> {
+    pub(crate) fn scan(
+        &self,
+        input: &mut dyn BufRead,
+        visit: RecordVisitor<'_>,
+    ) -> Result<Remarks> {
         let CsvFile { layout, options, first, .. } = self;
         let mut records = CsvRecords::new(input, layout.separator, options);
         let mut remarks = Remarks::default();

@@ -16,7 +16,7 @@ use super::layout::SEPARATORS;
 use super::records::is_dashes;
 use super::table::holds_rows;
 use crate::data::files::column::{Column, ColumnKind};
-use crate::data::files::field::{self, RawField, NULL, Notation};
+use crate::data::files::field::{self, NULL, Notation, RawField};
 use crate::data::files::plan::Options;
 use crate::data::files::reading::ColumnReader;
 use crate::data::files::values::dates;

@@ -116,7 +116,11 @@ impl DateForm {
     }
 }
 
-fn by_pattern(text: &str, pattern: &(String, Option<Offset>), options: &Options) -> Option<ParsedDate> {
+fn by_pattern(
+    text: &str,
+    pattern: &(String, Option<Offset>),
+    options: &Options,
+) -> Option<ParsedDate> {
     let (parsed, length) = BrokenDownTime::parse_prefix(&pattern.0, text).ok()?;
     let rest = text.get(length..)?;
     if let Some(timestamp) = parsed.timestamp() {
@@ -216,7 +220,13 @@ impl ParsedDate {
         }
         let has_seconds = parsed.second().is_some();
         let time = has_time.then_some(time);
-        Some(ParsedDate { time, offset, has_seconds, has_t: offset.is_some(), ..ParsedDate::default() })
+        Some(ParsedDate {
+            time,
+            offset,
+            has_seconds,
+            has_t: offset.is_some(),
+            ..ParsedDate::default()
+        })
     }
 }
 
@@ -282,7 +292,9 @@ fn is_version(form: &DateForm, text: &str) -> bool {
 /// Returns the form of `20260131`, which is a date only in a column that is declared for dates.
 pub(crate) fn compact(text: &str, options: &Options) -> Option<DateForm> {
     let is_recent = text.len() == 8 && (text.starts_with("19") || text.starts_with("20"));
-    is_recent.then(|| DateForm::new("%Y%m%d", &[])).filter(|form| form.read(text, options).is_some())
+    is_recent
+        .then(|| DateForm::new("%Y%m%d", &[]))
+        .filter(|form| form.read(text, options).is_some())
 }
 
 /// True for a date in any usual form. A time alone does not count, because it often names a column.

@@ -213,8 +213,9 @@ fn parse_formatted(text: &str, decimal: Decimal) -> Option<ParsedNumber<'_>> {
 
 /// Reads the infinity of R, pandas and the shell, and the zero of an accountant: `$ -`.
 fn without_digits(text: &str) -> Option<ParsedNumber<'_>> {
-    let formatted =
-        |amount, unit| Some(ParsedNumber { amount, style: NumberStyle::Formatted, unit, fraction: "" });
+    let formatted = |amount, unit| {
+        Some(ParsedNumber { amount, style: NumberStyle::Formatted, unit, fraction: "" })
+    };
     if matches!(text.strip_prefix('-').unwrap_or(text), "Inf" | "inf" | "Infinity") {
         return formatted(Amount::Float(text.parse().ok()?), "");
     }
@@ -345,7 +346,8 @@ mod tests {
         };
         let mut numbers = 0;
         for text in (0..4).fold(vec![String::new()], |texts, _| extend(texts)) {
-            if text.parse::<i64>().is_ok() || matches!(NumberShape::of(&text), NumberShape::Unclear) {
+            if text.parse::<i64>().is_ok() || matches!(NumberShape::of(&text), NumberShape::Unclear)
+            {
                 continue;
             }
             for decimal in [Decimal::Point, Decimal::Comma] {

@@ -59,7 +59,9 @@ pub(crate) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a s
 pub(crate) struct UnusedStatements(BTreeMap<String, usize>);
 
 impl UnusedStatements {
-    pub(crate) fn among<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> UnusedStatements {
+    pub(crate) fn among<'a, I: Iterator<Item = &'a str>>(
+        statements: impl Fn() -> I,
+    ) -> UnusedStatements {
         let found = unused(statements()).into_iter();
         let mut counts: BTreeMap<_, _> = found.map(|sql| (sql.to_owned(), 0)).collect();
         if !counts.is_empty() {

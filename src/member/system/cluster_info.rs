@@ -123,12 +123,16 @@ pub(crate) async fn record_predecessor(
 }
 
 /// Returns the last leaders that have archived for `cluster`, with their terms, the oldest first.
-pub(crate) async fn leaders(member: &Member, cluster: &str) -> Result<Vec<(u64, LeaderRecord)>, Failure> {
+pub(crate) async fn leaders(
+    member: &Member,
+    cluster: &str,
+) -> Result<Vec<(u64, LeaderRecord)>, Failure> {
     let sql = "SELECT term, token, first_index, since_ms FROM leaders WHERE cluster = ? \
         ORDER BY number";
     let rows: Vec<(u64, u64, u64, u64)> = tables::read(member, sql, params![cluster]).await?;
-    let leader =
-        |(term, token, first_index, since_ms)| (term, LeaderRecord { token, first_index, since_ms });
+    let leader = |(term, token, first_index, since_ms)| {
+        (term, LeaderRecord { token, first_index, since_ms })
+    };
     Ok(rows.into_iter().map(leader).collect())
 }
 

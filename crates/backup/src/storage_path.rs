@@ -136,7 +136,9 @@ impl StoragePath {
 
     pub fn join(&self, name: &str) -> StoragePath {
         match self.clone() {
-            StoragePath::Local { path, anchor } => StoragePath::Local { path: path.join(name), anchor },
+            StoragePath::Local { path, anchor } => {
+                StoragePath::Local { path: path.join(name), anchor }
+            }
             StoragePath::Bucket { store, bucket, key } => {
                 StoragePath::Bucket { store, bucket, key: key.join(name) }
             }
@@ -147,7 +149,9 @@ impl StoragePath {
     /// its storage. A check before the write could not ensure that.
     pub(super) fn never_created(self) -> StoragePath {
         match self {
-            StoragePath::Local { path, .. } => StoragePath::Local { anchor: Some(path.as_path().into()), path },
+            StoragePath::Local { path, .. } => {
+                StoragePath::Local { anchor: Some(path.as_path().into()), path }
+            }
             bucket @ StoragePath::Bucket { .. } => bucket,
         }
     }
@@ -155,7 +159,9 @@ impl StoragePath {
     /// Returns the directory above this path.
     pub(super) fn parent(&self) -> Option<StoragePath> {
         Some(match self.clone() {
-            StoragePath::Local { path, .. } => StoragePath::local(std::path::absolute(path).ok()?.parent()?),
+            StoragePath::Local { path, .. } => {
+                StoragePath::local(std::path::absolute(path).ok()?.parent()?)
+            }
             StoragePath::Bucket { store, bucket, key } => {
                 StoragePath::Bucket { store, bucket, key: key.parent()? }
             }
@@ -240,7 +246,9 @@ impl StoragePath {
                 };
                 self.on_disk(path, read).await
             }
-            StoragePath::Bucket { store, key, .. } => self.within(store.get_range(key, range)).await,
+            StoragePath::Bucket { store, key, .. } => {
+                self.within(store.get_range(key, range)).await
+            }
         }
     }
 
@@ -265,7 +273,9 @@ impl StoragePath {
     /// Removes this file, if it exists.
     pub(super) async fn remove(&self) -> Result<()> {
         let removed = match self {
-            StoragePath::Local { path, .. } => self.on_disk(path, |path| fs::remove_file(path)).await,
+            StoragePath::Local { path, .. } => {
+                self.on_disk(path, |path| fs::remove_file(path)).await
+            }
             StoragePath::Bucket { store, key, .. } => self.within(store.delete(key)).await,
         };
         removed

@@ -28,7 +28,9 @@ use quire_disk::{Disk, DiskFile, SqliteLock, if_found, read_exact_at};
 use super::moves::remove;
 use crate::pages::base_file::{BaseFile, BaseRead};
 use crate::pages::page::{Image, PageNo, page_hash};
-use crate::pages::position::{DatabaseDescription, POSITION_BYTES, DatabasePosition, Point, put_len};
+use crate::pages::position::{
+    DatabaseDescription, DatabasePosition, POSITION_BYTES, Point, put_len,
+};
 use crate::pages::{PagesError, Store};
 
 pub(crate) const MAGIC: &[u8; 8] = b"QUIRECK1";
@@ -154,7 +156,11 @@ impl Store {
         Ok(())
     }
 
-    fn write_ckpt(&self, position: &DatabasePosition, pages: &[(PageNo, Image)]) -> Result<(), PagesError> {
+    fn write_ckpt(
+        &self,
+        position: &DatabasePosition,
+        pages: &[(PageNo, Image)],
+    ) -> Result<(), PagesError> {
         let path = ckpt_path(self.stem().as_str());
         let temporary = temporary_path(self.stem().as_str());
         let file = self.node.disk.create(&temporary)?;
@@ -285,7 +291,12 @@ impl Store {
     }
 }
 
-fn encode_header(id: DatabaseId, position: &DatabasePosition, page_size: usize, count: usize) -> Vec<u8> {
+fn encode_header(
+    id: DatabaseId,
+    position: &DatabasePosition,
+    page_size: usize,
+    count: usize,
+) -> Vec<u8> {
     let mut out = Vec::with_capacity(CHUNK_BYTES + page_size + 64);
     out.extend_from_slice(MAGIC);
     out.extend_from_slice(&id.to_le_bytes());
@@ -465,7 +476,8 @@ mod tests {
             digest: 0x55 << 64 | 0x44,
             delta: DeltaId { term: 1, sequence: 6 },
         };
-        let position = DatabasePosition { point, log_position: LogPosition { index: 11, ordinal: 7 } };
+        let position =
+            DatabasePosition { point, log_position: LogPosition { index: 11, ordinal: 7 } };
         let header = encode_header(8, &position, 4096, 2);
         let word = |number: u64| number.to_le_bytes();
         let half = |number: u32| number.to_le_bytes();
@@ -495,12 +507,16 @@ mod tests {
         let page = [7; 512];
         let hash = page_hash(1, &page);
         let point = Point { version: 1, page_count: 1, digest: hash, delta: DeltaId::NONE };
-        let position = DatabasePosition { point, log_position: LogPosition { index: 4, ordinal: 1 } };
+        let position =
+            DatabasePosition { point, log_position: LogPosition { index: 4, ordinal: 1 } };
         let mut bytes = encode_header(8, &position, 512, 1);
         bytes.extend([&1_u32.to_le_bytes()[..], &hash.to_le_bytes(), &page].concat());
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         disk.create("databases/shop.ckpt").unwrap().write_at(&bytes, 0).unwrap();
-        let before = DatabasePosition { point: Point::default(), log_position: LogPosition { index: 4, ordinal: 0 } };
+        let before = DatabasePosition {
+            point: Point::default(),
+            log_position: LogPosition { index: 4, ordinal: 0 },
+        };
         let name = quire_base::DatabaseName::new("shop").unwrap();
         let recorded =
             |id| DatabaseDescription { id, name: name.clone(), page_size: 512, position: before };

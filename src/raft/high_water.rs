@@ -162,7 +162,10 @@ impl HighWaterMarks {
     /// Returns this node's own mark, made from the last entry that is durable in its log.
     fn own_durable(&self) -> HighWaterMark {
         let last = self.log.get().and_then(Log::durable_last);
-        last.map_or(HighWaterMark::default(), |last| HighWaterMark { term: last.term, entries: last.index + 1 })
+        last.map_or(HighWaterMark::default(), |last| HighWaterMark {
+            term: last.term,
+            entries: last.index + 1,
+        })
     }
 
     /// Fails for a term that no election of this cluster can have reached. Terms never fall, so
@@ -176,7 +179,11 @@ impl HighWaterMarks {
 
     /// Checks `remembered`, the mark that a peer remembers of this node. This node begins
     /// recovering if its own log is below that mark. Fails while this node is recovering.
-    pub fn compare_own(&self, own: NodeId, remembered: HighWaterMark) -> Result<(), RecoveringError> {
+    pub fn compare_own(
+        &self,
+        own: NodeId,
+        remembered: HighWaterMark,
+    ) -> Result<(), RecoveringError> {
         let kept = self.log.get().map(|log| HighWaterMark::of(&log.state()));
         if let Some(kept) = kept.filter(|kept| remembered > *kept)
             && !self.is_recovering()

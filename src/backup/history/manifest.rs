@@ -21,7 +21,7 @@ use super::origin::Provenance;
 use super::tenure::{LeaderTenure, read_entry};
 use crate::member::archives::{self, Archive, EVERY_MIN};
 use crate::member::gate_commits::GateProof;
-use crate::member::{ArchiveState, Failure, Member, naming, origins};
+use crate::member::{ArchiveState, Failure, Member, cluster_info, origins};
 use quire_backup::StoragePath;
 use quire_backup::history::{Ancestor, Manifest, Predecessor, check_mark};
 use quire_backup::owner::{UNNAMED, cluster_name};
@@ -211,10 +211,11 @@ impl TermState {
             return Ok(());
         }
 
-        let mut clusters = naming::clusters(member).await?;
+        let mut clusters = cluster_info::clusters(member).await?;
         if clusters.iter().all(|(cluster, _)| *cluster != self.manifest.cluster) {
-            naming::record_cluster(member, &self.manifest.cluster, self.manifest.written_ms).await?;
-            clusters = naming::clusters(member).await?;
+            cluster_info::record_cluster(member, &self.manifest.cluster, self.manifest.written_ms)
+                .await?;
+            clusters = cluster_info::clusters(member).await?;
         }
         let ancestor =
             |two: &[(String, u64)]| Ancestor { cluster: two[0].0.clone(), until_ms: two[1].1 };
@@ -222,8 +223,8 @@ impl TermState {
         self.manifest.recovered_from =
             earlier.take_while(|it| it.cluster != self.manifest.cluster).collect();
         self.manifest.leaders = self.tenure.record(member, &self.manifest.cluster).await?;
-        self.manifest.name = naming::name(member).await?;
-        self.manifest.restored_from = naming::predecessors(member).await?;
+        self.manifest.name = cluster_info::name(member).await?;
+        self.manifest.restored_from = cluster_info::predecessors(member).await?;
         self.system_version = version;
         Ok(())
     }
@@ -273,7 +274,14 @@ impl TermState {
 
 impl ManifestUpdate {
     fn without_archives(manifest: Manifest) -> ManifestUpdate {
-        ManifestUpdate { manifest, keep_ms: None, since: 0, gap_ms: None, has_stuck: false, every: None }
+        ManifestUpdate {
+            manifest,
+            keep_ms: None,
+            since: 0,
+            gap_ms: None,
+            has_stuck: false,
+            every: None,
+        }
     }
 
     fn add(&mut self, archive: &Archive) {
@@ -411,7 +419,8 @@ pub(super) async fn wait_until_written(
         let written = async {
             let path = StoragePath::parse(destination).await?;
             loop {
-                let token = naming::leaders(member, &cluster).await?.pop().map(|(_, it)| it.token);
+                let token =
+                    cluster_info::leaders(member, &cluster).await?.pop().map(|(_, it)| it.token);
                 let stored = Manifest::read_all(&path, &cluster).await?;
                 if stored.iter().any(|it| Some(it.token()) == token && is_done(destination, it)) {
                     return anyhow::Ok(());
@@ -435,7 +444,7 @@ pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Fai
              `{UNNAMED}` nor 16 hexadecimal digits"
         )));
     }
-    naming::set_name(member, name).await?;
+    cluster_info::set_name(member, name).await?;
 
     // A destination that fails gets the name later, and raises an alarm until then.
     let all = archives::list(member).await?;
@@ -448,14 +457,14 @@ pub(crate) async fn record_predecessors(
     member: &Arc<Member>,
     all: &[Predecessor],
 ) -> Result<(), Failure> {
-    if all.len() > naming::PREDECESSORS_MAX || !all.iter().all(|it| is_like_id(&it.cluster)) {
+    if all.len() > cluster_info::PREDECESSORS_MAX || !all.iter().all(|it| is_like_id(&it.cluster)) {
         return Err(Failure::Refused(format!(
             "name at most {} clusters, each by its 16 hexadecimal digits",
-            naming::PREDECESSORS_MAX
+            cluster_info::PREDECESSORS_MAX
         )));
     }
     for predecessor in all {
-        naming::record_predecessor(member, predecessor).await?;
+        cluster_info::record_predecessor(member, predecessor).await?;
     }
     Ok(())
 }

@@ -30,7 +30,8 @@ impl RequestOrder {
         leftovers: Vec<Leftover>,
     ) -> RequestTurn {
         let writes = may_write(statements());
-        let sets_foreign_keys = leftovers.contains(&Leftover::KeysOff) || has_one_shot_on(statements);
+        let sets_foreign_keys =
+            leftovers.contains(&Leftover::KeysOff) || has_one_shot_on(statements);
         let is_one_shot = sets_foreign_keys || !leftovers.is_empty();
         if !is_one_shot && !writes {
             return RequestTurn::default();

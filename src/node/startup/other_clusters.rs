@@ -48,7 +48,9 @@ pub(crate) async fn check(
     let Some(first) = foreign.first() else { return Ok(()) };
 
     foreign.iter().try_for_each(|it| check_not_ended(&**disk, stored, &it.asker))?;
-    if let Some(successor) = foreign.iter().find(|it| it.asker.other_clusters().has_met_descendant()) {
+    if let Some(successor) =
+        foreign.iter().find(|it| it.asker.other_clusters().has_met_descendant())
+    {
         return Err(NodeError::Configuration(format!(
             "the data directory belongs to another cluster than {}, which was recovered or restored \
              from this one. If that cluster is the one to go on, move the directory away, and start \
@@ -86,9 +88,14 @@ async fn is_misplaced(
 }
 
 /// Waits only a moment for answers, because members may be starting too.
-async fn ask(addresses: &[String], stored: &StoredIdentity, dialer: &Arc<dyn Dial>) -> Vec<ClusterProbe> {
+async fn ask(
+    addresses: &[String],
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+) -> Vec<ClusterProbe> {
     let ask = |address: &String| {
-        let (address, asker) = (address.clone(), LocalIdentity::new(stored.id, stored.cluster_id()));
+        let (address, asker) =
+            (address.clone(), LocalIdentity::new(stored.id, stored.cluster_id()));
         async move {
             let is_foreign = match connect(dialer, &asker, 0, &address, Channel::Requests).await {
                 Ok(_) => false,

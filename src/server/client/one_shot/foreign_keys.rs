@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crate::member::Failure;
 use crate::member::database::Database;
-use crate::member::keys_off::{OffScope, ForeignKeysOff, NEW_TABLES_MAX};
+use crate::member::foreign_keys_off::{ForeignKeysOff, NEW_TABLES_MAX, OffScope};
 use crate::server::client::Client;
 use crate::sqlite::connection::foreign_keys::{KeyActions, NameHash, dropped_table};
 use crate::sqlite::pragma;
@@ -79,7 +79,8 @@ impl TableNaming {
             Verb::Create => Some(TableNaming::Create(name)),
             _ => {
                 let rename_at = head.len().checked_sub(3)?;
-                (is(rename_at, "RENAME") && is(rename_at + 1, "TO")).then_some(TableNaming::Rename(name))
+                (is(rename_at, "RENAME") && is(rename_at + 1, "TO"))
+                    .then_some(TableNaming::Rename(name))
             }
         }
     }
@@ -106,7 +107,8 @@ impl ClientKeys {
                     && self.state == PragmaState::UnusedOff
                     && sql::control(sql) == Some(Control::Commit)
             };
-            if self.state != PragmaState::Nothing && (needed_scope(sql).is_some() || ends_script()) {
+            if self.state != PragmaState::Nothing && (needed_scope(sql).is_some() || ends_script())
+            {
                 self.is_used_by_transaction |= in_transaction;
                 self.mark_used();
             }
@@ -116,7 +118,9 @@ impl ClientKeys {
             self.created.clear();
         }
         self.state = match (is_on, self.state) {
-            (true, PragmaState::UnusedOff | PragmaState::UsedOff | PragmaState::ClosingOn) => PragmaState::ClosingOn,
+            (true, PragmaState::UnusedOff | PragmaState::UsedOff | PragmaState::ClosingOn) => {
+                PragmaState::ClosingOn
+            }
             (true, _) => PragmaState::UnusedOn,
             (false, _) => PragmaState::UnusedOff,
         };
@@ -157,13 +161,19 @@ impl ClientKeys {
         sql: &str,
     ) -> Result<KeyActions, Failure> {
         let Some(needed_scope) = needed_scope(sql) else { return Ok(KeyActions::AsSet) };
-        if matches!(self.state, PragmaState::ClosingOn | PragmaState::UnusedOn | PragmaState::UsedOn) {
+        if matches!(
+            self.state,
+            PragmaState::ClosingOn | PragmaState::UnusedOn | PragmaState::UsedOn
+        ) {
             return Ok(KeyActions::AsSet);
         }
 
         let rules = client.context.access.rules();
-        let stored =
-            ForeignKeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
+        let stored = ForeignKeysOff {
+            member: client.member(),
+            database,
+            user: rules.user_of(&client.caller),
+        };
         let scope = stored.scope().await?;
         if needed_scope == OffScope::Drops {
             if scope == Some(OffScope::Writes) {
@@ -194,13 +204,18 @@ impl ClientKeys {
         in_transaction: bool,
     ) -> Result<(), Failure> {
         let rules = client.context.access.rules();
-        let stored =
-            ForeignKeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
+        let stored = ForeignKeysOff {
+            member: client.member(),
+            database,
+            user: rules.user_of(&client.caller),
+        };
         // If the rows cannot be read, a DROP TABLE that fires an action is refused anyway.
         let Ok(scope) = stored.scope().await else { return Ok(()) };
         let Ok(new_names) = stored.new_names().await else { return Ok(()) };
 
-        let (TableNaming::Create(name) | TableNaming::CreateIfMissing(name) | TableNaming::Rename(name)) = naming;
+        let (TableNaming::Create(name)
+        | TableNaming::CreateIfMissing(name)
+        | TableNaming::Rename(name)) = naming;
         let creates = !matches!(naming, TableNaming::Rename(_));
         let is_off = scope >= Some(OffScope::Rebuild) || self.is_rebuilding;
         let may_be_off = is_off || self.state == PragmaState::UnusedOff;
@@ -250,15 +265,20 @@ impl ClientKeys {
         database: &Arc<Database>,
     ) -> Result<(), Failure> {
         let rules = client.context.access.rules();
-        let stored =
-            ForeignKeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
+        let stored = ForeignKeysOff {
+            member: client.member(),
+            database,
+            user: rules.user_of(&client.caller),
+        };
         match self.state {
             PragmaState::UnusedOff => {
                 let random = || client.member().env().random.next_u64().cast_signed() | 1;
                 let row = *self.row.get_or_insert_with(random);
                 return stored.add_unused(row, &self.created).await;
             }
-            PragmaState::UsedOff if self.is_used_by_transaction => stored.add_used(self.row, None).await?,
+            PragmaState::UsedOff if self.is_used_by_transaction => {
+                stored.add_used(self.row, None).await?
+            }
             // The write may have filled the copy of a table, whose DROP gets another session.
             PragmaState::UsedOff => stored.add_used(self.row, Some(&self.created)).await?,
             // The unused OFF of another session stays: its program may still rely on it.

@@ -7,7 +7,7 @@
 //! instead. The leader then removes its vote. Without either, the node waits and says for whom.
 //!
 //! *Invariant*: the stamp is renewed only after the log has durably reached the floor, or after the
-//! vote of this node was removed. A copy must also be settled ([`crate::node::descent`]).
+//! vote of this node was removed. A copy must also be settled ([`crate::node::ancestry`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,9 +20,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::member::{Member, wait_durable};
+use crate::raft::high_water::{HighWaterMark, HighWaterMarks};
 use crate::raft::membership::MemberSet;
 use crate::raft::messages::PeerQuestion;
-use crate::raft::promises::{HighWaterMark, HighWaterMarks};
 use crate::raft::trust::{Certainty, Floor, LogProgress};
 use quire_base::NodeId;
 use quire_disk::Disk;
@@ -203,11 +203,14 @@ impl CopyVerification {
     }
 
     /// Returns the answers, and for each other address the reason why there is none.
-    async fn ask(&self, addresses: &BTreeSet<String>) -> (Vec<LogProgress>, BTreeMap<String, String>) {
+    async fn ask(
+        &self,
+        addresses: &BTreeSet<String>,
+    ) -> (Vec<LogProgress>, BTreeMap<String, String>) {
         let network = self.member.network();
-        let asked = addresses
-            .iter()
-            .map(|at| network.call_address(0, at, PeerQuestion::Progress, Bytes::new(), ANSWER_MAX));
+        let asked = addresses.iter().map(|at| {
+            network.call_address(0, at, PeerQuestion::Progress, Bytes::new(), ANSWER_MAX)
+        });
         let (mut answers, mut troubles) = (Vec::new(), BTreeMap::new());
         for (address, answer) in addresses.iter().zip(join_all(asked).await) {
             let answer = answer.map_err(|error| error.to_string());
@@ -222,9 +225,9 @@ impl CopyVerification {
     /// True if a quorum confirms a leader. This node is no part of that quorum.
     async fn has_leader(&self, addresses: &BTreeSet<String>) -> bool {
         let network = self.member.network();
-        let asked = addresses
-            .iter()
-            .map(|at| network.call_address(0, at, PeerQuestion::ReadIndex, Bytes::new(), ANSWER_MAX));
+        let asked = addresses.iter().map(|at| {
+            network.call_address(0, at, PeerQuestion::ReadIndex, Bytes::new(), ANSWER_MAX)
+        });
         join_all(asked).await.iter().any(Result::is_ok)
     }
 

@@ -107,7 +107,9 @@ impl ForeignKeysOff<'_> {
     /// with a used and an unused OFF it is all writes.
     pub(crate) async fn scope(&self) -> Result<Option<OffScope>, Failure> {
         let Some(rows) = rows(self.member).await? else { return Ok(None) };
-        Ok(OffScope::WIDEST_FIRST.into_iter().find(|scope| self.lasts(&rows, *scope, Duration::ZERO)))
+        Ok(OffScope::WIDEST_FIRST
+            .into_iter()
+            .find(|scope| self.lasts(&rows, *scope, Duration::ZERO)))
     }
 
     /// Stores an OFF that no write has used, and the tables that its session has `created` since.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::member::{Alarm, Failure, Leadership, Member, copies, naming};
+use crate::member::{Alarm, Failure, Leadership, Member, cluster_info, copies};
 use quire_base::DatabaseName;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -54,7 +54,7 @@ async fn follow(member: &Arc<Member>, mut replaced: Vec<u64>) {
         // Members that join later must know these clusters too.
         if let Some(&cluster) = replaced.last()
             && member.leading_term().is_ok()
-            && naming::record_replaced(member, cluster).await.is_ok()
+            && cluster_info::record_replaced(member, cluster).await.is_ok()
         {
             replaced.pop();
         }
@@ -77,7 +77,7 @@ async fn pause(leadership: &mut watch::Receiver<Leadership>) {
 }
 
 async fn read(member: &Member) -> Result<(), Failure> {
-    naming::learn_ancestors(member).await?;
+    cluster_info::learn_ancestors(member).await?;
     let holds_files = copies::holds_files(member).await?;
     if holds_files && !member.alarms().has(Alarm::Copied) {
         tracing::warn!("{COPIED}");

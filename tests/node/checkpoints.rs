@@ -9,7 +9,7 @@ use crate::common::hook::Event;
 use crate::common::{Member, Reader, Replicas, apply, numbers, one, query, run};
 use quire::internal::sqlite::{Connection, DatabaseView};
 use quire_disk::{Disk, DiskRoom};
-use quire_fake_disk::{FakeDisk, DiskFault};
+use quire_fake_disk::{DiskFault, FakeDisk};
 use quire_store::pages::{ApplyOutcome, PagesError};
 use rusqlite::ffi;
 

@@ -72,7 +72,8 @@ async fn the_settings_alone_are_no_good_archive() -> Result<()> {
     run(&cluster, &format!("archive on --all {destination}"))?;
     run(&cluster, "archive off shop")?;
     says(&cluster, "archive status --strict", 1, &["no database is archived"])?;
-    says(&cluster, &format!("archive verify --all {destination}"), 1, &["were turned off"]).map(drop)
+    says(&cluster, &format!("archive verify --all {destination}"), 1, &["were turned off"])
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -154,7 +155,8 @@ async fn an_archive_that_is_turned_on_again_keeps_its_time() -> Result<()> {
     says(&cluster, &format!("archive on shop {destination}"), 0, &["for 365d"])?;
 
     run(&cluster, "archive off shop")?;
-    says(&cluster, &format!("archive on shop {destination} --keep 2d --yes"), 0, &["for 2d"]).map(drop)
+    says(&cluster, &format!("archive on shop {destination} --keep 2d --yes"), 0, &["for 2d"])
+        .map(drop)
 }
 
 /// The only backup of an idle archive is cut to nothing. The listing shows that, so the leader
@@ -162,7 +164,8 @@ async fn an_archive_that_is_turned_on_again_keeps_its_time() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_backup_counts_as_lost() -> Result<()> {
     let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
-    let backup = files(&destination)?.into_iter().find(|it| it.to_string_lossy().contains("_shop.db."));
+    let backup =
+        files(&destination)?.into_iter().find(|it| it.to_string_lossy().contains("_shop.db."));
     fs::write(backup.context("a backup")?, "")?;
 
     says(&cluster, "history shop", 1, &["it is empty"])?;
@@ -176,7 +179,8 @@ async fn an_empty_backup_counts_as_lost() -> Result<()> {
 async fn the_history_fails_for_a_damage_that_its_replay_meets() -> Result<()> {
     let (cluster, destination) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&cluster).await?;
-    let backup = files(&destination)?.into_iter().find(|it| it.to_string_lossy().contains("_shop.db."));
+    let backup =
+        files(&destination)?.into_iter().find(|it| it.to_string_lossy().contains("_shop.db."));
     let backup = fs::File::options().write(true).open(backup.context("a backup")?)?;
     for (length, why) in [(backup.metadata()?.len() - 1, "no closing frame"), (100, "its header")] {
         backup.set_len(length)?;

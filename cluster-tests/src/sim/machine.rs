@@ -22,8 +22,8 @@ use quire::node::{Config, Node, Surroundings};
 use quire_base::{Clock, Env, Executor, NodeId, SplitMix};
 use quire_client::{Dial, Stream};
 use quire_disk::Disk as _;
-use quire_fake_disk::PowerCut;
 use quire_fake_disk::FakeDisk;
+use quire_fake_disk::PowerCut;
 use quire_schema::Gate;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
@@ -212,7 +212,13 @@ impl SimMachine {
 
     /// Creates another machine with the same node id and a copy of this machine's disk.
     pub fn twin(&self, number: NodeId) -> Rc<SimMachine> {
-        let twin = SimMachine::new(number, self.machine_count, self.seed, self.program.clone(), &self.trace);
+        let twin = SimMachine::new(
+            number,
+            self.machine_count,
+            self.seed,
+            self.program.clone(),
+            &self.trace,
+        );
         twin.node.set(self.node.get());
         twin.schema.set(self.schema.get());
         twin.disk.replace(self.disk().cut(PowerCut::Keep));

@@ -61,7 +61,9 @@ impl PendingRecovery {
 }
 
 /// Returns the recovery that waits for the next start, if any, with its members.
-pub(crate) fn pending(disk: &dyn Disk) -> Result<Option<(PendingRecovery, Vec<MemberInfo>)>, NodeError> {
+pub(crate) fn pending(
+    disk: &dyn Disk,
+) -> Result<Option<(PendingRecovery, Vec<MemberInfo>)>, NodeError> {
     if !disk.exists(PATH).map_err(failed)? {
         return Ok(None);
     }
@@ -146,7 +148,7 @@ mod tests {
     use super::*;
     use crate::node::recovery::offline::tests::{look, survivor};
     use quire_base::Role;
-    use quire_fake_disk::{PowerCut, FakeDisk};
+    use quire_fake_disk::{FakeDisk, PowerCut};
 
     fn list() -> Vec<MemberInfo> {
         let member = |id, address: &str, role| MemberInfo { id, address: address.into(), role };
@@ -172,7 +174,10 @@ mod tests {
         for at in 0..STORED.len() {
             let mut damaged = STORED.to_vec();
             damaged[at] ^= 1;
-            assert_eq!((PendingRecovery::decode(&damaged), PendingRecovery::decode(&STORED[..at])), (None, None));
+            assert_eq!(
+                (PendingRecovery::decode(&damaged), PendingRecovery::decode(&STORED[..at])),
+                (None, None)
+            );
         }
     }
 

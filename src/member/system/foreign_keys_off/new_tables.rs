@@ -6,7 +6,7 @@
 //!
 //! *Invariant*: a user has at most [`NEW_TABLES_MAX`] rows for each database.
 
-use super::{OFF_VALID_FOR, ForeignKeysOff};
+use super::{ForeignKeysOff, OFF_VALID_FOR};
 use crate::member::rows::params;
 use crate::member::{Failure, tables};
 use crate::sqlite::BatchStatement;
