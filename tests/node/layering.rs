@@ -138,26 +138,27 @@ fn a_simulation_can_be_repeated() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// The order of the parts is that of the table in `src/member/mod.rs`. Like the check of the
-/// modules, this one sees only the paths that name a part.
-#[test]
-fn a_part_of_the_member_uses_only_parts_before_it() {
+/// Checks that the parts of `module`, which is in `folder`, use only the parts before them in the
+/// table of its `mod.rs`. Like the check of the modules, this sees only the paths that name a part.
+/// Returns the parts.
+fn check_order_of_parts(folder: &str, module: &str) -> Vec<String> {
     let sources = sources();
-    let root = sources.iter().find(|source| source.path == "src/member/mod.rs").unwrap();
+    let root = sources.iter().find(|source| source.path == format!("{folder}mod.rs")).unwrap();
     let cells = root.text.lines().filter_map(|line| line.strip_prefix("//! |")?.split('|').next());
     let parts: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
-    assert!(parts.ends_with(&["facade", "session", "system"]), "only sessions need `Member`");
     let rank = |part: &str| parts.iter().position(|known| *known == part);
 
     let mut wrong = Vec::new();
     for Source { path, text, .. } in sources.iter().filter(|it| it.path != root.path) {
-        let Some(inside) = path.strip_prefix("src/member/") else { continue };
+        let Some(inside) = path.strip_prefix(folder).filter(|it| *it != "tests.rs") else {
+            continue;
+        };
         let names: Vec<&str> =
             inside.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
         let own = rank(names[0]).unwrap_or_else(|| panic!("the table of parts lacks {}", names[0]));
 
-        let to_member = "super::".repeat(names.len());
-        let uses = Regex::new(&format!(r"(?m)^use (?:crate::member::|{to_member})(\w+)")).unwrap();
+        let to_module = "super::".repeat(names.len());
+        let uses = Regex::new(&format!(r"(?m)^use (?:{module}::|{to_module})(\w+)")).unwrap();
         for used in uses.captures_iter(text).map(|found| found.extract::<1>().1[0]) {
             if rank(used) > Some(own) {
                 wrong.push(format!("{path} uses {used}"));
@@ -165,4 +166,22 @@ fn a_part_of_the_member_uses_only_parts_before_it() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    parts.into_iter().map(str::to_owned).collect()
+}
+
+#[test]
+fn a_part_of_the_member_uses_only_parts_before_it() {
+    let parts = check_order_of_parts("src/member/", "crate::member");
+    assert_eq!(
+        parts[parts.len() - 3..],
+        ["facade", "session", "system"],
+        "only sessions need `Member`"
+    );
+}
+
+#[test]
+fn a_file_of_the_archives_uses_only_files_before_it() {
+    check_order_of_parts("src/backup/history/", "crate::backup::history");
+    check_order_of_parts("crates/backup/src/history/", "crate::history");
+    check_order_of_parts("crates/backup/src/history/choosing/", "crate::history::choosing");
 }

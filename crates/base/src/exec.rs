@@ -18,13 +18,6 @@ use parking_lot::{Condvar, Mutex};
 
 use super::threads;
 
-/// The same as `tokio::spawn`.
-pub fn spawn<T: Send + 'static>(
-    task: impl Future<Output = T> + Send + 'static,
-) -> tokio::task::JoinHandle<T> {
-    tokio::spawn(task)
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Executor {
     /// Production: a thread for each lane, a pool for blocking work.

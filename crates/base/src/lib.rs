@@ -48,7 +48,7 @@ pub use end::NodeEnd;
 #[cfg(feature = "node")]
 pub use env::{Clock, Env};
 #[cfg(feature = "node")]
-pub use exec::{Executor, Lane, Worker, spawn};
+pub use exec::{Executor, Lane, Worker};
 pub use ids::{DatabaseId, DatabaseName, DeltaId, MemberInfo, NodeId, RequestId, Role};
 pub use level::{Freshness, ReadLevel};
 #[cfg(feature = "node")]

@@ -109,11 +109,6 @@ impl RealDisk {
         }
     }
 
-    pub fn with_budget(self: Arc<Self>, bytes: u64) -> Arc<RealDisk> {
-        self.set_budget(Some(bytes));
-        self
-    }
-
     pub fn root(&self) -> &Path {
         &self.root
     }
@@ -481,7 +476,8 @@ mod tests {
     #[test]
     fn the_budget_is_a_full_disk() {
         let dir = tempfile::tempdir().unwrap();
-        let disk = RealDisk::open(dir.path()).unwrap().with_budget(1000);
+        let disk = RealDisk::open(dir.path()).unwrap();
+        disk.set_budget(Some(1000));
         let file = disk.create("f").unwrap();
         file.allocate(800).unwrap();
         assert_eq!(disk.available_bytes().unwrap(), 200);

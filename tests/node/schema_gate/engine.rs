@@ -141,7 +141,7 @@ async fn apply_after_initial_dump_creation() {
 async fn failing_update() {
     let (mut schema, database) = (schema(1), local());
     schema.add(boom());
-    assert_eq!(fails(&schema, &database).await, "failed to apply update 1: boom");
+    assert_eq!(fails(&schema, &database).await, "failed to apply update boom of module t: boom");
     assert!(tables(&database).await.is_empty());
 }
 
@@ -156,8 +156,8 @@ async fn a_wrong_file_names_the_statement() {
     let error = Schema::of([app]).unwrap().ensure(&database).await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "failed to apply update 0: 0001_wrong.sql: statement 2 (line 4, `INSERT INTO`): \
-         no such table: b"
+        "failed to apply an update of module app: 0001_wrong.sql: statement 2 (line 4, \
+         `INSERT INTO`): no such table: b"
     );
     assert!(matches!(error.root(), Error::Statement { number: 2, line: 4, .. }));
     assert!(tables(&database).await.is_empty());

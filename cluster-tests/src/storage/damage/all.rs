@@ -155,7 +155,7 @@ async fn judge(
     let speaks = |node: &&quire::node::Node| !node.member().status().wrong.is_some_and(forgot);
     if nodes.nodes.len() >= 2 && nodes.nodes.values().filter(speaks).count() < 2 {
         nodes.stop_all().await;
-        return Ok("nodes are silent");
+        return Ok("nodes are recovering");
     }
     if nodes.nodes.len() < 2 {
         nodes.stop_all().await;

@@ -101,7 +101,7 @@ async fn a_catch_up_queues_and_a_notification_requeues() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn a_processor_starts_and_stops() -> Result<()> {
     let none = Processor::new(0, queue(1, DELAY), Arc::new(NopMetrics));
-    assert_eq!(refusal(none), "goengine: queueProcessors must be greater then zero");
+    assert_eq!(refusal(none), "goengine: workers must be greater than zero");
     let (metrics, begun) = (Arc::new(Recording::default()), Instant::now());
     let processor = Processor::new(3, queue(0, DELAY), metrics.clone())?;
     let handler: ProcessHandler = Arc::new(|_, _| Box::pin(sleep(DELAY).map(Ok)));

@@ -159,7 +159,7 @@ pub async fn bad_arguments_are_named(test: TestDb) -> Result<()> {
         (bank.report, bank.options) = good.clone();
     }
     bank.options.workers = 0;
-    assert!(refusal(bank.projector()).ends_with("queueProcessors must be greater then zero"));
+    assert!(refusal(bank.projector()).ends_with("workers must be greater than zero"));
     let (store, every) = (|| bank.store.clone(), bank.options.retry_delay);
     for (text, argument) in [
         (refusal(AggregateProjector::new(store(), "", good.0, good.1)), "aggregateType"),

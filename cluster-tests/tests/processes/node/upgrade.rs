@@ -213,13 +213,18 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     }
     fleet.upgrade(1, &strict)?;
     let why = fleet.gives_up(1).await?;
-    let expected = "quire: failed to apply update 2: 0001_words.sql: statement 2 (line 4, `INSERT \
+    let expected = "quire: failed to apply an update of module app: 0001_words.sql: statement 2 (line 4, `INSERT \
                     INTO words(word)`): NOT NULL constraint failed: words.word";
     assert_eq!(why, expected);
     let after = [seen(1, "Failed", (2, 1)), seen(2, "Blocked", (3, 2)), seen(3, "Blocked", (3, 2))];
     fleet.wait_seen(&after).await?;
     for id in [2, 3] {
-        fleet.wait_says(id, "the update has failed on member 1: failed to apply update 2").await?;
+        fleet
+            .wait_says(
+                id,
+                "the update has failed on member 1: failed to apply an update of module app",
+            )
+            .await?;
     }
 
     let patch = fleet.cluster.dir(1).join("patch.global.sql");
@@ -254,7 +259,7 @@ async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     fleet.upgrade(1, &wrong)?;
     assert_eq!(
         fleet.gives_up(1).await?,
-        "quire: failed to apply update 2: 0001_wrong.sql: statement 1 (line 1, `INSERT INTO absent \
+        "quire: failed to apply an update of module app: 0001_wrong.sql: statement 1 (line 1, `INSERT INTO absent \
          VALUES (1);`): no such table: absent"
     );
     fleet.install(1, &old);

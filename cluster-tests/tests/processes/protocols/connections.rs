@@ -269,7 +269,7 @@ async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
         ensure!(call(question, b"").await.is_err(), "{question:?} was answered");
     }
     cluster.raw("shop").await?.run("CREATE TABLE t(n)").await?;
-    ensure!(!cluster.log(1).contains("silent"), "{}", cluster.log(1));
+    ensure!(!cluster.log(1).contains("was idle"), "{}", cluster.log(1));
     answers_an_operator(&cluster, 1)
 }
 

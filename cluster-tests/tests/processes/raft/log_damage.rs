@@ -196,7 +196,7 @@ async fn a_log_without_its_end_costs_the_vote_for_a_while() -> Result<()> {
     cluster.wait_for_roles("VVV").await?;
     ensure!(
         !cluster.log(damaged).split_off(before).contains("vote was removed"),
-        "it is silent again"
+        "it is recovering again"
     );
     Ok(())
 }

@@ -53,7 +53,7 @@ async fn a_command_on_a_set_changes_nothing_outside_of_it() -> Result<()> {
 
     run(&cluster, &["archive", "on", "t_eu_*", &europe, "--keep=9d"])?;
     let on = cluster.quire(&["archive", "on", "t_*", &tenants, "--except=t_test"])?;
-    warned(&on, "keep their archives at other places: t_eu_a")?;
+    warned(&on, "keep their archives at other destinations: t_eu_a")?;
     ensure!(on.stdout.starts_with(b"databases of t_* archived there: 1, and each new"), "{on:?}");
     refused(&cluster.quire(&["archive", "on", "t_*", &all])?, "`quire archive off 't_*'` first")?;
 
@@ -164,7 +164,10 @@ async fn a_copy_of_the_template_follows_a_dropped_tenant() -> Result<()> {
     warned(&of_backup, "has replaced this database")?;
     assert_eq!(number(&cluster, "t_a", "SELECT n FROM t").await?, 1);
     run(&cluster, &["restore", "t_*", backups, "--only-missing"])?;
-    refused_to_begin(&cluster.quire(&["restore", "t_*", "--as-of=latest"])?, &["needs the place"])?;
+    refused_to_begin(
+        &cluster.quire(&["restore", "t_*", "--as-of=latest"])?,
+        &["needs the directory or bucket"],
+    )?;
     for which in ["t_a", "t_*"] {
         let output =
             cluster.quire(&["restore", which, destination, "--as-of=latest", "--replace"])?;

@@ -248,7 +248,7 @@ impl Lane {
             Err(LaneError::OfStream(error)) => {
                 let json = failed(id, &error);
                 if let Some(close) = self.close() {
-                    quire_base::spawn(close);
+                    tokio::spawn(close);
                 }
                 self.state = State::Failed(error);
                 (json, None)

@@ -210,7 +210,7 @@ async fn a_whole_destination_is_verified_with_its_users_and_settings() -> Result
     fs::write(files_with(&archive, "-facts.json")?.first().context("no manifest")?, "{")?;
     names_fault("-facts.json is damaged")?;
     remove_files_with(&archive, "-facts.json")?;
-    names_fault("the place has no list of the databases")?;
+    names_fault("the destination has no list of the databases")?;
     remove_files_with(&archive, "__quire.")?;
     names_fault("the users and settings of the cluster")
 }

@@ -148,7 +148,7 @@ async fn a_rule_covers_each_database_until_it_is_turned_off() -> Result<()> {
     refused_at_last(&cluster.quire(&["archive", "on", "--all", &other])?, "off --all` first")?;
     run(&cluster, &["archive", "on", "scratch", &other, "--keep", "5m"])?;
     let longer = cluster.quire(&["archive", "on", "--all", &archive, "--keep", "2m"])?;
-    warned(&longer, "at other places: scratch")?;
+    warned(&longer, "at other destinations: scratch")?;
     assert_eq!(archived(&cluster).await?, ["_quire 120", "_quire 300", "copy 120", "scratch 300"]);
 
     run(&cluster, &["archive", "off", "--all"])?;

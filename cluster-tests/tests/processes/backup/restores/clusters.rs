@@ -20,8 +20,8 @@ async fn sound_databases_come_back_whatever_else_is_lost() -> Result<()> {
     let all = format!("restore --all {destination} --as-of latest");
     let causes = [
         "error: books: the file",
-        "error: gone: this place has no file of it",
-        "error: the users and settings: this place has no file",
+        "error: gone: this destination has no file of it",
+        "error: the users and settings: this destination has no file",
     ];
     let planned = says(&new, &format!("{all} --dry-run"), 1, &causes)?;
     ensure!(planned.contains("shop: would be made from version 3"), "{planned}");
@@ -54,9 +54,14 @@ async fn a_database_without_an_archive_is_named() -> Result<()> {
         &[&format!("to {destination}: shop")],
     )?;
     let all = format!("restore --all {destination} --as-of latest --no-archives");
-    says(&new, &all, 1, &["shop: this place has no file of it, because it had no archive"])?;
+    says(&new, &all, 1, &["shop: this destination has no file of it, because it had no archive"])?;
     assert_eq!(databases(&new).await?, ["bad"]);
-    says(&new, &format!("{all} --allow-unarchived"), 0, &["note: shop: this place has no file"])?;
+    says(
+        &new,
+        &format!("{all} --allow-unarchived"),
+        0,
+        &["note: shop: this destination has no file"],
+    )?;
     Ok(())
 }
 

@@ -307,7 +307,8 @@ async fn a_restore_warns_if_it_cannot_know_the_latest_version() -> Result<()> {
     for name in file_names(&root)?.iter().filter(|it| it.ends_with("-facts.json")) {
         fs::remove_file(root.join(name))?;
     }
-    says(&new, &format!("{restore} --into copy"), 0, &["warning: this place has no list"]).map(drop)
+    says(&new, &format!("{restore} --into copy"), 0, &["warning: this destination has no list"])
+        .map(drop)
 }
 
 /// The new cluster has the name before its restore, and never gets an archive.
