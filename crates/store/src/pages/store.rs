@@ -484,10 +484,14 @@ impl Store {
 
     /// Drops everything above applied and forbids publishing until the slot is opened again.
     pub fn rewind(&self) {
-        if !self.may_be_ahead() {
-            return;
+        if self.may_be_ahead() {
+            let _permit = self.take_permit();
+            self.rewind_and_warn();
         }
-        let _permit = self.take_permit();
+    }
+
+    /// The caller holds the publish permit.
+    pub(super) fn rewind_and_warn(&self) {
         let ahead = self.state.lock().pending.len();
         self.rewind_locked(None);
         if ahead > 0 {

@@ -393,7 +393,12 @@ impl Store {
             )));
         }
         // Drops transactions that this node has executed on the old version since the first part.
-        self.rewind();
+        // The permit is kept until the pages are linked: a session with an outdated term could
+        // otherwise open the slot of a new database, and publish the same version in between.
+        let _permit = self.take_permit();
+        if self.may_be_ahead() {
+            self.rewind_and_warn();
+        }
         let point = Point {
             version: before.version + 1,
             page_count: header.page_count,
