@@ -244,26 +244,20 @@ impl Member {
     }
 }
 
-/// Defines methods that call the method with the same name of the field `$part`.
+/// Defines methods that call the method with the same name of the field `$part`. Each is
+/// documented there.
 macro_rules! delegate {
     ($part:ident:) => {};
-    ($part:ident: $(#[$doc:meta])* $vis:vis fn $name:ident(&self $(, $arg:ident: $type:ty)*)
+    ($part:ident: $vis:vis fn $name:ident(&self $(, $arg:ident: $type:ty)*)
         $(-> $out:ty)?; $($rest:tt)*) => {
-        $(#[$doc])* $vis fn $name(&self $(, $arg: $type)*) $(-> $out)? {
+        $vis fn $name(&self $(, $arg: $type)*) $(-> $out)? {
             self.$part.$name($($arg),*)
         }
         delegate! { $part: $($rest)* }
     };
-    ($part:ident: $(#[$doc:meta])* $vis:vis async fn $name:ident(&self $(, $arg:ident: $type:ty)*)
+    ($part:ident: $vis:vis async fn $name:ident(&self $(, $arg:ident: $type:ty)*)
         $(-> $out:ty)?; $($rest:tt)*) => {
-        $(#[$doc])* $vis async fn $name(&self $(, $arg: $type)*) $(-> $out)? {
-            self.$part.$name($($arg),*).await
-        }
-        delegate! { $part: $($rest)* }
-    };
-    ($part:ident: $(#[$doc:meta])* $vis:vis async fn $name:ident(self: &Arc<Self>
-        $(, $arg:ident: $type:ty)*) -> $out:ty; $($rest:tt)*) => {
-        $(#[$doc])* $vis async fn $name(self: &Arc<Self> $(, $arg: $type)*) -> $out {
+        $vis async fn $name(&self $(, $arg: $type)*) $(-> $out)? {
             self.$part.$name($($arg),*).await
         }
         delegate! { $part: $($rest)* }
@@ -277,122 +271,78 @@ impl Member {
         pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<MemberDescription>);
         pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<MemberDescription>;
         pub(crate) async fn progress(&self) -> Option<LogProgress>;
-        /// Copies all applied pages into the base files. Returns the last log index included.
         pub async fn checkpoint(&self) -> Result<Option<u64>, Failure>;
     }
 
     delegate! { leader:
         pub fn leadership(&self) -> Leadership;
         pub fn watch_leadership(&self) -> watch::Receiver<Leadership>;
-        /// Returns the term in which this node may execute writes, else `NotLeader`.
         pub fn leading_term(&self) -> Result<u64, Failure>;
-        /// Waits until this node accepts writes or knows another leader, at most for `limit`.
         pub async fn wait_for_leader(&self, limit: Duration);
-        /// Returns how many times the proposer has checked a database for new deltas.
         pub fn proposer_looks(&self) -> u64;
-        /// Returns why this member would refuse a handover of leadership, if it would.
         pub(crate) fn why_unfit(&self) -> Option<&'static str>;
-        /// Returns true while this member avoids leadership because one of its copies is damaged.
         pub fn has_damaged_copy(&self) -> bool;
-        /// Hands leadership to the voter `to`, or to any voter for 0, and waits until it leads.
-        pub async fn transfer_to(self: &Arc<Self>, to: NodeId) -> Result<(), ChangeFailure>;
-        /// Pauses writes, waits until `to` has all log entries, and hands leadership to `to`.
-        pub async fn hand_over(self: &Arc<Self>, to: NodeId, limit: Duration) -> bool;
-        /// Stops writes before a handover, and waits until all pending versions are applied.
+        pub async fn transfer_to(&self, to: NodeId) -> Result<(), ChangeFailure>;
+        pub async fn hand_over(&self, to: NodeId, limit: Duration) -> bool;
         pub async fn pause_writes(&self);
     }
 
     delegate! { reads:
-        /// Confirms by a quorum that this node leads, and waits until earlier commits are applied.
         pub(crate) async fn confirm_by_quorum(&self) -> Result<u64, Failure>;
-        /// On the leader: does [`Member::confirm_by_quorum`] for a follower that wants to read.
         pub(crate) async fn confirm_for_follower(&self) -> Result<u64, Failure>;
-        /// Waits a moment for the new leader, if the old one's process has just died.
         pub async fn outwait_election(&self);
-        /// Answers [`PeerQuestion::Term`].
         pub(crate) fn answer_term(&self) -> Result<Bytes, PeerRefusal>;
-        /// Waits until this node may answer a read at `level`.
         pub async fn check_level(&self, level: Freshness) -> Result<(), Failure>;
-        /// On a follower: waits a moment until all acknowledged writes are applied here.
         pub(crate) async fn try_to_catch_up(&self);
-        /// Waits until everything applied before the last stop is applied again.
         pub(crate) async fn confirm_local(&self, staleness_max: Option<Duration>) -> Result<(), Failure>;
-        /// Returns true while the leader's lease is valid, so that no other node can lead.
         pub fn lease_holds(&self) -> bool;
     }
 
     delegate! { databases:
         pub fn find_database(&self, name: &DatabaseName) -> Option<Arc<Database>>;
-        /// Finds a database for reads at `level`.
         pub(crate) async fn find_on_follower(&self, name: &DatabaseName, level: Freshness)
             -> Result<Option<Arc<Database>>, Failure>;
-        /// Opens a database on the leader. A missing database is created by a log entry.
         pub async fn open_database(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure>;
-        /// Opens a database on the leader. Fails if the database is missing.
         pub(crate) async fn open_existing(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure>;
-        /// Returns the holder and the waiting writers of each write slot.
         pub(crate) fn write_slots(&self) -> Vec<SlotUse>;
-        /// Closes the unused connections of writers. Blocks meanwhile.
         pub(crate) fn close_idle_writers(&self);
-        /// Drops the cached databases and stops the log. Blocks until the log has stopped.
         pub fn release(&self);
-        /// Creates an empty database. Fails if the name is in use.
         pub async fn create_database(&self, name: &DatabaseName) -> Result<(), Failure>;
         pub async fn rename_database(&self, name: &DatabaseName, to: &DatabaseName)
             -> Result<(), Failure>;
         pub async fn drop_database(&self, name: &DatabaseName) -> Result<(), Failure>;
-        /// Opens the node's own database, and creates it if it is missing.
         pub(crate) async fn open_system_database(&self) -> Result<Arc<Database>, Failure>;
-        /// Returns the database `name`, or an error that says that it is missing.
         pub async fn existing(&self, name: &DatabaseName) -> Result<Arc<Store>, Failure>;
-        /// Creates the hidden database of an import, and returns its id.
         pub async fn begin_import(&self, target: &ImportTarget) -> Result<DatabaseId, Failure>;
-        /// Appends pages to an import, if `first` is its next page. Returns its page count.
         pub async fn import_pages(&self, id: DatabaseId, first: PageNo, pages: Bytes,
             cancel: &Cancel) -> Result<PageNo, Failure>;
-        /// Drops the hidden database of an import.
         pub(crate) async fn cancel_import(&self, id: DatabaseId) -> Result<(), Failure>;
     }
 
     delegate! { membership:
         pub fn description(&self) -> MemberDescription;
-        /// Sets this node's weight until it stops.
         pub fn set_weight(&self, weight: u64);
         pub fn is_removed(&self) -> bool;
-        /// Records the leader's report that this node was removed, or is a member.
         pub fn set_removed(&self, removed: bool);
-        /// Returns an error if this node was removed.
         pub(crate) fn check_belongs(&self) -> Result<(), Failure>;
-        /// Answers [`PeerQuestion::Describe`].
         pub(crate) fn answer_describe(&self, high_water_marks: &[u8]) -> Bytes;
-        /// Answers [`PeerQuestion::Ping`] with a random number that this node chose at its start.
         pub(crate) fn answer_ping(&self) -> Bytes;
-        /// On the leader: admits a node as a member, or stores its new address.
         pub(crate) async fn admit_node(&self, id: NodeId, past: JoinerHistory, address: &str) -> Option<JoinAnswer>;
-        /// Returns true if the applied membership contains the node.
         pub(crate) async fn has_applied(&self, id: NodeId) -> bool;
-        /// On the leader: stores its own new address in the membership.
         pub(crate) async fn move_self(&self, address: &str) -> Result<(), ChangeFailure>;
-        /// Connects to member `id` at `address` from now on, even before the membership lists it.
         pub(crate) async fn redirect_member(&self, id: NodeId, address: &str);
-        /// Adds a member as a spare, which has no vote.
         pub(crate) async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure>;
-        pub(crate) async fn assign_role(self: &Arc<Self>, id: NodeId, role: Role)
-            -> Result<(), ChangeFailure>;
-        pub async fn remove_member(self: &Arc<Self>, id: NodeId) -> Result<(), ChangeFailure>;
-        /// Makes `new` vote instead of `old`, and removes `old`. For `new` = 0, chooses a member.
+        pub(crate) async fn assign_role(&self, id: NodeId, role: Role) -> Result<(), ChangeFailure>;
+        pub async fn remove_member(&self, id: NodeId) -> Result<(), ChangeFailure>;
         pub(crate) async fn replace_member(&self, old: NodeId, new: NodeId) -> Result<(), ChangeFailure>;
-        /// Before a stop: hands leadership over if another member can take it.
-        pub(crate) async fn leave_leadership(self: &Arc<Self>) -> bool;
-        /// Before a stop: asks the leader to make another member vote instead of this node.
+        pub(crate) async fn leave_leadership(&self) -> bool;
         pub(crate) async fn leave_role(&self, made_voter: bool, limit: Duration);
-        pub(crate) async fn answer_change(self: &Arc<Self>, from: NodeId, body: &[u8])
+        pub(crate) async fn answer_change(&self, from: NodeId, body: &[u8])
             -> Result<Bytes, PeerRefusal>;
-        /// Refuses new clients from now on, for the reason `why`.
         pub fn shut(&self, why: &str);
         pub(crate) fn shut_while_waiting(&self, why: &str);
         pub(crate) fn admit_clients(&self);
-        pub(crate) fn admit_clients_to(&self, name: DatabaseName, id: quire_base::DatabaseId);
+        pub(crate) fn admit_clients_to(&self, name: DatabaseName, id: DatabaseId);
         pub fn admits_clients(&self) -> bool;
         pub fn refusal_reason(&self) -> Option<String>;
         pub(crate) async fn answer_promotion(&self, from: NodeId) -> Bytes;
@@ -404,12 +354,10 @@ impl Member {
     }
 
     delegate! { diagnosis:
-        /// Records that this node accepted an append from `leader`.
         pub(crate) fn heard_leader(&self, leader: NodeId);
         pub fn status(&self) -> ClusterStatus;
         pub(crate) fn mark_stopping(&self);
         pub(crate) fn set_founders(&self, voices: Vec<(String, Reachability)>);
-        /// Returns the state of the other members, if this node lacks nothing but a leader.
         pub(crate) fn outage(&self) -> Option<Outage>;
         pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str;
         pub(crate) fn why_out_of_service(&self) -> Option<String>;
@@ -419,7 +367,6 @@ impl Member {
     }
 
     delegate! { stalls:
-        /// Returns the fault of another member for which a rollout must wait.
         pub(crate) fn why_no_restarts(&self) -> Option<String>;
         pub(crate) fn own_stall(&self) -> Option<String>;
         pub(crate) async fn answer_disk(&self, from: NodeId, body: &[u8]) -> Bytes;

@@ -195,6 +195,7 @@ impl Databases {
         self.open.lock().all().map(|database| database.slot().used_by()).collect()
     }
 
+    /// Closes the unused connections of writers. Blocks meanwhile.
     pub(crate) fn close_idle_writers(&self) {
         let all: Vec<_> = self.open.lock().all().cloned().collect();
         all.iter().for_each(|database| database.close_idle_writers());

@@ -281,7 +281,7 @@ impl Diagnosis {
         self.abstention().is_empty() && !self.membership.is_removed()
     }
 
-    /// Answers `Question::Abstention`, which is the ping of this module: returns why this node
+    /// Answers `PeerQuestion::Abstention`, which is the ping of this module: returns why this node
     /// would not vote, or an empty text. Only a leader without a quorum pings its followers.
     pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str {
         let heard = *self.heard.lock();

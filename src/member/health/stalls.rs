@@ -46,7 +46,7 @@ impl Stalls {
         join4(watch, self.report_own(), self.warn_of_others(), self.lead_elsewhere()).await;
     }
 
-    /// Answers `Question::Disk`.
+    /// Answers `PeerQuestion::Disk`.
     pub(crate) async fn answer_disk(&self, from: NodeId, body: &[u8]) -> Bytes {
         if DiskState::decode(body) == Some(DiskState::Hangs) && self.shared.listed(from).is_some() {
             self.reports.lock().insert(from, Instant::now());

@@ -111,16 +111,14 @@ impl Membership {
         Ok(())
     }
 
-    /// Answers `Question::Describe`. `high_water_marks` is the body of the question. The leader's role
-    /// manager sends the voters' high-water marks in it, and this node remembers them. Other
-    /// callers send an empty body.
+    /// Answers `PeerQuestion::Describe`. The leader's role manager sends the voters' high-water
+    /// marks as its body, and this node remembers them. Other callers send an empty body.
     pub(crate) fn answer_describe(&self, high_water_marks: &[u8]) -> Bytes {
         self.shared.network.high_water_marks().merge_encoded(self.shared.id, high_water_marks);
         self.description().encode()
     }
 
-    /// Answers `Question::Ping` with `run`, a random number that this node chose at its start.
-    /// The number tells two processes with the same node id apart.
+    /// Answers `PeerQuestion::Ping` with the number that identifies this process.
     pub(crate) fn answer_ping(&self) -> Bytes {
         Bytes::copy_from_slice(&self.run.to_le_bytes())
     }
