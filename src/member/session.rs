@@ -585,7 +585,7 @@ impl Session {
     fn mark_slow_if_blocked<S: RowSink>(&self, work: &Work<S>, began: Duration) {
         let took = self.member.env().clock.monotonic().saturating_sub(began);
         if took > limits::SOCKETS_HELD_UP_MAX {
-            self.database.set_slow(work.shape(), true);
+            self.database.slow.set(work.shape(), true);
         }
     }
 
@@ -593,7 +593,7 @@ impl Session {
     /// have been slow only because the machine was busy.
     fn unmark_slow_if_short(&self, took: Duration, shape: impl FnOnce() -> u64) {
         if took <= limits::SHORT_STATEMENT_MAX {
-            self.database.set_slow(shape(), false);
+            self.database.slow.set(shape(), false);
         }
     }
 

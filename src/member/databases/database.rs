@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::ThreadId;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, FutureExt as _, Shared};
+use futures::future::{self, BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -17,22 +17,22 @@ use crate::sqlite::connection::statistics::StatisticsVersion;
 use crate::sqlite::link::schema_cookie;
 use crate::sqlite::{
     AllRows, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, DatabaseView, ExtraParams,
-    Invocation, RequestClock, SqlError, StepBudget, TempSpace, TimeLimit, Value,
+    Invocation, SqlError, StepBudget, TimeLimit, Value,
 };
 use quire_base::memory::Account;
-use quire_base::{DatabaseId, DatabaseName, Env, Permission, ReadLevel, limits};
+use quire_base::{DatabaseId, DatabaseName, Permission, ReadLevel, limits};
 use quire_client::wire::Text;
-use quire_config::Config;
 use quire_store::pages::{Removal, Store};
 
+use super::Databases;
 use super::concurrency::Concurrency;
 use super::queue::WriterKind;
 use super::write::{SlotGuard, WriteSlot};
-use crate::member::Failure;
+use crate::member::{Failure, Shared};
 
 /// Set of statement shapes. A shape is the hash of a statement's text without its literals. The set
 /// is a table of fixed size: if two shapes map to the same index, the newer replaces the older.
-struct Shapes {
+pub(crate) struct Shapes {
     buckets: Box<[AtomicU64]>,
     /// Number of buckets that hold a shape.
     used: AtomicU64,
@@ -54,11 +54,11 @@ impl Shapes {
         self.used.load(Ordering::Relaxed) == 0
     }
 
-    fn has(&self, shape: u64) -> bool {
+    pub(crate) fn has(&self, shape: u64) -> bool {
         self.bucket(shape).is_some_and(|known| known.load(Ordering::Relaxed) == shape)
     }
 
-    fn set(&self, shape: u64, is_member: bool) {
+    pub(crate) fn set(&self, shape: u64, is_member: bool) {
         use Ordering::Relaxed;
         let Some(known) = self.bucket(shape).filter(|_| shape != 0) else { return };
         if is_member {
@@ -85,9 +85,9 @@ pub struct Database {
     own: Pool,
     published: Arc<Notify>,
     /// Shapes of the statements that were fast the last time they ran in a transaction.
-    quick: Shapes,
+    pub(crate) quick: Shapes,
     /// Shapes of the statements that ran too long on a thread that serves sockets.
-    slow: Shapes,
+    pub(crate) slow: Shapes,
     /// Memory account of the connections that no client uses.
     idle: Arc<Account>,
     /// The version that watchers wait for, its epoch, and the one wait that they share.
@@ -107,7 +107,7 @@ pub(crate) type ForeignKeysRow = (DatabaseId, Text, i64, i64);
 
 type CachedRows = Arc<[ForeignKeysRow]>;
 
-type NextVersion = Shared<BoxFuture<'static, ()>>;
+type NextVersion = future::Shared<BoxFuture<'static, ()>>;
 
 #[derive(Default)]
 struct Pool {
@@ -147,15 +147,9 @@ pub struct BorrowedConnection {
 }
 
 impl Database {
-    pub fn new(
-        store: Arc<Store>,
-        env: &Env,
-        config: &Config,
-        space: &Arc<TempSpace>,
-        published: &Arc<Notify>,
-        idle: &Arc<Account>,
-        requests: &Arc<RequestClock>,
-    ) -> Arc<Database> {
+    pub(super) fn new(store: Arc<Store>, databases: &Databases) -> Arc<Database> {
+        let Databases { shared, leader, space, idle, requests, .. } = databases;
+        let Shared { env, config, .. } = &**shared;
         let base = ConnectionOptions {
             view: DatabaseView::Head,
             shared: true,
@@ -198,7 +192,7 @@ impl Database {
             options: ConnectionOptions { cache_kib: limits::CACHE_KIB.min(base.cache_kib), ..base },
             readers: Pool::default(),
             own: Pool::default(),
-            published: published.clone(),
+            published: leader.proposer().clone(),
             idle: idle.clone(),
             quick: Shapes::new(),
             slow: Shapes::new(),
@@ -280,24 +274,10 @@ impl Database {
         self.concurrency.is_default(version, read).unwrap_or(false)
     }
 
-    /// Returns true if a statement of this shape was fast at its last run in a transaction.
-    pub fn is_quick(&self, shape: u64) -> bool {
-        self.quick.has(shape)
-    }
-
     /// Returns true if a statement of this shape ran too long on a thread that serves sockets. To
     /// save work, the closure `shape` is called only while some statement is marked as slow.
     pub(crate) fn is_slow(&self, shape: impl FnOnce() -> u64) -> bool {
         !self.slow.is_empty() && self.slow.has(shape())
-    }
-
-    /// Marks a statement of this shape as slow, or as slow no longer.
-    pub(crate) fn set_slow(&self, shape: u64, slow: bool) {
-        self.slow.set(shape, slow);
-    }
-
-    pub(crate) fn set_quick(&self, shape: u64, quick: bool) {
-        self.quick.set(shape, quick);
     }
 
     pub(crate) fn wake_proposer(&self) {

@@ -183,18 +183,8 @@ impl Databases {
         Ok((database, slot))
     }
 
-    /// Gives a checked import its name. The caller holds the import's write slot.
-    pub(crate) async fn name_import(
-        &self,
-        id: DatabaseId,
-        target: &ImportTarget,
-    ) -> Result<(), Failure> {
-        let term = self.leader.leading_term()?;
-        let replaces = self.find_replaced(target).await?;
-        self.rename_import(id, target, replaces, term).await
-    }
-
-    /// Like [`Databases::name_import`], if the caller has found the database to replace in `term`.
+    /// Gives a checked import its name. The caller holds the import's write slot, and has found the
+    /// database to replace in `term`.
     pub(crate) async fn rename_import(
         &self,
         id: DatabaseId,
@@ -258,17 +248,17 @@ impl Databases {
         cancel: &Cancel,
     ) -> Result<(Arc<Database>, SlotGuard), Failure> {
         self.reads.confirm_by_quorum().await?;
-        self.find_import(id).ok_or_else(|| self.no_import())?;
+        self.find_import(id)?;
         let database = self.open_existing(&DatabaseName::hidden(id)).await?;
-        let slot = database.slot().take(0, self.shared.config.timeouts.import, cancel).await?;
+        let slot = database.slot().take(self.shared.config.timeouts.import, cancel).await?;
         self.wait_for_head(database.store()).await?;
         // The previous holder of the slot may have finished or cancelled the import.
-        self.find_import(id).ok_or_else(|| self.no_import())?;
+        self.find_import(id)?;
         Ok((database, slot))
     }
 
-    fn find_import(&self, id: DatabaseId) -> Option<Arc<Store>> {
-        self.shared.catalog.by_name(&DatabaseName::hidden(id))
+    fn find_import(&self, id: DatabaseId) -> Result<Arc<Store>, Failure> {
+        self.shared.catalog.by_name(&DatabaseName::hidden(id)).ok_or_else(|| self.no_import())
     }
 
     fn imports(&self) -> Vec<Arc<Store>> {

@@ -83,11 +83,7 @@ impl Databases {
             databases.mark_used(store.id());
             return Some(known).filter(|known| known.name() == name);
         }
-        let env = &self.shared.env;
-        let (space, published) = (&self.space, self.leader.proposer());
-        let (idle, requests) = (&self.idle, &self.requests);
-        let database =
-            Database::new(store, env, &self.shared.config, space, published, idle, requests);
+        let database = Database::new(store, self);
         if database.name() != name {
             // The database was renamed since the lookup.
             return None;

@@ -213,17 +213,13 @@ impl WriteSlot {
         self.shared.queue.lock().usage(self.shared.clock.monotonic())
     }
 
-    /// Waits for the slot, for `timeout` and until `cancel`. The time by which the queue extends a
-    /// holder's limit does not count.
-    pub async fn take(
-        &self,
-        session: u64,
-        timeout: Duration,
-        cancel: &Cancel,
-    ) -> Result<SlotGuard, Failure> {
-        self.take_as(WriterKind::Client, session, timeout, cancel).await
+    /// Like [`WriteSlot::take_as`], for the node itself, which waits as a client without a session.
+    pub async fn take(&self, timeout: Duration, cancel: &Cancel) -> Result<SlotGuard, Failure> {
+        self.take_as(WriterKind::Client, 0, timeout, cancel).await
     }
 
+    /// Waits for the slot, for `timeout` and until `cancel`. The time by which the queue extends a
+    /// holder's limit does not count.
     pub(super) async fn take_as(
         &self,
         writer: WriterKind,

@@ -59,7 +59,7 @@ impl Session {
         // because an interrupt would end the whole transaction. And while the statement runs, this
         // thread cannot receive the client's request to stop it.
         let shape = work.shape();
-        let is_quick = if writes { self.database.is_quick(shape) } else { !self.is_long };
+        let is_quick = if writes { self.database.quick.has(shape) } else { !self.is_long };
         let may_run_inline = is_quick && work.is_small();
         let (done, work, took) = self.step_on_own(own, work, may_run_inline).await?;
 
@@ -77,7 +77,7 @@ impl Session {
 
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;
         self.is_long |= !was_quick;
-        self.database.set_quick(shape, was_quick && done.result.is_ok());
+        self.database.quick.set(shape, was_quick && done.result.is_ok());
 
         self.usage.add(&done);
         self.count(work.verb, done.counters);

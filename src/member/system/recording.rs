@@ -45,14 +45,11 @@ impl Member {
             }
 
             let logs = restores::record_heads(self, &import).await;
-            match target.replace {
-                ReplacePolicy::None => self.databases.name_import(id, target).await,
-                ReplacePolicy::Unwritten => self.name_unless_written(id, target, cancel).await,
-                ReplacePolicy::Any => {
-                    let _replaced_slot = restores::record_trails(self, &target.name, &logs).await;
-                    self.databases.name_import(id, target).await
-                }
-            }
+            let _replaced_slot = match target.replace {
+                ReplacePolicy::Any => restores::record_trails(self, &target.name, &logs).await,
+                ReplacePolicy::None | ReplacePolicy::Unwritten => None,
+            };
+            self.name_import(id, target, cancel).await
         };
         finished.await.or_else(|failure| self.databases.unless_finished(id, target, failure))
     }

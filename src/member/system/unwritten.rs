@@ -9,13 +9,13 @@ use std::sync::Arc;
 use super::gate_commits::GateProof;
 use super::origins;
 use crate::member::write::SlotGuard;
-use crate::member::{Failure, ImportTarget, Member};
+use crate::member::{Failure, ImportTarget, Member, ReplacePolicy};
 use crate::sqlite::Cancel;
 use quire_base::DatabaseId;
 
 impl Member {
-    /// Gives a checked import its name, unless a written database has that name.
-    pub(super) async fn name_unless_written(
+    /// Gives a checked import its name, if its policy lets it replace the database with that name.
+    pub(super) async fn name_import(
         self: &Arc<Member>,
         id: DatabaseId,
         target: &ImportTarget,
@@ -24,8 +24,10 @@ impl Member {
         let term = self.leading_term()?;
         let replaces = self.databases.find_replaced(target).await?;
         let _slot = match replaces.filter(|other| *other != id) {
-            Some(other) => Some(self.hold_unwritten(other, target, cancel).await?),
-            None => None,
+            Some(other) if target.replace == ReplacePolicy::Unwritten => {
+                Some(self.hold_unwritten(other, target, cancel).await?)
+            }
+            _ => None,
         };
         self.databases.rename_import(id, target, replaces, term).await
     }
@@ -37,7 +39,7 @@ impl Member {
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
         let database = self.open_existing(&target.name).await?;
-        let slot = database.slot().take(0, self.config().timeouts.busy, cancel).await?;
+        let slot = database.slot().take(self.config().timeouts.busy, cancel).await?;
         let store = database.store();
         self.databases.wait_for_head(store).await?;
 

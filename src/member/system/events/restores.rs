@@ -91,7 +91,7 @@ pub(crate) async fn record_trails(
         }
 
         // Most readers are at the very last event, so the trail must have it.
-        slot = database.slot().take(0, SLOT_WAIT_MAX, &Cancel::default()).await.ok();
+        slot = database.slot().take(SLOT_WAIT_MAX, &Cancel::default()).await.ok();
         let store = database.store();
         store.wait_applied(store.head().version, store.epoch()).resolved().await;
 
