@@ -263,7 +263,7 @@ impl Session {
 
     /// Announces the statements of a request that the caller runs one by one.
     pub(crate) fn set_lookahead(&mut self, lookahead: Lookahead) {
-        self.contention.set_lookahead(lookahead);
+        self.contention.lookahead = lookahead;
     }
 
     pub(crate) fn permission(&self) -> Permission {
@@ -402,11 +402,9 @@ impl Session {
         sink: S,
     ) -> Result<QueryAnswer<S>, Failure> {
         let had_no_transaction = self.client_transaction.is_none();
-        let checked = self.check_query(sql);
-        let request = self.request;
-        let work = checked.map(|statement| {
+        let work = self.check_query(sql).map(|statement| {
             let mut work =
-                Work::new(statement, params, ExtraParams::Refused, request, cancel, sink);
+                Work::new(statement, params, ExtraParams::Refused, self.request, cancel, sink);
             work.is_whole =
                 self.is_single_request && had_no_transaction && work.verb.counts_changes();
             work.keys.actions = self.foreign_keys.actions.clone();
@@ -448,7 +446,7 @@ impl Session {
     }
 
     /// Checks that `sql` is one statement, and that it may carry the request id, if any.
-    fn check_query<'a>(&mut self, sql: &'a str) -> Result<SqlText<'a>, Failure> {
+    fn check_query<'a>(&self, sql: &'a str) -> Result<SqlText<'a>, Failure> {
         let statement = only_statement(sql)?;
         self.check_request(statement)?;
         Ok(SqlText::new(statement))
@@ -606,6 +604,13 @@ impl Session {
         if verb.counts_changes() || ran.total_changes > 0 {
             self.counters.changes = ran.changes;
             self.counters.total_changes += ran.total_changes;
+        }
+    }
+
+    /// Gives the own connection, if there is one, the session's counters.
+    fn restore_counters(&self) {
+        if let Some(connection) = self.own_connection() {
+            connection.set_counters(&self.counters);
         }
     }
 

@@ -24,8 +24,7 @@ impl Session {
         let ending =
             if self.client_has_transaction() { RequestEnding::None } else { RequestEnding::Alone };
         let checked = self.check_batch(&statements);
-        let request = self.request;
-        let work = checked.map(|()| Work::batch(statements, request, cancel, sink));
+        let work = checked.map(|()| Work::batch(statements, self.request, cancel, sink));
         let counters = self.counters;
         let answer = self.answer(work, || ending).await;
 
@@ -33,16 +32,14 @@ impl Session {
         // the replay of a transcript would not set the counters back.
         if answer.is_err() && self.transcribing().is_none() {
             self.counters = counters;
-            if let Some(connection) = self.own_connection() {
-                connection.set_counters(&counters);
-            }
+            self.restore_counters();
         }
         answer
     }
 
     /// Checks that each text is one statement, and that none begins or ends a transaction or a
     /// savepoint. A setting is refused here, because preparing its PRAGMA would apply it.
-    fn check_batch(&mut self, statements: &[BatchStatement]) -> Result<(), Failure> {
+    fn check_batch(&self, statements: &[BatchStatement]) -> Result<(), Failure> {
         for (number, BatchStatement { sql, .. }) in (1..).zip(statements) {
             let wrong = match only_statement(sql) {
                 Ok(statement) if pragma::setting(statement).is_some_and(|it| !it.is_default()) => {

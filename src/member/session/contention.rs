@@ -96,10 +96,10 @@ pub(super) struct Contention {
     /// Why the last transaction that began was to take the slot at once, if it was.
     fallback: Option<Fallback>,
     /// Set if the client has begun that transaction with the word CONCURRENT.
-    is_explicit: bool,
+    pub is_explicit: bool,
     /// Number of holders that had given the write slot back when that transaction began.
     turns_before: u64,
-    lookahead: Lookahead,
+    pub lookahead: Lookahead,
     /// Conflicts of concurrent transactions in a row.
     conflicts: u8,
     /// Set if the next BEGIN takes the slot, so that a retry cannot fail in the same way.
@@ -107,15 +107,6 @@ pub(super) struct Contention {
 }
 
 impl Contention {
-    pub(super) fn set_lookahead(&mut self, lookahead: Lookahead) {
-        self.lookahead = lookahead;
-    }
-
-    /// True if the running request has a statement left that may commit.
-    pub(super) fn commits_in_request(&self) -> bool {
-        self.lookahead.may_commit()
-    }
-
     /// Removes a statement that is about to run from the lookahead.
     #[inline]
     pub(super) fn advance_lookahead(&mut self, verb: Verb) {
@@ -204,11 +195,6 @@ impl Contention {
     /// True from a concurrent transaction's BEGIN until its last answer, also after its replay.
     pub(super) fn began_concurrent(&self) -> bool {
         self.counting.is_some()
-    }
-
-    /// True if the client has begun the transaction with the word CONCURRENT.
-    pub(super) fn is_explicit(&self) -> bool {
-        self.is_explicit
     }
 
     /// True if the transaction has fallen back at its start, and so must not conflict.

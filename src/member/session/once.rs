@@ -88,24 +88,14 @@ impl Session {
     /// is its stored result.
     pub(crate) fn count_stored(&mut self, sql: &str, ran: ExecSummary) {
         self.count(Verb::of(sql), Some(ran));
-        if let Some(own) = &self.own {
-            own.connection().set_counters(&self.counters);
-        }
+        self.restore_counters();
     }
 
-    /// Checks that the statement may carry its request id. Drops the id if not.
-    pub(super) fn check_request(&mut self, sql: &str) -> Result<(), Failure> {
+    /// Checks that the statement may carry its request id, if it has one.
+    pub(super) fn check_request(&self, sql: &str) -> Result<(), Failure> {
         if self.request.is_none() {
             return Ok(());
         }
-        let checked = self.check_carries(sql);
-        if checked.is_err() {
-            self.request = None;
-        }
-        checked
-    }
-
-    fn check_carries(&self, sql: &str) -> Result<(), Failure> {
         if self.in_transaction() {
             return Err(Failure::Once(NOT_WITHIN));
         }
@@ -157,7 +147,7 @@ impl Session {
         let remembered = connection.remember_transaction(&once.request, &stored);
         // Storing the id has changed the connection's counters, such as `last_insert_rowid()`.
         // Restore them, so that the answer to COMMIT has the client's values.
-        connection.set_counters(&self.counters);
+        self.restore_counters();
         remembered.map_err(Failure::from)
     }
 
@@ -171,7 +161,7 @@ impl Session {
             own.connection().forget_transaction();
         }
         if carried || committing {
-            own.connection().set_counters(&self.counters);
+            self.restore_counters();
         }
     }
 }

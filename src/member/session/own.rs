@@ -69,9 +69,7 @@ impl Session {
         if is_first_write && Box::pin(self.catch_up(error, &work.cancel)).await? {
             // The refused attempt has set `changes()` to 0, and the client knows of no such
             // attempt.
-            if let Some(connection) = self.own_connection() {
-                connection.set_counters(&self.counters);
-            }
+            self.restore_counters();
             return Box::pin(self.run_on_own(work)).await;
         }
 

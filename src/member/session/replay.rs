@@ -259,7 +259,7 @@ impl Session {
     fn reports_violation(&self, next: NextStatement) -> bool {
         // Our clients, which send a request id, repeat a BEGIN CONCURRENT only after a conflict.
         // The program then meets the constraint at the statement that breaks it.
-        let client_retries = self.contention.is_explicit() && self.once.is_some();
+        let client_retries = self.contention.is_explicit && self.once.is_some();
         // A statement other than COMMIT would be blamed for a constraint that it has not broken.
         next == NextStatement::Commit && !client_retries
     }

@@ -86,7 +86,7 @@ impl Session {
         // round trip to a quorum, which should not be spent in the slot.
         let is_first_read = self.in_transaction() && !self.holds_snapshot();
         let waits_at_commit =
-            self.answers == AnswerMode::Held || self.contention.commits_in_request();
+            self.answers == AnswerMode::Held || self.contention.lookahead.may_commit();
         if is_first_read && !waits_at_commit {
             self.dependencies.check_level(&self.member, self.level).await?;
         }
