@@ -63,6 +63,17 @@ impl Shared {
         self.core.view().members.iter().filter(|it| it.votes()).map(|it| it.id).collect()
     }
 
+    /// Asks a member a question that has no body.
+    pub(crate) async fn ask(
+        &self,
+        id: NodeId,
+        address: &str,
+        question: PeerQuestion,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        self.network.call(id, address, question, Bytes::new(), limit).await
+    }
+
     /// Asks a member for its description. The result is `None` if it does not answer.
     pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<MemberDescription>) {
         let Some(listed) = self.listed(id) else { return (id, None) };
@@ -70,8 +81,7 @@ impl Shared {
     }
 
     pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<MemberDescription> {
-        let asked =
-            self.network.call(id, address, PeerQuestion::Describe, Bytes::new(), ANSWER_MAX);
+        let asked = self.ask(id, address, PeerQuestion::Describe, ANSWER_MAX);
         MemberDescription::decode(&asked.await.ok()?).ok()
     }
 

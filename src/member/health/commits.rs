@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -122,8 +121,7 @@ impl CommitWatch {
         let lease = self.shared.core.lease();
         for _ in 0..PINGS {
             let began = Instant::now();
-            let ping =
-                self.shared.network.call(*id, address, PeerQuestion::Ping, Bytes::new(), lease);
+            let ping = self.shared.ask(*id, address, PeerQuestion::Ping, lease);
             if ping.await.is_ok() && began.elapsed() < lease {
                 return true;
             }

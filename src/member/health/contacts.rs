@@ -6,7 +6,6 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -84,12 +83,7 @@ impl Contacts {
     pub(super) async fn ping_all(&self, view: &CoreView) {
         let others = view.members.iter().filter(|member| member.id != self.shared.id);
         let ask = others.map(|MemberInfo { id, address, .. }| async move {
-            match self
-                .shared
-                .network
-                .call(*id, address, PeerQuestion::Abstention, Bytes::new(), ANSWER_MAX)
-                .await
-            {
+            match self.shared.ask(*id, address, PeerQuestion::Abstention, ANSWER_MAX).await {
                 Ok(why) if !why.is_empty() => (*id, Some(why.escape_ascii().to_string())),
                 answer => (*id, trouble(answer.err()).map(|how| self.with_lookup(how, address))),
             }

@@ -28,11 +28,7 @@ impl Membership {
         }
 
         let Some((leader, address)) = shared.core.view().leader else { return true };
-        match shared
-            .network
-            .call(leader, &address, PeerQuestion::Promotion, Bytes::new(), ANSWER_MAX)
-            .await
-        {
+        match shared.ask(leader, &address, PeerQuestion::Promotion, ANSWER_MAX).await {
             Ok(answer) => answer[..] != NONE_DUE,
             Err(CallError::Refused(_)) => caught_up_for < PROMOTION_MAX,
             Err(_) => true,

@@ -53,16 +53,10 @@ const STALLED_FOR: Duration = Duration::from_secs(60);
 pub(super) struct PromotionCandidates {
     /// Members that have just joined, and may still need a promotion.
     joined: Mutex<BTreeSet<NodeId>>,
-    /// Failure domain and weight that each member last reported. The values are kept while a member
-    /// does not answer.
-    described: Mutex<BTreeMap<NodeId, Placement>>,
+    /// The last description of each member. Its failure domain and weight still count while the
+    /// member does not answer.
+    described: Mutex<BTreeMap<NodeId, MemberDescription>>,
     wake: Notify,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Placement {
-    failure_domain: u64,
-    weight: u64,
 }
 
 /// State of the role manager between two checks.
@@ -250,19 +244,13 @@ fn describe_write_safety(voters: usize, answering: usize) -> String {
     }
 }
 
-impl Placement {
-    fn of(described: &MemberDescription) -> Placement {
-        Placement { failure_domain: described.failure_domain, weight: described.weight }
-    }
-}
-
 impl PromotionCandidates {
     /// Stores the descriptions just received (`now`). Returns the last description of each member.
-    fn record_placements(
+    fn record_descriptions(
         &self,
         members: &[MemberInfo],
-        now: &BTreeMap<NodeId, Placement>,
-    ) -> BTreeMap<NodeId, Placement> {
+        now: &BTreeMap<NodeId, MemberDescription>,
+    ) -> BTreeMap<NodeId, MemberDescription> {
         let mut described = self.described.lock();
         described.extend(now);
         described.retain(|id, _| members.iter().any(|member| member.id == *id));
@@ -306,8 +294,7 @@ impl Membership {
         // later and may be out of date.
         let members = self.shared.core.view().members;
         let descriptions = self.descriptions(&members, &unheard).await;
-        let placements = descriptions.iter().map(|(id, said)| (*id, Placement::of(said))).collect();
-        let remembered = self.candidates.record_placements(&members, &placements);
+        let remembered = self.candidates.record_descriptions(&members, &descriptions);
         let offline_after = self.shared.config.roles.offline_after;
         let known = |member: &MemberInfo| {
             let unheard_for = match member.id == self.shared.id {
@@ -315,9 +302,8 @@ impl Membership {
                 false => unheard.get(&member.id).copied().flatten(),
             };
             let lag = if member.id == self.shared.id { Some(&0) } else { lags.get(&member.id) };
-            let answers = unheard_for.is_some_and(|unheard_for| unheard_for <= READY_UNHEARD_MAX);
-            let described = descriptions.contains_key(&member.id);
-            let placement = remembered.get(&member.id);
+            let said = descriptions.get(&member.id);
+            let last_said = remembered.get(&member.id);
             RoleCandidate {
                 id: member.id,
                 role: member.role,
@@ -329,17 +315,16 @@ impl Membership {
                 },
                 // Requires a description from this survey: a member that sent none may have just
                 // stopped.
-                ready: answers && described && lag.is_some_and(|lag| *lag <= READY_LAG_MAX),
-                admits_clients: descriptions
-                    .get(&member.id)
-                    .is_some_and(|said| said.admits_clients),
-                failure_domain: placement.map(|placement| placement.failure_domain),
-                weight: placement.map_or(0, |placement| placement.weight),
+                ready: said.is_some() && lag.is_some_and(|lag| *lag <= READY_LAG_MAX),
+                admits_clients: said.is_some_and(|said| said.admits_clients),
+                failure_domain: last_said.map(|said| said.failure_domain),
+                weight: last_said.map_or(0, |said| said.weight),
             }
         };
         members.iter().map(known).collect()
     }
 
+    /// Asks only the members that have answered within [`READY_UNHEARD_MAX`].
     async fn descriptions(
         &self,
         members: &[MemberInfo],
@@ -419,16 +404,17 @@ mod tests {
     #[test]
     fn a_member_that_does_not_answer_for_once_is_what_it_was() {
         let member = |id| MemberInfo { id, address: format!("a:{id}"), role: Role::Voter };
-        let placement = |failure_domain| Placement { failure_domain, weight: 7 };
+        let blank = MemberDescription::decode(&[0; 17]).unwrap();
+        let placement = |failure_domain| MemberDescription { failure_domain, weight: 7, ..blank };
         let candidates = PromotionCandidates::default();
         let both = [member(1), member(2)];
         let first = BTreeMap::from([(1, placement(1)), (2, placement(2))]);
-        assert_eq!(candidates.record_placements(&both, &first), first);
+        assert_eq!(candidates.record_descriptions(&both, &first), first);
         let now = BTreeMap::from([(1, placement(5))]);
         let known = BTreeMap::from([(1, placement(5)), (2, placement(2))]);
-        assert_eq!(candidates.record_placements(&both, &now), known);
+        assert_eq!(candidates.record_descriptions(&both, &now), known);
         // The description of a removed member is dropped.
-        assert_eq!(candidates.record_placements(&both[..1], &now), now);
-        assert_eq!(candidates.record_placements(&both, &now), now);
+        assert_eq!(candidates.record_descriptions(&both[..1], &now), now);
+        assert_eq!(candidates.record_descriptions(&both, &now), now);
     }
 }

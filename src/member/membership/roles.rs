@@ -55,18 +55,14 @@ pub(crate) fn next_change(
     if let Some(swap) = swap_for_open_gate(leader, members, &voters) {
         return Some(swap);
     }
-    let wanted = voters_wanted(members, targets);
-    let best = best_candidate(members, &[Role::Standby, Role::Spare], &voters);
-    match (voters.offline.first(), best) {
-        (Some(away), Some(best)) if voters.online.len() < wanted => {
-            return Some(RoleChange::Swap(away.id, best.id));
+    if voters.online.len() < voters_wanted(members, targets) {
+        if let Some(best) = best_candidate(members, &[Role::Standby, Role::Spare], &voters) {
+            return Some(match voters.offline.first() {
+                Some(away) => RoleChange::Swap(away.id, best.id),
+                None => RoleChange::Assign(best.id, Role::Voter),
+            });
         }
-        (None, Some(best)) if voters.online.len() < wanted => {
-            return Some(RoleChange::Assign(best.id, Role::Voter));
-        }
-        _ => {}
-    }
-    if voters.online.len() >= wanted {
+    } else {
         if let Some(best) = of_another_domain(members, &voters) {
             return Some(RoleChange::Assign(best.id, Role::Voter));
         }

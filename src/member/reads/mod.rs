@@ -190,13 +190,7 @@ impl Reads {
     /// applied on this node.
     pub(crate) async fn confirm_by_leader(&self) -> Result<(), Failure> {
         let (id, address) = self.leader.other_leader().ok_or(Failure::NotLeader)?;
-        let asking = self.shared.network.call(
-            id,
-            &address,
-            PeerQuestion::ReadIndex,
-            Bytes::new(),
-            COMMIT_TIMEOUT,
-        );
+        let asking = self.shared.ask(id, &address, PeerQuestion::ReadIndex, COMMIT_TIMEOUT);
         let mut leadership = self.leader.watch_leadership();
         let replaced = leadership.wait_for(|now| now.leader.as_ref().is_none_or(|it| it.0 != id));
         let asked = tokio::select! {
