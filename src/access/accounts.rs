@@ -13,11 +13,10 @@ use crate::member::rows::params;
 use crate::member::tables::statement;
 use crate::sqlite::BatchStatement;
 use quire_base::Permission;
+use quire_cli::api::answers::AccessMode;
 
 use super::caller::Hash;
-use super::manage::{
-    check_count, check_scope, check_user_name, refuse, rows_max, set_access, set_roles,
-};
+use super::manage::{check_scope, check_user_name, refuse, set_access, set_roles};
 use super::rules::AccessRules;
 use super::tables::ALL;
 use super::{Access, passwords};
@@ -25,15 +24,8 @@ use super::{Access, passwords};
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Accounts {
-    access: Setting,
+    access: AccessMode,
     pub users: Vec<Account>,
-}
-
-#[derive(PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Setting {
-    Open,
-    Users,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -58,7 +50,7 @@ struct HashedToken {
 
 impl Accounts {
     pub(crate) fn turns_access_on(&self) -> bool {
-        self.access == Setting::Users
+        self.access == AccessMode::Users
     }
 
     /// Fails if the users are malformed. The error names the user.
@@ -80,7 +72,7 @@ impl Accounts {
     }
 
     /// Fails if the cluster would exceed a limit after the import, or would lack an admin.
-    fn check_against(&self, rules: &AccessRules, rows_max: usize) -> Result<(), Failure> {
+    fn check_against(&self, rules: &AccessRules, access: &Access) -> Result<(), Failure> {
         let (tables, admin) = (rules.tables(), Permission::Admin);
         // Number of roles of each user, and true for an admin.
         let mut users = BTreeMap::new();
@@ -101,9 +93,9 @@ impl Accounts {
         if needs_admin && !users.values().any(|(_, is_admin)| *is_admin) {
             return refuse("the cluster would have no admin: add one with another name first");
         }
-        check_count(users.len(), rows_max, "users")?;
-        check_count(users.values().map(|(roles, _)| roles).sum(), rows_max, "roles")?;
-        check_count(tokens.len(), rows_max, "tokens")
+        access.check_count(users.len(), "users")?;
+        access.check_count(users.values().map(|(roles, _)| roles).sum(), "roles")?;
+        access.check_count(tokens.len(), "tokens")
     }
 }
 
@@ -135,9 +127,7 @@ impl Account {
 
 impl Access {
     pub(crate) async fn export_accounts(&self) -> Result<Accounts, Failure> {
-        self.member.confirm_by_quorum().await?;
-        self.refresh().await;
-        let rules = self.rules();
+        let rules = self.confirmed_rules().await?;
         let mut tokens: BTreeMap<&str, Vec<HashedToken>> = BTreeMap::new();
         for (id, token) in &rules.tables().tokens {
             tokens.entry(&token.user).or_default().push(HashedToken {
@@ -154,15 +144,14 @@ impl Access {
             roles: user.grants.iter().map(|(on, it)| (on.clone(), it.name().to_owned())).collect(),
             tokens: tokens.remove(name.as_str()).unwrap_or_default(),
         });
-        let access = if rules.is_open() { Setting::Open } else { Setting::Users };
-        Ok(Accounts { access, users: users.collect() })
+        Ok(Accounts { access: rules.access(), users: users.collect() })
     }
 
     /// Adds users and tokens. A user that exists gets the password and the roles of `accounts`.
     pub(crate) async fn import_accounts(&self, accounts: &Accounts) -> Result<(), Failure> {
         self.change(|rules| {
             let statements = accounts.statements()?;
-            accounts.check_against(rules, rows_max(&self.member))?;
+            accounts.check_against(rules, self)?;
             Ok(statements)
         })
         .await

@@ -5,7 +5,6 @@
 //! for a user who was removed since.
 
 use super::Access;
-use super::manage::{check_count, rows_max};
 use crate::member::Failure;
 use crate::member::rows::params;
 use crate::member::tables::{self, DROPPED_GRANTS, statement};
@@ -78,9 +77,8 @@ impl Access {
             if rows.is_empty() {
                 return Ok(Vec::new());
             }
-            let rows_max = rows_max(&self.member);
-            check_count(rules.tables().grant_count + roles, rows_max, "roles")?;
-            check_count(rules.tables().tokens.size() + tokens, rows_max, "tokens")?;
+            self.check_count(rules.tables().grant_count + roles, "roles")?;
+            self.check_count(rules.tables().tokens.size() + tokens, "tokens")?;
             Ok(BRING_BACK.map(|sql| statement(sql, params![name, lineage])).into())
         })
         .await?;

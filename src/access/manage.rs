@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use crate::member::Failure;
 use crate::member::rows::params;
 use crate::member::tables::{self, ACCESS, statement};
-use crate::member::{Failure, Member};
 use crate::sqlite::BatchStatement;
 use crate::tls::Secret;
 use crate::tls::join::{JoinReply, JoinRequest};
@@ -120,22 +120,6 @@ pub(super) fn check_scope(database: Option<&str>, role: Option<&str>) -> Result<
     role.map(str::parse::<Permission>).transpose().map(drop).or_else(refuse)
 }
 
-/// Returns the limit of the users, and that of the roles and of the tokens.
-pub(super) fn rows_max(member: &Member) -> usize {
-    limits::RULES_ROWS_MAX.max(2 * member.config().limits.databases as usize)
-}
-
-/// Fails if the cluster would have more than `rows_max` rows `of` one kind.
-pub(super) fn check_count(count: usize, rows_max: usize, of: &str) -> Result<(), Failure> {
-    if count <= rows_max {
-        return Ok(());
-    }
-    refuse(format!(
-        "a cluster has at most {rows_max} {of}: remove some, or raise limits.databases to at least \
-         half of what you need"
-    ))
-}
-
 /// Fails if `user` is the only admin of the cluster.
 fn check_other_admin(rules: &AccessRules, user: &str) -> Result<(), Failure> {
     if rules.tables().admins.iter().eq([user]) {
@@ -177,6 +161,19 @@ fn add_first_admin(rules: &AccessRules, token: &str) -> [BatchStatement; 3] {
 impl Access {
     fn now(&self) -> i64 {
         self.member.env().clock.unix().as_secs().cast_signed()
+    }
+
+    /// Fails if `count` is above the limit `of` the users, of the roles or of the tokens.
+    pub(super) fn check_count(&self, count: usize, of: &str) -> Result<(), Failure> {
+        let databases = self.member.config().limits.databases as usize;
+        let rows_max = limits::RULES_ROWS_MAX.max(2 * databases);
+        if count <= rows_max {
+            return Ok(());
+        }
+        refuse(format!(
+            "a cluster has at most {rows_max} {of}: remove some, or raise limits.databases to at \
+             least half of what you need"
+        ))
     }
 
     /// Runs the statements that `plan` makes from the present rules.
@@ -254,7 +251,7 @@ impl Access {
             let tables = rules.tables();
             let present = tables.users.get(name);
             if present.is_none() {
-                check_count(tables.users.size() + 1, rows_max(&self.member), "users")?;
+                self.check_count(tables.users.size() + 1, "users")?;
             }
 
             // Adding a user again succeeds if it changes nothing, so a request can be repeated.
@@ -264,10 +261,10 @@ impl Access {
                     grants.eq(roles.iter().map(|(on, role)| (on, role.as_str())))
                 };
                 if !has_password || !change.roles.as_ref().is_none_or(has_roles) {
-                    return Err(Failure::Refused(format!(
+                    return refuse(format!(
                         "the user {name} exists, with other roles or another password: to change \
                          that user, run `quire user change {name}`"
-                    )));
+                    ));
                 }
             }
 
@@ -276,7 +273,7 @@ impl Access {
             // Also above a limit that was lowered, a role can be taken away.
             if roles.len() > replaced {
                 let count = tables.grant_count - replaced + roles.len();
-                check_count(count, rows_max(&self.member), "roles")?;
+                self.check_count(count, "roles")?;
             }
             if roles.get(ALL).is_none_or(|role| role != Permission::Admin.name()) {
                 check_other_admin(rules, name)?;
@@ -311,7 +308,7 @@ impl Access {
         let (token, now) = (caller::generate(TOKEN), self.now());
         self.change(|rules| {
             check_user(rules, user)?;
-            check_count(rules.tables().tokens.size() + 1, rows_max(&self.member), "tokens")?;
+            self.check_count(rules.tables().tokens.size() + 1, "tokens")?;
             let forget = statement("DELETE FROM tokens WHERE expires < ?", params![now]);
             Ok(vec![forget, add_token(&token, user, scope, now)])
         })
@@ -393,7 +390,7 @@ impl Access {
         let Some(line) = secret.as_ref().and_then(Secret::only_line) else { return refused() };
         let (id, hash) = invitation_hash(&request.invitation, line);
         // The check in memory keeps callers without an invitation away from SQL and from consensus.
-        if !self.rules().tables().has_invitation(&hash) {
+        if !self.rules().tables().invitations.contains(hash.as_slice()) {
             return refused();
         }
         let sql = "UPDATE invitations SET used_by = ?1 \
@@ -436,7 +433,8 @@ impl Access {
 
         // A new cluster gets its first admin. The token goes to the file first, because a crash
         // after the commit would otherwise lock everybody out.
-        if self.is_on_by_default && rules.tables().is_on.is_none() && self.is_new().await? {
+        let may_be_new = self.is_on_by_default && rules.tables().is_on.is_none();
+        if may_be_new && self.confirmed_rules().await?.tables().is_on.is_none() {
             let token = first_token.get_or_insert_with(|| caller::generate(TOKEN)).clone();
             let (disk, line) = (disk.clone(), format!("{token}\n"));
             let write = move || quire_disk::replace(&*disk, TOKEN_FILE, line.as_bytes());
@@ -454,11 +452,11 @@ impl Access {
         self.change(|rules| Ok(self.new_certificates(rules))).await
     }
 
-    /// True when the cluster has no setting for access, as a quorum confirms.
-    async fn is_new(&self) -> Result<bool, Failure> {
+    /// Returns the present rules, after a quorum has confirmed this leader.
+    pub(super) async fn confirmed_rules(&self) -> Result<Arc<AccessRules>, Failure> {
         self.member.confirm_by_quorum().await?;
         self.refresh().await;
-        Ok(self.rules().tables().is_on.is_none())
+        Ok(self.rules())
     }
 
     /// Returns the statements that record the certificates of new members, and forget old members.

@@ -114,7 +114,7 @@ pub(super) struct AccessTables {
     /// Unix time and id of each of those tokens that will expire.
     expiries: SharedSet<(i64, String)>,
     /// Hashes of the invitations.
-    invitations: BTreeSet<Vec<u8>>,
+    pub invitations: BTreeSet<Vec<u8>>,
     pub certificates: BTreeMap<NodeId, String>,
 }
 
@@ -217,10 +217,6 @@ impl AccessTables {
         while let Some((_, id)) = self.expiries.first().filter(|(at, _)| *at <= now).cloned() {
             self.remove_token(&id);
         }
-    }
-
-    pub(super) fn has_invitation(&self, hash: &[u8]) -> bool {
-        self.invitations.contains(hash)
     }
 
     /// Adds a row of a [`RowSelection`]. A row that this build does not understand grants nothing.

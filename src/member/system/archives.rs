@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::sync::MutexGuard;
 
 use crate::member::rows::{FromRow, params};
-use crate::member::{Failure, Member};
+use crate::member::{ArchiveKey, Failure, Member};
 use crate::sqlite::{BatchStatement, Value};
 use quire_base::{DatabaseId, DatabaseName, limits};
 
@@ -67,6 +67,10 @@ impl Archive {
         self.database.starts_with('_')
     }
 
+    fn key(&self) -> ArchiveKey {
+        (self.id, self.destination.clone())
+    }
+
     pub(crate) fn target(&self) -> ArchiveTarget {
         ArchiveTarget { destination: self.destination.clone(), keep_ms: self.keep_ms }
     }
@@ -79,20 +83,11 @@ pub(crate) enum ArchiveEdit {
         database: String,
         target: ArchiveTarget,
     },
-    Remove {
-        id: DatabaseId,
-        destination: String,
-    },
+    Remove(ArchiveKey),
     /// Removes an archive whose files stay, and remembers its retention.
-    TurnOff {
-        id: DatabaseId,
-        destination: String,
-    },
+    TurnOff(ArchiveKey),
     /// Forgets an archive that was turned off.
-    Forget {
-        id: DatabaseId,
-        destination: String,
-    },
+    Forget(ArchiveKey),
     Rename {
         id: DatabaseId,
         database: String,
@@ -122,15 +117,15 @@ pub(crate) enum ArchiveEdit {
 
 impl ArchiveEdit {
     pub(crate) fn remove(archive: &Archive) -> ArchiveEdit {
-        ArchiveEdit::Remove { id: archive.id, destination: archive.destination.clone() }
+        ArchiveEdit::Remove(archive.key())
     }
 
     pub(crate) fn turn_off(archive: &Archive) -> ArchiveEdit {
-        ArchiveEdit::TurnOff { id: archive.id, destination: archive.destination.clone() }
+        ArchiveEdit::TurnOff(archive.key())
     }
 
     pub(crate) fn forget(archive: &Archive) -> ArchiveEdit {
-        ArchiveEdit::Forget { id: archive.id, destination: archive.destination.clone() }
+        ArchiveEdit::Forget(archive.key())
     }
 
     /// `system` is the id of the node's own database, and `since` the next index of the log.
@@ -140,23 +135,22 @@ impl ArchiveEdit {
                 let row = params![id, target.destination, database, target.keep_ms, since, system];
                 vec![statement(PUT, row)]
             }
-            ArchiveEdit::Remove { id, destination } => {
+            ArchiveEdit::Remove((id, destination)) => {
                 let key = params![id, destination];
                 vec![
                     statement("DELETE FROM archives WHERE id = ? AND destination = ?", key.clone()),
                     statement("DELETE FROM archive_starts WHERE id = ? AND destination = ?", key),
                 ]
             }
-            ArchiveEdit::TurnOff { id, destination } => {
+            ArchiveEdit::TurnOff((id, destination)) => {
                 let copy = "REPLACE INTO archives_off SELECT id, destination, database, keep_ms, \
                     since FROM archives WHERE id = ? AND destination = ?";
                 let create = statement(&ARCHIVES_OFF.create_sql(), Vec::new());
                 let mut statements = vec![create, statement(copy, params![id, destination])];
-                statements
-                    .extend(ArchiveEdit::Remove { id, destination }.statements(system, since));
+                statements.extend(ArchiveEdit::Remove((id, destination)).statements(system, since));
                 statements
             }
-            ArchiveEdit::Forget { id, destination } => {
+            ArchiveEdit::Forget((id, destination)) => {
                 let delete = "DELETE FROM archives_off WHERE id = ? AND destination = ?";
                 vec![statement(delete, params![id, destination])]
             }
@@ -343,8 +337,7 @@ impl<'a> ArchiveSettings<'a> {
     /// A rename can turn one of the archives in `off` on again, by one of the `edits`. Nobody has
     /// asked to shorten its history, so it gets at least its earlier retention.
     fn follow_ended(&self, off: &[Archive], edits: &mut Vec<ArchiveEdit>) {
-        let kept: BTreeMap<_, _> =
-            off.iter().map(|it| ((it.id, it.destination.clone()), it.keep_ms)).collect();
+        let kept: BTreeMap<_, _> = off.iter().map(|it| (it.key(), it.keep_ms)).collect();
         for edit in edits.iter_mut() {
             if let ArchiveEdit::Put { id, target, .. } = edit
                 && let Some(kept_ms) = kept.get(&(*id, target.destination.clone()))

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::member::{Failure, Member};
 use quire_base::DatabaseName;
@@ -48,10 +48,7 @@ pub(super) struct StandbySupervisor {
 
 impl Leases {
     /// Fails unless the member leads in `term`.
-    pub(super) fn of(
-        member: &Member,
-        term: u64,
-    ) -> Result<MappedMutexGuard<'_, TermLeases>, Failure> {
+    pub(super) fn of(member: &Member, term: u64) -> Result<MutexGuard<'_, TermLeases>, Failure> {
         let mut leases = member.supervisor_leases.0.lock();
         if member.leading_term()? != term {
             return Err(Failure::NotLeader);
@@ -61,7 +58,7 @@ impl Leases {
                 TermLeases { term, began: member.leader.leads_since(), ..TermLeases::default() };
         }
         leases.now = member.env().clock.monotonic();
-        Ok(MutexGuard::map(leases, |leases| leases))
+        Ok(leases)
     }
 }
 
