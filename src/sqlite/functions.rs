@@ -106,9 +106,9 @@ pub(crate) fn register(connection: &Connection) -> Result<()> {
     register_all(connection, dates::FUNCTIONS)?;
     django::register(connection)?;
     register_all(connection, vector::FUNCTIONS)?;
-    vtab::register(connection, c"vector_top_k", &top_k::MODULE)?;
+    vtab::register(connection, &top_k::MODULE)?;
     percentile::register(connection)?;
-    vtab::register(connection, c"generate_series", &series::MODULE)
+    vtab::register(connection, &series::MODULE)
 }
 
 /// Returns `x` if it is positive, else NaN. The logarithm of 0 then becomes NULL, not -infinity.

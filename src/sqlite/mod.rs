@@ -4,9 +4,8 @@
 //! [`Store`](quire_store::pages::Store). `member` decides which session may commit, and when an
 //! answer may leave the node.
 //!
-//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate`, `functions`, `inputs`, `reporter`, `vtab`
-//! and `changes::undo` have unsafe code. A client's SQL cannot open a file by name, for example
-//! with ATTACH.
+//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate`, `functions`, `inputs`, `reporter` and
+//! `vtab` have unsafe code. A client's SQL cannot open a file by name, for example with ATTACH.
 
 /// Name and columns of the table by which a database makes each plain BEGIN concurrent. It is
 /// empty.

@@ -8,16 +8,14 @@
 //! 128 bits and cannot overflow.
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ffi::{c_char, c_int};
 use std::slice;
 
 use rusqlite::ffi::{self, sqlite3_vtab, sqlite3_vtab_cursor};
 use rusqlite::types::ValueRef;
 
 use super::scalar::{Number, number};
-use crate::sqlite::vtab::{close, disconnect, open};
-
-const DECLARATION: &CStr = c"CREATE TABLE x(value, start HIDDEN, stop HIDDEN, step HIDDEN)";
+use crate::sqlite::vtab::{self, close, open};
 
 /// Indexes of the hidden columns `start`, `stop` and `step`. SQLite passes the function's arguments
 /// as constraints on these columns.
@@ -25,19 +23,21 @@ const ARGUMENTS: [c_int; 3] = [1, 2, 3];
 
 const STOP: i64 = 0xffff_ffff;
 
-pub(super) static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
-    xConnect: Some(connect),
-    xBestIndex: Some(best_index),
-    xDisconnect: Some(disconnect::<sqlite3_vtab>),
-    xOpen: Some(open::<Cursor>),
-    xClose: Some(close::<Cursor>),
-    xFilter: Some(filter),
-    xNext: Some(next),
-    xEof: Some(eof),
-    xColumn: Some(column),
-    xRowid: Some(rowid),
-    // SAFETY: the other fields are a number and optional functions, for which zero is valid.
-    ..unsafe { std::mem::zeroed() }
+pub(super) static MODULE: vtab::Module = vtab::Module {
+    name: c"generate_series",
+    declaration: c"CREATE TABLE x(value, start HIDDEN, stop HIDDEN, step HIDDEN)",
+    is_innocuous: true,
+    callbacks: ffi::sqlite3_module {
+        xBestIndex: Some(best_index),
+        xOpen: Some(open::<Cursor>),
+        xClose: Some(close::<Cursor>),
+        xFilter: Some(filter),
+        xNext: Some(next),
+        xEof: Some(eof),
+        xColumn: Some(column),
+        xRowid: Some(rowid),
+        ..vtab::CALLBACKS
+    },
 };
 
 /// `base` is the first field, so a pointer to it is a pointer to the cursor.
@@ -53,26 +53,6 @@ struct Cursor {
 impl Cursor {
     fn rowid(&self) -> i64 {
         i64::try_from(self.value).unwrap_or_default()
-    }
-}
-
-unsafe extern "C" fn connect(
-    db: *mut ffi::sqlite3,
-    _: *mut c_void,
-    _: c_int,
-    _: *const *const c_char,
-    table: *mut *mut sqlite3_vtab,
-    _: *mut *mut c_char,
-) -> c_int {
-    // SAFETY: SQLite passes its connection, and an out-pointer for the table. `disconnect` frees
-    // the table.
-    unsafe {
-        let code = ffi::sqlite3_declare_vtab(db, DECLARATION.as_ptr());
-        if code == ffi::SQLITE_OK {
-            ffi::sqlite3_vtab_config(db, ffi::SQLITE_VTAB_INNOCUOUS);
-            *table = Box::into_raw(Box::default());
-        }
-        code
     }
 }
 

@@ -6,7 +6,7 @@
 //! This file uses SQLite's C interface for the same reason as `series`, and must not panic either.
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, c_char, c_int};
 use std::{ptr, slice};
 
 use quire_schema::vector_index::VectorIndexDefinition;
@@ -14,36 +14,29 @@ use rusqlite::ffi::{self, sqlite3_value, sqlite3_vtab, sqlite3_vtab_cursor};
 
 use crate::sqlite::SqlError;
 use crate::sqlite::tokens::quoted;
-use crate::sqlite::vtab::{close, disconnect, open};
+use crate::sqlite::vtab::{self, Table, close, open};
 
-/// The hidden columns are the function's arguments. All names are libSQL's.
-const DECLARATION: &CStr = c"CREATE TABLE x(idx HIDDEN, vector HIDDEN, k HIDDEN, id)";
 const ID_COLUMN: c_int = 3;
 
 const USAGE: &str = "vector_top_k takes the name of an index, a vector, and a number of rows";
 
-pub(super) static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
-    xConnect: Some(connect),
-    xBestIndex: Some(best_index),
-    xDisconnect: Some(disconnect::<Table>),
-    xOpen: Some(open::<Cursor>),
-    xClose: Some(close::<Cursor>),
-    xFilter: Some(filter),
-    xNext: Some(next),
-    xEof: Some(eof),
-    xColumn: Some(column),
-    xRowid: Some(rowid),
-    // SAFETY: the other fields are a number and optional functions, for which zero is valid.
-    ..unsafe { std::mem::zeroed() }
+pub(super) static MODULE: vtab::Module = vtab::Module {
+    name: c"vector_top_k",
+    // The hidden columns are the function's arguments. All names are libSQL's.
+    declaration: c"CREATE TABLE x(idx HIDDEN, vector HIDDEN, k HIDDEN, id)",
+    is_innocuous: false,
+    callbacks: ffi::sqlite3_module {
+        xBestIndex: Some(best_index),
+        xOpen: Some(open::<Cursor>),
+        xClose: Some(close::<Cursor>),
+        xFilter: Some(filter),
+        xNext: Some(next),
+        xEof: Some(eof),
+        xColumn: Some(column),
+        xRowid: Some(rowid),
+        ..vtab::CALLBACKS
+    },
 };
-
-/// `base` is the first field, so a pointer to it is a pointer to the table.
-#[repr(C)]
-struct Table {
-    base: sqlite3_vtab,
-    /// Stays open for as long as the table and its cursors exist.
-    db: *mut ffi::sqlite3,
-}
 
 impl Table {
     /// Returns the query for the index `name`. Its parameters are the vector and the number of
@@ -208,25 +201,6 @@ unsafe fn copy_text(text: *const c_char) -> Result<String, SqlError> {
     Ok(unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned())
 }
 
-unsafe extern "C" fn connect(
-    db: *mut ffi::sqlite3,
-    _: *mut c_void,
-    _: c_int,
-    _: *const *const c_char,
-    table: *mut *mut sqlite3_vtab,
-    _: *mut *mut c_char,
-) -> c_int {
-    // SAFETY: SQLite passes its connection, and an out-pointer for the table. `disconnect` frees
-    // the table.
-    unsafe {
-        let code = ffi::sqlite3_declare_vtab(db, DECLARATION.as_ptr());
-        if code == ffi::SQLITE_OK {
-            *table = Box::into_raw(Box::new(Table { base: sqlite3_vtab::default(), db })).cast();
-        }
-        code
-    }
-}
-
 /// Asks for the arguments in their order. `filter` reports a missing one.
 unsafe extern "C" fn best_index(_: *mut sqlite3_vtab, info: *mut ffi::sqlite3_index_info) -> c_int {
     // SAFETY: SQLite passes a valid plan.
@@ -266,7 +240,7 @@ unsafe extern "C" fn filter(
     // SAFETY: `open` made the cursor.
     let cursor = unsafe { &mut *cursor.cast::<Cursor>() };
     (cursor.search, cursor.position) = (None, 0);
-    // SAFETY: `connect` made the cursor's table, and SQLite passes `count` values.
+    // SAFETY: `vtab::connect` made the cursor's table, and SQLite passes `count` values.
     let search = unsafe {
         let arguments = if count > 0 { slice::from_raw_parts(values, count as usize) } else { &[] };
         (*cursor.base.pVtab.cast::<Table>()).search(arguments)

@@ -2,10 +2,9 @@
 //! that takes part in the transaction. So this module has such a table, without rows.
 //!
 //! *Invariant*: the table has a reserved name, and no statement can read or change its rows.
-#![allow(unsafe_code)]
 
 use std::cell::Cell;
-use std::ffi::{c_char, c_int, c_void};
+use std::ffi::c_int;
 
 use rusqlite::ffi;
 
@@ -20,16 +19,18 @@ thread_local! {
     static IS_UNDONE: Cell<bool> = const { Cell::new(false) };
 }
 
-static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
-    iVersion: 2,
-    xConnect: Some(connect),
-    xDisconnect: Some(vtab::disconnect::<ffi::sqlite3_vtab>),
-    xBestIndex: Some(refuse_read),
-    xUpdate: Some(refuse_write),
-    xBegin: Some(begin),
-    xRollbackTo: Some(mark_undone),
-    // SAFETY: the other fields are optional function pointers, and zero is `None`.
-    ..unsafe { std::mem::zeroed() }
+static MODULE: vtab::Module = vtab::Module {
+    name: c"_quire_undo",
+    declaration: c"CREATE TABLE x(unused)",
+    is_innocuous: false,
+    callbacks: ffi::sqlite3_module {
+        iVersion: 2,
+        xBestIndex: Some(refuse_read),
+        xUpdate: Some(refuse_write),
+        xBegin: Some(begin),
+        xRollbackTo: Some(mark_undone),
+        ..vtab::CALLBACKS
+    },
 };
 
 impl Connection {
@@ -37,7 +38,7 @@ impl Connection {
     /// that may write must be open.
     pub(super) fn watch_undo<T>(&self, work: impl FnOnce() -> T) -> Result<(T, bool), SqlError> {
         if !self.recorder.has_undo_table.get() {
-            let registered = vtab::register(&self.raw, c"_quire_undo", &MODULE);
+            let registered = vtab::register(&self.raw, &MODULE);
             registered.map_err(|error| super::not_recorded(SqlError::from(error).code))?;
             self.recorder.has_undo_table.set(true);
         }
@@ -47,25 +48,6 @@ impl Connection {
         IS_UNDONE.set(false);
         let done = work();
         Ok((done, IS_UNDONE.get()))
-    }
-}
-
-unsafe extern "C" fn connect(
-    db: *mut ffi::sqlite3,
-    _: *mut c_void,
-    _: c_int,
-    _: *const *const c_char,
-    table: *mut *mut ffi::sqlite3_vtab,
-    _: *mut *mut c_char,
-) -> c_int {
-    // SAFETY: SQLite passes its connection, and an out-pointer for the table. A table of zeros is
-    // valid.
-    unsafe {
-        let code = ffi::sqlite3_declare_vtab(db, c"CREATE TABLE x(unused)".as_ptr());
-        if code == ffi::SQLITE_OK {
-            *table = Box::into_raw(Box::new(std::mem::zeroed()));
-        }
-        code
     }
 }
 
