@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use rusqlite::ffi;
 
 use super::footprint::Footprint;
-use super::rowids::{BusyPeriod, RowWrite, Rowids};
+use super::rowids::{BusyPeriod, Rowids};
 use crate::sqlite::Value;
 use crate::sqlite::link::VfsLink;
 
@@ -107,17 +107,15 @@ impl Reporter {
 
     fn report_row(&self, operation: c_int, table: &str, rowid: i64) {
         let mut transaction = self.transaction.lock();
-        let is_insert = operation == ffi::SQLITE_INSERT;
-        if is_insert {
+        if operation == ffi::SQLITE_INSERT {
             match transaction.inserted.get_mut(table) {
                 Some(largest) => *largest = rowid.max(*largest),
                 None => drop(transaction.inserted.insert(table.into(), rowid)),
             }
         }
         if self.link.may_write() {
-            let is_delete = operation == ffi::SQLITE_DELETE;
             let version = self.next_version();
-            self.rowids.record_write(&RowWrite { table, rowid, is_insert, is_delete, version });
+            self.rowids.record_write(operation, table, rowid, version);
             // The statement may have begun before any concurrent transaction did.
             if transaction.reported == ReportCoverage::NotAll {
                 self.rowids.recent().record_unknown(version);

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use rusqlite::ffi;
 
 use super::footprint::{Footprint, TableId};
 use super::recent::RecentUse;
@@ -70,16 +71,6 @@ pub(crate) struct LargestRowids {
     pub sequence: i64,
     /// Largest rowid that the transaction has inserted itself, and may still roll back.
     pub own: Option<i64>,
-}
-
-/// A row that the holder of the write slot has changed.
-pub(crate) struct RowWrite<'a> {
-    pub table: &'a str,
-    pub rowid: i64,
-    pub is_insert: bool,
-    pub is_delete: bool,
-    /// The version that its transaction will make.
-    pub version: u64,
 }
 
 /// Keeps the counters alive. A transaction has it until its commit is applied: a transaction that
@@ -211,24 +202,23 @@ impl Rowids {
         state.period
     }
 
-    pub(super) fn record_write(&self, write: &RowWrite<'_>) {
+    /// Records that the holder of the slot, which will make `version`, has changed a row of the
+    /// table `name`. `operation` is SQLite's code for an insert, an update or a delete.
+    pub(super) fn record_write(&self, operation: i32, name: &str, rowid: i64, version: u64) {
         let mut state = self.state.lock();
         if self.users() == 0 {
             return;
         }
-        let table = TableId::of(write.table);
-        if write.is_insert {
+        let table = TableId::of(name);
+        let is_insert = operation == ffi::SQLITE_INSERT;
+        if is_insert {
             // An insert sets all values, so an addition to this row must not seem to precede it.
-            state.recent.record_read(table, write.rowid, write.version);
+            state.recent.record_read(table, rowid, version);
         }
-        state.recent.record_write(table, write.rowid, write.version);
-        state.recent.keys.record_write(
-            table,
-            write.is_insert.then_some(write.rowid),
-            write.version,
-        );
-        if let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) {
-            counter.mark_written(write.rowid);
+        state.recent.record_write(table, rowid, version);
+        state.recent.keys.record_write(table, is_insert.then_some(rowid), version);
+        if let Some(counter) = state.counter(name).filter(|_| operation != ffi::SQLITE_DELETE) {
+            counter.mark_written(rowid);
         }
     }
 

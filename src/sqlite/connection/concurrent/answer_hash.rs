@@ -31,15 +31,6 @@ impl AnswerHash {
     }
 }
 
-/// How far a statement has come.
-#[derive(Clone, Copy)]
-pub(super) enum StatementProgress<'a> {
-    /// The sink is full. The client may or may not ask for the other rows.
-    MoreRows,
-    Succeeded,
-    Failed(&'a SqlError),
-}
-
 /// Computes the [`AnswerHash`] of one statement, over all slices of its rows.
 #[derive(Default)]
 pub(super) struct AnswerHasher {
@@ -61,24 +52,24 @@ impl AnswerHasher {
     }
 
     /// Returns the hash of the answer so far. `wrote` has the counters of a statement that writes.
+    /// `outcome` is `Ok(None)` if the sink is full: the client may or may not ask for more rows.
     pub(super) fn digest(
         &mut self,
-        outcome: StatementProgress<'_>,
+        outcome: Result<&Option<ExecSummary>, &SqlError>,
         wrote: Option<ExecSummary>,
     ) -> AnswerHash {
         // Of an answer without an end, the client knows only the first parts. The error of a read
         // that was stopped is no end either, because it would not happen again in a replay.
         let has_end = match outcome {
-            StatementProgress::MoreRows => false,
-            StatementProgress::Succeeded => true,
-            StatementProgress::Failed(error) => wrote.is_some() || !is_stop(error),
+            Ok(summary) => summary.is_some(),
+            Err(error) => wrote.is_some() || !is_stop(error),
         };
         if self.is_cut || !has_end {
             let hash = self.hash.digest128();
             return AnswerHash { hash, cut_after: Some(self.parts), has_failed: false };
         }
 
-        if let StatementProgress::Failed(error) = outcome {
+        if let Err(error) = outcome {
             self.hash.update(&error.code.to_le_bytes());
             self.hash.update(error.message.as_bytes());
         }
@@ -87,8 +78,7 @@ impl AnswerHasher {
             self.hash.update(&changes.to_le_bytes());
         }
 
-        let has_failed = matches!(outcome, StatementProgress::Failed(_));
-        AnswerHash { hash: self.hash.digest128(), cut_after: None, has_failed }
+        AnswerHash { hash: self.hash.digest128(), cut_after: None, has_failed: outcome.is_err() }
     }
 }
 

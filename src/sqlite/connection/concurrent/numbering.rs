@@ -22,8 +22,17 @@ use super::targets::{
 use crate::sqlite::concurrent::insert::{InsertOutline, InsertRewrite};
 use crate::sqlite::concurrent::reporter::Reporter;
 use crate::sqlite::concurrent::rowids::{LargestRowids, Rowids};
-use crate::sqlite::connection::{Connection, SqlError, SqlText, Value, with_cause};
+use crate::sqlite::connection::{
+    Connection, SqlError, SqlText, Value, ValueRef, insert_bounded, with_cause,
+};
 use crate::sqlite::tokens::is_any;
+
+/// Limit of the names in `Numbering::targets`.
+const TARGETS_MAX: usize = 256;
+
+/// Limits of `Numbering::plans`, and of the text of each.
+const PLANS_MAX: usize = 32;
+const PLAN_BYTES_MAX: usize = 2 << 10;
 
 impl Connection {
     /// Makes the connection use `rowids`, and report its rows there.
@@ -159,7 +168,23 @@ impl Connection {
             return Ok(RowidPlan::AsWritten);
         }
         self.before_statement(sql)?;
-        self.numbering.plan(sql.text, params, || self.make_plan(sql.text, params))
+        if sql.text.len() > PLAN_BYTES_MAX || params.len() > u128::BITS as usize {
+            return self.make_plan(sql.text, params);
+        }
+
+        // A plan holds only for the same NULLs among the parameters.
+        let has_value = |it: &Value| !matches!(it.as_ref().stored(), ValueRef::Null);
+        let given = params.iter().rev().fold(0, |bits, it| bits << 1 | u128::from(has_value(it)));
+        let plans = &self.numbering.plans;
+        if let Some((_, plan)) = plans.borrow().get(sql.text).filter(|(of, _)| *of == given) {
+            return Ok(plan.clone());
+        }
+
+        let plan = self.make_plan(sql.text, params)?;
+        if !self.numbering.has_uncommitted_schema.get() {
+            insert_bounded(plans, PLANS_MAX, sql.text.into(), (given, plan.clone()));
+        }
+        Ok(plan)
     }
 
     /// Rewrites an INSERT so that it names its rowids, if that can change nothing else.
@@ -205,11 +230,18 @@ impl Connection {
 
     /// Returns what the schema says about the table that an INSERT names.
     fn target(&self, name: &str) -> Result<InsertTarget, SqlError> {
-        let read = || {
+        if let Some(known) = self.numbering.targets.borrow().get(name) {
+            return Ok(known.clone());
+        }
+
+        let target = self.read_internal(|| {
             let version = self.read_schema_version()?;
             Ok(self.unguarded(|| read_target(&self.raw, name, version))?)
-        };
-        self.numbering.target(name, || self.read_internal(read))
+        })?;
+        if !self.numbering.has_uncommitted_schema.get() {
+            insert_bounded(&self.numbering.targets, TARGETS_MAX, name.to_owned(), target.clone());
+        }
+        Ok(target)
     }
 
     /// Runs a read of the node before a client's statement. The read does not use up the budget of

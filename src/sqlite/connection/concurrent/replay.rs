@@ -14,7 +14,7 @@ use quire_base::planted::{Bug, planted};
 use quire_base::sql::{self, Verb};
 use quire_store::pages::Snapshot;
 
-use super::answer_hash::{AnswerHasher, StatementProgress, is_stop};
+use super::answer_hash::{AnswerHasher, is_stop};
 use super::targets::ClaimStatus;
 use super::transcript::{Transcript, TranscriptStep};
 use crate::sqlite::connection::{
@@ -348,14 +348,10 @@ fn run_step(
     let mut hasher = AnswerHasher::default();
     let mut sink = hasher.repeating(original);
     inputs.rewind(time);
-    let ran =
-        inputs.supply(|| connection.step_text(SqlText::new(sql), params, *surplus, &mut sink));
+    let sql = SqlText::new(sql);
+    let ran = inputs.supply(|| connection.step_text(sql, params, *surplus, &mut sink)).map(Some);
 
-    let outcome = match &ran {
-        Ok(_) => StatementProgress::Succeeded,
-        Err(error) => StatementProgress::Failed(error),
-    };
-    let answer = hasher.digest(outcome, connection.last_write.get());
+    let answer = hasher.digest(ran.as_ref(), connection.last_write.get());
     let is_equal = answer == *original || !is_compared;
     // If the statement has ended the transaction, the next ones would commit one by one.
     if is_equal && !connection.is_autocommit() {

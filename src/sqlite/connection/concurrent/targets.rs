@@ -7,33 +7,25 @@ use std::sync::Arc;
 use quire_base::sql;
 
 use super::order::Footprints;
+use crate::sqlite::MARK;
 use crate::sqlite::concurrent::reporter::Reporter;
 use crate::sqlite::concurrent::rowids::ReservedRowids;
-use crate::sqlite::connection::insert_bounded;
 use crate::sqlite::layout::Layout;
 use crate::sqlite::tokens::{is_any, quoted, tokens};
-use crate::sqlite::{MARK, Value, ValueRef};
 
 /// Finds the definitions of triggers that mention a name, and that of its table.
 const DEFINITIONS: &str = "SELECT type = 'trigger', tbl_name = ?1 COLLATE NOCASE, sql \
     FROM (SELECT * FROM main.sqlite_schema UNION ALL SELECT * FROM temp.sqlite_schema) \
     WHERE type = 'trigger' AND instr(lower(sql), lower(?1)) OR type = 'table' AND name = ?1";
 
-/// Limit of the names in [`Numbering::targets`].
-const TARGETS_MAX: usize = 256;
-
-/// Limits of [`Numbering::plans`], and of the text of each.
-const PLANS_MAX: usize = 32;
-const PLAN_BYTES_MAX: usize = 2 << 10;
-
 /// A connection's caches and flags for choosing rowids.
 #[derive(Default)]
 pub(crate) struct Numbering {
     pub reporter: Option<Arc<Reporter>>,
     /// By the name in the statement.
-    targets: RefCell<BTreeMap<String, InsertTarget>>,
+    pub(super) targets: RefCell<BTreeMap<String, InsertTarget>>,
     /// By the statement's text, with a bit for each parameter that has a value other than NULL.
-    plans: RefCell<BTreeMap<Box<str>, (u128, RowidPlan)>>,
+    pub(super) plans: RefCell<BTreeMap<Box<str>, (u128, RowidPlan)>>,
     /// Set while the open transaction may have changed the schema. A rollback would undo that.
     pub has_uncommitted_schema: Cell<bool>,
     pub footprints: Footprints,
@@ -56,7 +48,7 @@ pub(crate) struct InsertTable {
     pub name: String,
     pub layout: Layout,
     pub schema_version: i64,
-    /// Query for [`Largest`].
+    /// Query for the largest rowid, and for the sequence.
     pub largest: String,
     /// Query for the first rowid from a number on, and for the sequence.
     pub first_from: String,
@@ -123,44 +115,6 @@ impl Numbering {
 
     pub(crate) fn mark_schema_settled(&self) {
         self.has_uncommitted_schema.set(false);
-    }
-
-    /// Calls `read` once for each name and schema.
-    pub(super) fn target<E>(
-        &self,
-        name: &str,
-        read: impl FnOnce() -> Result<InsertTarget, E>,
-    ) -> Result<InsertTarget, E> {
-        if let Some(known) = self.targets.borrow().get(name) {
-            return Ok(known.clone());
-        }
-        let target = read()?;
-        if !self.has_uncommitted_schema.get() {
-            insert_bounded(&self.targets, TARGETS_MAX, name.to_owned(), target.clone());
-        }
-        Ok(target)
-    }
-
-    /// Calls `make` unless the statement has a plan for this schema, and for these NULLs.
-    pub(crate) fn plan<E>(
-        &self,
-        sql: &str,
-        params: &[Value],
-        make: impl FnOnce() -> Result<RowidPlan, E>,
-    ) -> Result<RowidPlan, E> {
-        if sql.len() > PLAN_BYTES_MAX || params.len() > u128::BITS as usize {
-            return make();
-        }
-        let has_value = |it: &Value| !matches!(it.as_ref().stored(), ValueRef::Null);
-        let given = params.iter().rev().fold(0, |bits, it| bits << 1 | u128::from(has_value(it)));
-        if let Some((_, plan)) = self.plans.borrow().get(sql).filter(|(of, _)| *of == given) {
-            return Ok(plan.clone());
-        }
-        let plan = make()?;
-        if !self.has_uncommitted_schema.get() {
-            insert_bounded(&self.plans, PLANS_MAX, sql.into(), (given, plan.clone()));
-        }
-        Ok(plan)
     }
 }
 

@@ -14,7 +14,7 @@ use quire_base::limits;
 use quire_base::memory::Reservation;
 use quire_base::sql::{self, Control, Verb};
 
-use super::answer_hash::{AnswerHash, AnswerHasher, StatementProgress};
+use super::answer_hash::{AnswerHash, AnswerHasher};
 use super::targets::{NumberedInsert, RowidClaim};
 use crate::sqlite::connection::{
     Connection, ExecSummary, ExtraParams, RowSink, SessionCounters, SqlError, SqlText, Value,
@@ -40,7 +40,7 @@ pub(crate) struct Transcript {
     pub counters: SessionCounters,
     /// Set before a plain transaction's first write, which is no part of the transcript.
     is_closed: bool,
-    /// Value of `Stop::checks` up to which the transcript takes more statements.
+    /// Value of `StopCheck::checks` up to which the transcript takes more statements.
     checks_max: u64,
     /// Memory that the steps take.
     bytes: usize,
@@ -94,12 +94,7 @@ impl Transcript {
         let mut hashing = hasher.forwarding_to(sink);
         let ran = step.inputs.supply(|| work(&mut hashing));
 
-        let outcome = match &ran {
-            Ok(None) => StatementProgress::MoreRows,
-            Ok(Some(_)) => StatementProgress::Succeeded,
-            Err(error) => StatementProgress::Failed(error),
-        };
-        step.answer = hasher.digest(outcome, connection.last_write.get());
+        step.answer = hasher.digest(ran.as_ref(), connection.last_write.get());
         step.pages = connection.link.holds_version().then(|| connection.link.loaded.count());
 
         // The inputs keep the random bytes that the statement has drawn.
@@ -197,7 +192,7 @@ impl Transcriber {
             && let Some(hasher) = &mut transcript.hasher
             && let Some(step) = transcript.steps.last_mut()
         {
-            step.answer = hasher.digest(StatementProgress::Failed(error), None);
+            step.answer = hasher.digest(Err(error), None);
         }
     }
 }
