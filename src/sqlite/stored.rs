@@ -4,14 +4,13 @@
 //! *Invariant*: the functions are pure. [`StoredResult::decode`] reads everything that [`StoredResult::encode`]
 //! writes. Other bytes cause an error, never a panic.
 
-use bytes::Bytes;
 use rusqlite::ffi;
 
 use quire_base::codec::{Malformed, Reader, put_bytes_u32};
 use quire_base::limits;
 
+use super::ValueRef;
 use super::connection::{Column, Columns, ExecSummary, RowSink, SqlError};
-use super::{Value, ValueRef};
 
 /// Version of the encoding, stored in the first byte.
 const LAYOUT: u8 = 1;
@@ -62,6 +61,10 @@ impl StoredResult {
     pub fn statement(fingerprint: u64, ran: &ExecSummary, rows: Vec<u8>) -> StoredResult {
         let ExecSummary { last_insert_rowid, changes, total_changes, .. } = *ran;
         StoredResult::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows }
+    }
+
+    pub(crate) fn failure(fingerprint: u64, error: &SqlError) -> StoredResult {
+        StoredResult::Failure { fingerprint, code: error.code, message: error.message.clone() }
     }
 
     /// Encodes the result. Fails if it is too large to be stored.
@@ -226,11 +229,8 @@ pub(crate) fn replay(rows: &[u8], sink: &mut dyn RowSink) -> Result<(usize, u64)
     let mut reader = Reader::new(rows);
     let (columns, mut count) = (replay_columns(&mut reader, sink)?, 0);
     while reader.u8().map_err(from_malformed)? == ROW {
-        let values: Result<Vec<Value>, SqlError> =
-            (0..columns).map(|_| read_value(&mut reader)).collect();
-        let values = values?;
-        let shown: Vec<ValueRef<'_>> = values.iter().map(Value::as_ref).collect();
-        sink.row(&shown)?;
+        let values: Result<Vec<_>, _> = (0..columns).map(|_| read_value(&mut reader)).collect();
+        sink.row(&values.map_err(from_malformed)?)?;
         count += 1;
     }
     Ok((columns, count))
@@ -251,18 +251,15 @@ fn replay_columns(reader: &mut Reader<&[u8]>, sink: &mut dyn RowSink) -> Result<
     Ok(columns.len())
 }
 
-fn read_value(reader: &mut Reader<&[u8]>) -> Result<Value, SqlError> {
-    let mut read = || {
-        Ok(match reader.u8()? {
-            1 => Value::Integer(reader.u64()?.cast_signed()),
-            2 => Value::Float(f64::from_bits(reader.u64()?)),
-            3 => Value::Text(reader.bytes_u32()?.into()),
-            4 => Value::Blob(Bytes::copy_from_slice(reader.bytes_u32()?)),
-            5 => Value::Null,
-            _ => return Err(Malformed { offset: reader.offset(), what: "a value's code" }),
-        })
-    };
-    read().map_err(from_malformed)
+fn read_value<'a>(reader: &mut Reader<&'a [u8]>) -> Result<ValueRef<'a>, Malformed> {
+    Ok(match reader.u8()? {
+        1 => ValueRef::Integer(reader.u64()?.cast_signed()),
+        2 => ValueRef::Float(f64::from_bits(reader.u64()?)),
+        3 => ValueRef::Text(reader.bytes_u32()?),
+        4 => ValueRef::Blob(reader.bytes_u32()?),
+        5 => ValueRef::Null,
+        _ => return Err(Malformed { offset: reader.offset(), what: "a value's code" }),
+    })
 }
 
 /// Converts a decoding error to SQLITE_CORRUPT. Only the node writes stored results, so a result

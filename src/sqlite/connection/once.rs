@@ -46,8 +46,6 @@ pub(super) const COLUMNS: &str = "(\
     position INTEGER PRIMARY KEY, id BLOB NOT NULL UNIQUE, at INTEGER NOT NULL, \
     result BLOB NOT NULL)";
 
-const UNSTORED: &str = "this request was executed, but its answer was too large to keep";
-
 /// A table of request ids, with the statements for it.
 struct IdTable {
     name: &'static str,
@@ -209,11 +207,7 @@ impl RecordingSink<'_> {
                 StoredResult::statement(fingerprint, ran, rows)
             }
             // The row still prevents a second execution.
-            _ => StoredResult::Failure {
-                fingerprint,
-                code: OnceRequest::FORGOTTEN,
-                message: UNSTORED.into(),
-            },
+            _ => StoredResult::failure(fingerprint, &OnceRequest::unstored()),
         }
     }
 }
@@ -230,18 +224,13 @@ impl RowSink for RecordingSink<'_> {
     }
 }
 
-enum Execution {
-    Fresh(Result<ExecSummary, SqlError>),
-    Before(StoredResult),
-}
-
 impl Connection {
     /// Runs `sql`, one statement outside of any transaction, unless the request was executed
     /// before. For a repeat, `sink` and the caller get the stored answer. An error that leaves
     /// changes (`INSERT OR FAIL`) is stored as the answer. Any other error changes nothing.
     ///
     /// Afterwards, counters such as `changes()` include the node's writes to `_quire_requests`.
-    /// [`Connection::seed`] sets them back to the session's values.
+    /// [`Connection::set_counters`] sets them back to the session's values.
     pub(super) fn once(
         &self,
         request: &OnceRequest,
@@ -270,19 +259,17 @@ impl Connection {
         self.check_valid()?;
         self.follow_statistics()?;
         self.run_own_statement(BEGIN, execute)?;
-        let done = match self.find(request) {
-            Ok(Some(stored)) => Ok(Execution::Before(stored)),
-            Ok(None) => self.once_within(request, fingerprint, sink, work).and_then(|ran| {
-                let committed = heap::unlimited(|| self.run_own_statement(COMMIT, execute));
-                self.unless_committed(committed).map(|()| Execution::Fresh(ran))
-            }),
-            Err(error) => Err(error),
-        };
-        self.roll_back();
-        match done? {
-            Execution::Fresh(ran) => ran,
-            Execution::Before(stored) => answer_again(stored, fingerprint, sink),
+        if let Some(stored) = self.find(request).transpose() {
+            self.roll_back();
+            return answer_again(stored?, fingerprint, sink);
         }
+
+        let ran = self.once_within(request, fingerprint, sink, work).and_then(|ran| {
+            let committed = heap::unlimited(|| self.run_own_statement(COMMIT, execute));
+            self.unless_committed(committed).and(ran)
+        });
+        self.roll_back();
+        ran
     }
 
     /// Runs `work` and stores its result. `Ok(Err(_))` means that `work` failed but kept changes.
@@ -306,11 +293,7 @@ impl Connection {
                     && !self.raw.is_autocommit()
                     && self.raw.total_changes() > before =>
             {
-                StoredResult::Failure {
-                    fingerprint,
-                    code: error.code,
-                    message: error.message.clone(),
-                }
+                StoredResult::failure(fingerprint, error)
             }
             Err(_) => return result.map(Ok),
         };
@@ -497,7 +480,8 @@ impl OnceRequest {
 
     /// Returns the error for the repeat of a request whose answer was too large to store.
     pub(crate) fn unstored() -> SqlError {
-        SqlError::new(OnceRequest::FORGOTTEN, UNSTORED)
+        let text = "this request was executed, but its answer was too large to keep";
+        SqlError::new(OnceRequest::FORGOTTEN, text)
     }
 }
 

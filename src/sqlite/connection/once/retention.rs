@@ -11,7 +11,7 @@ use rusqlite::{OptionalExtension as _, params};
 
 use quire_base::limits;
 
-use super::{IdTable, NewestRow, OF_CLIENTS, OF_FOLLOWERS, OnceRequest, UNSTORED, first, millis};
+use super::{IdTable, NewestRow, OF_CLIENTS, OF_FOLLOWERS, OnceRequest, first, millis};
 use crate::sqlite::connection::{Connection, SqlError};
 use crate::sqlite::stored::{StoredResult, from_malformed};
 
@@ -134,8 +134,7 @@ impl Connection {
                 | StoredResult::Failure { fingerprint, .. } => fingerprint,
                 StoredResult::Transaction { .. } => StoredResult::OF_TRANSACTION,
             };
-            let (code, message) = (OnceRequest::FORGOTTEN, UNSTORED.to_owned());
-            let rest = StoredResult::Failure { fingerprint, code, message }.encode()?;
+            let rest = StoredResult::failure(fingerprint, &OnceRequest::unstored()).encode()?;
             self.run_own_statement(REPLACE_RESULT, |it| it.execute(params![position, rest]))?;
         }
         Ok(())
