@@ -127,7 +127,7 @@ pub struct Connection {
     /// Account that is charged for the connection's memory while no client uses the connection.
     idle: Option<Arc<Account>>,
     link: Arc<VfsLink>,
-    guard: Guard,
+    guard: Arc<Guard>,
     space: Arc<TempSpace>,
     stop: Arc<StopCheck>,
     requests: Arc<RequestClock>,

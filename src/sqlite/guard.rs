@@ -134,15 +134,11 @@ fn reserved_words(sql: &str) -> impl Iterator<Item = usize> {
 
 /// True when the action writes to a reserved table in the database `main`. Such writes to other
 /// databases must be allowed, because VACUUM copies the reserved tables into a temporary database.
-fn writes_reserved(action: &AuthAction<'_>, database: Option<&str>) -> bool {
-    let name = match action {
-        AuthAction::Insert { table_name }
-        | AuthAction::Update { table_name, .. }
-        | AuthAction::Delete { table_name }
-        | AuthAction::DropTable { table_name } => table_name,
-        _ => return false,
-    };
-    is_reserved(name) && database == Some("main")
+fn writes_reserved(context: &AuthContext<'_>) -> bool {
+    if let AuthAction::DropTable { table_name } = context.action {
+        return is_reserved(table_name) && context.database_name == Some("main");
+    }
+    written_table(context).is_some_and(is_reserved)
 }
 
 /// Returns the permission that an action needs, other than [`Permission::Write`].
@@ -209,14 +205,11 @@ fn judge_function(name: &str) -> ActionVerdict {
     }
 }
 
-#[derive(Clone)]
-pub(crate) struct Guard {
-    shared: bool,
-    seen: Arc<AuthorizerState>,
-}
-
+/// State that a connection and its authorizer share.
 #[derive(Default)]
-struct AuthorizerState {
+pub(crate) struct Guard {
+    /// True when several sessions use the connection.
+    shared: bool,
     /// Set while `findings` is not empty. Most statements read only this flag and need not lock
     /// `findings`.
     has_findings: AtomicBool,
@@ -259,19 +252,19 @@ fn lacks(needed: Permission) -> String {
 }
 
 impl Guard {
-    pub(crate) fn new(shared: bool) -> Guard {
-        let guard = Guard { shared, seen: Arc::default() };
+    pub(crate) fn new(shared: bool) -> Arc<Guard> {
+        let guard = Arc::new(Guard { shared, ..Guard::default() });
         guard.set_permission(Permission::Admin);
         guard
     }
 
     #[inline]
     pub(crate) fn permission(&self) -> Permission {
-        self.seen.granted.get()
+        self.granted.get()
     }
 
     pub(crate) fn set_permission(&self, permission: Permission) {
-        self.seen.granted.set(permission);
+        self.granted.set(permission);
     }
 
     /// Returns the permission that `sql` needs. SQLite must have just prepared it.
@@ -283,13 +276,13 @@ impl Guard {
         is_valid: impl FnOnce(&str) -> Result<bool, E>,
     ) -> Result<Permission, E> {
         // R-tree prepares its own writes even for a query. So SQLite's flag must agree.
-        let writes = !is_readonly && self.seen.writes_main.load(Ordering::Relaxed);
+        let writes = !is_readonly && self.writes_main.load(Ordering::Relaxed);
         let needed = match sql.verb {
             Verb::Vacuum => Permission::Admin,
             _ if writes => Permission::Write,
             _ => Permission::Read,
         };
-        let needed = needed.max(self.seen.needed.get());
+        let needed = needed.max(self.needed.get());
         // A statement that is also valid with other names uses no reserved table.
         if needed < Permission::Admin
             && let Some(renamed) = with_unused_reserved_names(sql.text, is_readonly)
@@ -316,18 +309,18 @@ impl Guard {
     /// Clears the findings before a statement is prepared.
     #[inline]
     pub(crate) fn begin(&self) {
-        self.seen.needed.set(Permission::Read);
-        self.seen.writes_main.store(false, Ordering::Relaxed);
-        self.seen.names_new_table.store(false, Ordering::Relaxed);
+        self.needed.set(Permission::Read);
+        self.writes_main.store(false, Ordering::Relaxed);
+        self.names_new_table.store(false, Ordering::Relaxed);
         if self.has_findings() {
             self.update_findings(|findings| *findings = AuthorizerFindings::default());
-            self.seen.has_findings.store(false, Ordering::Relaxed);
+            self.has_findings.store(false, Ordering::Relaxed);
         }
     }
 
     pub(crate) fn findings(&self) -> AuthorizerFindings {
         if self.has_findings() {
-            self.seen.findings.lock().clone()
+            self.findings.lock().clone()
         } else {
             AuthorizerFindings::default()
         }
@@ -340,23 +333,23 @@ impl Guard {
     }
 
     pub(crate) fn has_client_state(&self) -> bool {
-        self.seen.has_client_state.load(Ordering::Relaxed)
+        self.has_client_state.load(Ordering::Relaxed)
     }
 
     /// True once a statement that writes to `ev_key` was prepared. It may still be in the cache.
     #[inline]
     pub(crate) fn writes_keys(&self) -> bool {
-        self.seen.writes_keys.load(Ordering::Relaxed)
+        self.writes_keys.load(Ordering::Relaxed)
     }
 
     #[inline]
     fn has_findings(&self) -> bool {
-        self.seen.has_findings.load(Ordering::Relaxed)
+        self.has_findings.load(Ordering::Relaxed)
     }
 
     fn update_findings(&self, with: impl FnOnce(&mut AuthorizerFindings)) {
-        with(&mut self.seen.findings.lock());
-        self.seen.has_findings.store(true, Ordering::Relaxed);
+        with(&mut self.findings.lock());
+        self.has_findings.store(true, Ordering::Relaxed);
     }
 
     /// Records why the statement is refused. The first reason counts.
@@ -377,24 +370,24 @@ impl Guard {
 
     /// Allows everything while `internal` is set, for statements of the node itself.
     pub(crate) fn set_internal(&self, internal: bool) {
-        self.seen.internal.store(internal, Ordering::Relaxed);
+        self.internal.store(internal, Ordering::Relaxed);
     }
 
     /// Answers SQLite's authorizer callback.
     pub(crate) fn authorize(&self, context: &AuthContext<'_>) -> Authorization {
-        if self.seen.internal.load(Ordering::Relaxed) {
+        if self.internal.load(Ordering::Relaxed) {
             return Authorization::Allow;
         }
 
-        let needed = if writes_reserved(&context.action, context.database_name) {
+        let needed = if writes_reserved(context) {
             Permission::Node
         } else {
             self.needed_to_create(context).unwrap_or_else(|| needed_for(context))
         };
-        self.seen.needed.set(needed.max(self.seen.needed.get()));
+        self.needed.set(needed.max(self.needed.get()));
         if let Some(table) = written_table(context) {
-            self.seen.writes_main.store(true, Ordering::Relaxed);
-            self.seen.writes_keys.fetch_or(is_key_table(table), Ordering::Relaxed);
+            self.writes_main.store(true, Ordering::Relaxed);
+            self.writes_keys.fetch_or(is_key_table(table), Ordering::Relaxed);
         }
 
         let verdict = match judge(&context.action, self.shared) {
@@ -428,7 +421,7 @@ impl Guard {
     /// looks for the name, so the role is needed only when it goes on to fill the table's row in
     /// `sqlite_master`.
     fn needed_to_create(&self, context: &AuthContext<'_>) -> Option<Permission> {
-        let names_new_table = &self.seen.names_new_table;
+        let names_new_table = &self.names_new_table;
         match context.action {
             _ if context.database_name != Some("main") => None,
             AuthAction::CreateTable { .. } | AuthAction::CreateView { .. } => {
@@ -455,7 +448,7 @@ impl Guard {
         if self.shared {
             return Authorization::Deny;
         }
-        self.seen.has_client_state.fetch_or(keeps, Ordering::Relaxed);
+        self.has_client_state.fetch_or(keeps, Ordering::Relaxed);
         Authorization::Allow
     }
 }

@@ -123,10 +123,10 @@ impl HeapUsage {
 /// Counts `bytes` as freed. Frees the counters when nothing refers to them any more.
 ///
 /// # Safety
-/// The bytes must have been counted in `usage`. The caller must not use `usage` afterwards.
+/// `usage` must be null, or have counted the bytes. The caller must not use it afterwards.
 unsafe fn remove(usage: *const HeapUsage, bytes: u64) {
     // SAFETY: the counters exist until the bytes are removed, below.
-    let counters = unsafe { &*usage };
+    let Some(counters) = (unsafe { usage.as_ref() }) else { return };
     let left = counters.used.load(Ordering::Relaxed).saturating_sub(bytes);
     let taken = counters.taken.load(Ordering::Relaxed);
     if taken != UNCOUNTED && taken.saturating_sub(left) > 3 * STEP_BYTES {
@@ -211,10 +211,8 @@ impl ThreadHeap {
     /// is null, the caller must already have added 1 to its `used` for this thread.
     fn leave(&self, to: *const HeapUsage) {
         let before = self.usage.replace(to);
-        if !before.is_null() {
-            // SAFETY: `Heap::enter` added 1 to `used` for this thread.
-            unsafe { remove(before, 1) };
-        }
+        // SAFETY: `Heap::enter` added 1 to `used` for this thread.
+        unsafe { remove(before, 1) };
     }
 
     fn fails(&self) -> bool {
@@ -312,9 +310,7 @@ unsafe extern "C" fn x_malloc(size: c_int) -> *mut c_void {
     unsafe {
         let memory = alloc(layout).cast::<AllocationHeader>();
         if memory.is_null() {
-            if !usage.is_null() {
-                remove(usage, layout.size() as u64);
-            }
+            remove(usage, layout.size() as u64);
             return ptr::null_mut();
         }
         memory.write(AllocationHeader { usage, size });
@@ -332,9 +328,7 @@ unsafe extern "C" fn x_free(memory: *mut c_void) {
         let AllocationHeader { usage, size } = head.read();
         let Some(layout) = layout(size) else { return };
         dealloc(head.cast(), layout);
-        if !usage.is_null() {
-            remove(usage, layout.size() as u64);
-        }
+        remove(usage, layout.size() as u64);
     }
 }
 
@@ -358,7 +352,7 @@ unsafe extern "C" fn x_realloc(memory: *mut c_void, size: c_int) -> *mut c_void 
         let moved = realloc(head.cast(), old, new.size()).cast::<AllocationHeader>();
         let less =
             if moved.is_null() { more } else { old.size().saturating_sub(new.size()) as u64 };
-        if !usage.is_null() && less > 0 {
+        if less > 0 {
             remove(usage, less);
         }
         if moved.is_null() {

@@ -17,7 +17,7 @@ pub(super) struct Cursor {
     /// True when the sink has received the columns.
     has_columns: bool,
     rows: u64,
-    /// Deadline of all slices together: see `Stop::deadline`.
+    /// Deadline of all slices together: see `StopCheck::deadline`.
     until: Duration,
 }
 

@@ -3,8 +3,6 @@
 //!
 //! *Invariant*: a connection that has switched stays with its session, and serves no other client.
 
-use rusqlite::config::DbConfig;
-
 use super::{Connection, SqlError};
 
 /// Statement without effect and without rows.
@@ -24,7 +22,7 @@ impl Connection {
             return Ok(None);
         }
         self.guard.require_own_connection(true);
-        self.raw.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, on)?;
+        self.set_foreign_keys(on)?;
         Ok(Some(NOTHING))
     }
 }

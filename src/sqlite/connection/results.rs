@@ -25,7 +25,7 @@ pub struct ExecSummary {
 }
 
 /// A session's values of the SQL functions `last_insert_rowid()`, `changes()` and
-/// `total_changes()`. `Connection::seed` copies them to a connection that only this session uses.
+/// `total_changes()`. `Connection::set_counters` copies them to the session's own connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SessionCounters {
     pub last_insert_rowid: i64,
