@@ -62,7 +62,7 @@ impl PendingWrite {
     pub async fn applied(mut self) -> Result<Vec<CommandOutcome>, WriteFailure> {
         (&mut self.0).await;
         match Pin::new(&mut self.0).take_output().and_then(Result::ok) {
-            Some(Ok(response)) => Ok(response.data.outcomes),
+            Some(Ok(response)) => Ok(response.data),
             Some(Err(ClientWriteError::ForwardToLeader(_))) => Err(WriteFailure::NotAppended),
             Some(Err(_)) | None => Err(WriteFailure::Unknown),
         }

@@ -15,7 +15,6 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
-use bytes::Bytes;
 use futures::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
@@ -32,7 +31,7 @@ use quire_store::pages::{
 };
 
 use super::codec::command::{DecodedCommand, STAMP, decode};
-use super::codec::membership::{put_stored_membership, read_stored_membership};
+use super::codec::membership::{decode_stored_membership, put_stored_membership};
 use super::core::members_of;
 use super::snapshot::holds::PurgeHolds;
 use super::snapshot::view::ViewSource;
@@ -190,7 +189,7 @@ impl Machine {
             DecodedCommand::Deltas(deltas) => deltas,
             DecodedCommand::Discard { database: STAMP, .. } => {
                 applied.last = Some(id);
-                return Some(EntryOutcomes { outcomes: vec![CommandOutcome::Applied] });
+                return Some(vec![CommandOutcome::Applied]);
             }
             _ => return None,
         };
@@ -203,7 +202,7 @@ impl Machine {
             return None;
         }
         applied.last = Some(id);
-        Some(EntryOutcomes { outcomes: vec![CommandOutcome::Applied; headers.len()] })
+        Some(vec![CommandOutcome::Applied; headers.len()])
     }
 
     /// Applies the entries in order and reports each result. Blocks.
@@ -239,7 +238,7 @@ impl Machine {
             }
         };
         applied.last = Some(id);
-        Ok(EntryOutcomes { outcomes })
+        Ok(outcomes)
     }
 
     /// Rewinds all databases at the first entry of a new term. Also discards each large delta of an
@@ -454,19 +453,12 @@ pub(super) fn io_error(error: PagesError) -> io::Error {
     }
 }
 
-/// Decodes the membership of an applied state. The bytes are empty until a membership is applied.
-fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
-    if bytes.is_empty() {
-        return Ok(StoredMembership::default());
-    }
-    let mut reader = Reader::shared(Bytes::copy_from_slice(bytes));
-    Ok(read_stored_membership(&mut reader)?)
-}
-
 pub fn applied_members(catalog: &Catalog) -> Vec<MemberInfo> {
     let bytes = catalog.applied().membership.clone();
     // Decoding is not expected to fail: these bytes were encoded from a valid membership.
-    stored_membership(&bytes).map(|stored| members_of(stored.membership())).unwrap_or_default()
+    decode_stored_membership(bytes.into())
+        .map(|stored| members_of(stored.membership()))
+        .unwrap_or_default()
 }
 
 /// Applied state after the install of the snapshot `meta`.
@@ -479,7 +471,7 @@ pub(super) fn applied_of(meta: &SnapshotMeta) -> AppliedState {
 fn meta_of(state: &AppliedState) -> io::Result<SnapshotMeta> {
     Ok(SnapshotMeta {
         last_log_id: state.last.map(raft_log_id),
-        last_membership: stored_membership(&state.membership)?,
+        last_membership: decode_stored_membership(state.membership.clone().into())?,
     })
 }
 
@@ -489,7 +481,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn applied_state(&mut self) -> Result<(Option<RaftLogId>, StoredMembership), io::Error> {
         let applied = self.catalog.applied().clone();
-        Ok((applied.last.map(raft_log_id), stored_membership(&applied.membership)?))
+        Ok((applied.last.map(raft_log_id), decode_stored_membership(applied.membership.into())?))
     }
 
     async fn apply<S>(&mut self, entries: S) -> Result<(), io::Error>

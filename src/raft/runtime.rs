@@ -10,7 +10,6 @@
 mod watch;
 
 use std::cell::Cell;
-use std::fmt;
 use std::future::Future;
 use std::io;
 use std::time::Duration;
@@ -32,13 +31,8 @@ pub fn seed_thread(seed: u64) {
     SEED.set(Some(seed));
 }
 
+#[derive(Debug)]
 pub struct Runtime(TokioRuntime);
-
-impl fmt::Debug for Runtime {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
 
 impl AsyncRuntime for Runtime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;

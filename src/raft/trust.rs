@@ -1,7 +1,7 @@
 //! Rules for a node that cannot know that its data directory is current, such as a copy.
 //!
 //! Such a node is an *unverified copy*. It may have forgotten votes and acknowledgements, and the
-//! members that it can reach may not remember them either ([`super::promises`]). So it neither
+//! members that it can reach may not remember them either ([`super::high_water`]). So it neither
 //! votes nor acknowledges until all voters have told it their [`LogProgress`]. Their answers give a
 //! [`Floor`]: the node cannot have voted in a later term, or acknowledged a later entry. From then
 //! on the node acts as if it had gone that far.
@@ -25,7 +25,7 @@ use quire_base::NodeId;
 use quire_base::codec::{Malformed, Reader};
 use quire_store::log::{LogId, LogState};
 
-/// State of a member's log: the answer to `Question::LogProgress`.
+/// State of a member's log: the answer to `PeerQuestion::Progress`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogProgress {
     pub node: NodeId,

@@ -56,12 +56,8 @@ pub enum CommandOutcome {
     Missing,
 }
 
-/// Result of applying one entry: the outcomes of its command, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EntryOutcomes {
-    /// Empty for an entry without a command.
-    pub outcomes: Vec<CommandOutcome>,
-}
+/// Result of applying one entry: the outcomes of its command, in order. Empty without a command.
+pub type EntryOutcomes = Vec<CommandOutcome>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Peer {

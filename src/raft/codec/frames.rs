@@ -364,6 +364,12 @@ pub enum RejectionCause {
     NotListedYet = 2,
 }
 
+impl RejectionCause {
+    pub(crate) fn with_reason(self, reason: impl ToString) -> HelloRejection {
+        HelloRejection { cause: self, reason: reason.to_string() }
+    }
+}
+
 impl From<String> for HelloRejection {
     fn from(reason: String) -> HelloRejection {
         HelloRejection { cause: RejectionCause::Other, reason }

@@ -61,6 +61,15 @@ pub(crate) fn read_stored_membership(
     Ok(StoredMembership::new(id.map(raft_log_id), membership))
 }
 
+/// Decodes the output of [`put_stored_membership`]. The bytes are empty until a node has applied a
+/// membership.
+pub(crate) fn decode_stored_membership(bytes: Bytes) -> Result<StoredMembership, Malformed> {
+    if bytes.is_empty() {
+        return Ok(StoredMembership::default());
+    }
+    read_stored_membership(&mut Reader::shared(bytes))
+}
+
 /// Addresses and voters, for code that runs without consensus.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberSet {
@@ -75,13 +84,9 @@ impl MemberSet {
         decode_membership(payload).map(|membership| MemberSet::of(&membership))
     }
 
-    /// Reads the output of [`put_stored_membership`]. Returns the log id of the entry too. Empty
-    /// bytes mean a node without a log.
+    /// Like [`decode_stored_membership`]. Returns the log id of the entry too.
     pub fn of_record(bytes: Bytes) -> Result<(Option<LogId>, MemberSet), Malformed> {
-        if bytes.is_empty() {
-            return Ok((None, MemberSet::default()));
-        }
-        let stored = read_stored_membership(&mut Reader::shared(bytes))?;
+        let stored = decode_stored_membership(bytes)?;
         Ok((stored.log_id().as_ref().map(log_id), MemberSet::of(stored.membership())))
     }
 

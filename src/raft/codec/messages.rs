@@ -54,13 +54,7 @@ fn put_entry_fields(out: &mut impl BufMut, entry: &Entry) {
     out.put_u32_le(entry.payload.len() as u32);
 }
 
-/// Writes an entry in the format of an append.
-pub(crate) fn put_entry(out: &mut impl BufMut, entry: &Entry) {
-    put_entry_fields(out, entry);
-    out.put_slice(&entry.payload);
-}
-
-pub(crate) fn read_entry(reader: &mut Reader<Bytes>) -> Result<Entry, Malformed> {
+fn read_entry(reader: &mut Reader<Bytes>) -> Result<Entry, Malformed> {
     let id = reader.log_id()?;
     let kind = match reader.u8()? {
         0 => EntryKind::Blank,
@@ -258,7 +252,10 @@ pub(crate) fn encode_entries_wanted(wanted: &std::ops::Range<u64>) -> Bytes {
 /// Encodes the answer to [`PeerQuestion::Entries`]: consecutive entries, at least one if possible.
 pub(crate) fn encode_entries(entries: &[Entry]) -> Bytes {
     let mut out = Vec::new();
-    entries.iter().for_each(|entry| put_entry(&mut out, entry));
+    for entry in entries {
+        put_entry_fields(&mut out, entry);
+        out.put_slice(&entry.payload);
+    }
     out.into()
 }
 

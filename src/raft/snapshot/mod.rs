@@ -29,7 +29,6 @@ pub(crate) mod transfer;
 pub(crate) mod view;
 
 use std::any::Any;
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 
@@ -114,14 +113,4 @@ pub enum SnapshotHandle {
     Record,
     Source(Arc<dyn SnapshotSource>),
     Ready(ReadySnapshot),
-}
-
-impl fmt::Debug for SnapshotHandle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            SnapshotHandle::Record => "Record",
-            SnapshotHandle::Source(_) => "Source",
-            SnapshotHandle::Ready(_) => "Ready",
-        })
-    }
 }

@@ -207,7 +207,7 @@ impl Cluster {
         }
         for done in written {
             let result: RaftWriteResult = done.await.unwrap();
-            assert_eq!(result.unwrap().data.outcomes, [CommandOutcome::Applied]);
+            assert_eq!(result.unwrap().data, [CommandOutcome::Applied]);
         }
     }
 

@@ -49,7 +49,7 @@ impl Replica {
     }
 
     fn apply(&self, entry: &RaftEntry) -> Vec<CommandOutcome> {
-        self.machine.apply_entry(entry).unwrap().outcomes
+        self.machine.apply_entry(entry).unwrap()
     }
 
     /// Applies the entries after the checkpoint record, as a start does.

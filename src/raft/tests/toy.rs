@@ -69,7 +69,7 @@ impl RaftStateMachine<TypeConfig> for Toy {
                 }
             }
             if let Some(responder) = responder {
-                responder.send(EntryOutcomes { outcomes });
+                responder.send(outcomes);
             }
         }
         Ok(())

@@ -106,17 +106,14 @@ impl OtherClusters {
             && clusters.contains(&hello.cluster)
         {
             let reason = format!("{CLUSTER_ENDED}{address}");
-            return Err(HelloRejection { cause: RejectionCause::WrongCluster, reason });
+            return Err(RejectionCause::WrongCluster.with_reason(reason));
         }
         self.was_called.store(true, Ordering::Release);
         if hello.to == own && hello.listed_role != ListedRole::Unknown {
             *self.listed_at.lock() = Some((Instant::now(), hello.cluster));
         }
         if self.ancestors.lock().contains(&Fingerprint::of(hello.cluster)) {
-            return Err(HelloRejection {
-                cause: RejectionCause::WrongCluster,
-                reason: DESCENDANT.to_owned(),
-            });
+            return Err(RejectionCause::WrongCluster.with_reason(DESCENDANT));
         }
         Ok(())
     }

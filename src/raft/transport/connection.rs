@@ -30,9 +30,11 @@ use crate::raft::codec::frames::{
     Channel, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello, HelloAnswer, HelloRejection,
     ListedRole, PREAMBLE, PeerFrame, RejectionCause, VERSION, kind,
 };
+use crate::raft::codec::messages::PeerRequest;
 use crate::raft::config::RaftTimeouts;
 use crate::raft::divergence::TermHistory;
 use crate::raft::high_water::{HighWaterMarks, RecoveringError};
+use crate::raft::lease::LeaseGuard;
 use crate::raft::trust::{Certainty, UnverifiedCopy};
 use quire_base::{MemberInfo, NodeId, address, limits};
 use quire_client::{Dial, PlainDial, Stream};
@@ -161,6 +163,18 @@ impl LocalIdentity {
     /// Fails while this node is recovering: it may have forgotten votes or acknowledgements.
     pub(super) fn check_not_recovering(&self) -> Result<(), RecoveringError> {
         self.high_water_marks.check(self.node)
+    }
+
+    /// Fails unless this node knows enough of its earlier votes and leases to send or answer this
+    /// request of an election.
+    pub(super) fn check_election(
+        &self,
+        lease: &LeaseGuard,
+        request: &PeerRequest,
+    ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        self.check_not_recovering()?;
+        self.high_water_marks.trust().check_election(request)?;
+        Ok(lease.check()?)
     }
 
     pub(crate) fn set_history(&self, history: Arc<TermHistory>) {
@@ -595,7 +609,7 @@ const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 /// - This node is creating a cluster and has not begun its log.
 pub(crate) fn not_listed_yet() -> HelloRejection {
     let reason = "this node belongs to no cluster yet, or is not listed as a member yet";
-    HelloRejection { cause: RejectionCause::NotListedYet, reason: reason.to_owned() }
+    RejectionCause::NotListedYet.with_reason(reason)
 }
 
 /// Returns the refusal text of a voter that restarted with an empty data directory. Every voter
@@ -621,10 +635,7 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     }
     // The cluster is checked before the node ids, because other clusters may use the same ids.
     if hello.cluster != 0 && local != 0 && hello.cluster != local {
-        return Err(HelloRejection {
-            cause: RejectionCause::WrongCluster,
-            reason: WRONG_CLUSTER.to_owned(),
-        });
+        return Err(RejectionCause::WrongCluster.with_reason(WRONG_CLUSTER));
     }
     // The caller may remember a dead member at this address. Founders name no receiver.
     let is_sought = || identity.other_clusters.is_sought(Fingerprint::of(hello.cluster));
@@ -672,10 +683,7 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     }
     if appends && identity.high_water_marks.trust().certainty() == Certainty::Unsure {
         // This cause is not logged, because the state usually ends within a moment.
-        return Err(HelloRejection {
-            cause: RejectionCause::NotListedYet,
-            reason: UnverifiedCopy.to_string(),
-        });
+        return Err(RejectionCause::NotListedYet.with_reason(UnverifiedCopy));
     }
     if hello.listed_role == ListedRole::Unknown && local == 0 && channel != Channel::Requests {
         return Err(not_listed_yet());

@@ -9,7 +9,7 @@
 //!
 //! *Invariant*: after a restart, this node asks for no vote until any lease that it granted before
 //! has expired ([`crate::raft::lease`]). The node also asks for no vote while it is recovering
-//! ([`crate::raft::promises`]). A leader without a quorum sends no append or snapshot during its
+//! ([`crate::raft::high_water`]). A leader without a quorum sends no append or snapshot during its
 //! quiet period ([`crate::raft::quiet`]).
 
 use std::collections::BTreeMap;
@@ -346,14 +346,8 @@ impl PeerClient {
     /// Sends a request that belongs to an election. openraft's own time limit is too short for a
     /// distant or slow peer. It also takes a late answer, if that campaign still runs.
     async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, RpcError> {
-        let identity = &self.shared.identity;
-        identity.check_not_recovering().map_err(NetworkError::from_string)?;
-        identity
-            .high_water_marks()
-            .trust()
-            .check_election(&request)
-            .map_err(NetworkError::from_string)?;
-        self.shared.lease.check().map_err(NetworkError::from_string)?;
+        let Shared { identity, lease, .. } = &*self.shared;
+        identity.check_election(lease, &request).map_err(NetworkError::from_string)?;
         self.known.calls.ask(request, limit).await.map_err(|error| match error {
             CallError::Unreachable(_) => unreachable(error).into(),
             other => NetworkError::from_string(other).into(),

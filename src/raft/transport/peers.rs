@@ -4,9 +4,9 @@
 //! Appends go to consensus as they arrive, without waiting for earlier ones. They are answered in
 //! order, each when its entries are on disk. Other requests are answered in any order. This node
 //! refuses votes, pre-votes and leadership transfers while a lease that it granted before its
-//! restart may still be valid. While the node is recovering ([`crate::raft::promises`]), it refuses
-//! these three kinds of request too, and acknowledges no append. [`crate::raft::trust`] has the
-//! rules for a node that may run on an older copy.
+//! restart may still be valid. While the node is recovering ([`crate::raft::high_water`]), it
+//! refuses these three kinds of request too, and acknowledges no append. [`crate::raft::trust`] has
+//! the rules for a node that may run on an older copy.
 //!
 //! *Invariant*: requests reach consensus only from connections that passed the handshake and sent
 //! the cluster's id in it. No request for a vote reaches consensus while this node belongs to no
@@ -57,58 +57,38 @@ fn stopped(error: impl ToString) -> ConsensusStopped {
     ConsensusStopped(error.to_string())
 }
 
+type RaftReply<T> = BoxFuture<'static, Result<T, ConsensusStopped>>;
+
 /// Consensus, as peers use it. Every [`RaftOf`] implements it.
 pub trait PeerRaft: Send + Sync + 'static {
     /// Appends entries. The first poll of the future passes the request to consensus. So the caller
     /// keeps requests in order by polling each future once, in order. The answer comes when the
     /// entries are on disk.
-    fn append(
-        &self,
-        request: AppendRequest,
-    ) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>>;
+    fn append(&self, request: AppendRequest) -> RaftReply<AppendAnswer>;
 
-    fn vote(
-        &self,
-        request: VoteRequest,
-    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>>;
+    fn vote(&self, request: VoteRequest) -> RaftReply<VoteAnswer>;
 
     /// Returns the answer that [`PeerRaft::vote`] would give, without casting the vote.
-    fn pre_vote(
-        &self,
-        request: VoteRequest,
-    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>>;
+    fn pre_vote(&self, request: VoteRequest) -> RaftReply<VoteAnswer>;
 
     /// Handles the leader's request to transfer leadership. If this node is the target, it starts
     /// an election. Otherwise it gets ready to vote for the target.
-    fn transfer(
-        &self,
-        request: TransferRequest,
-    ) -> BoxFuture<'static, Result<TransferAnswer, ConsensusStopped>>;
+    fn transfer(&self, request: TransferRequest) -> RaftReply<TransferAnswer>;
 
     /// Installs a received snapshot and returns this node's vote.
-    fn install(
-        &self,
-        vote: RaftVote,
-        snapshot: Snapshot,
-    ) -> BoxFuture<'static, Result<RaftVote, ConsensusStopped>>;
+    fn install(&self, vote: RaftVote, snapshot: Snapshot) -> RaftReply<RaftVote>;
 }
 
 impl<M> PeerRaft for RaftOf<M>
 where
     M: RaftStateMachine<TypeConfig, SnapshotData = SnapshotHandle>,
 {
-    fn append(
-        &self,
-        request: AppendRequest,
-    ) -> BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>> {
+    fn append(&self, request: AppendRequest) -> RaftReply<AppendAnswer> {
         let raft = self.clone();
         Box::pin(async move { raft.append_entries(request).await.map(Into::into).map_err(stopped) })
     }
 
-    fn vote(
-        &self,
-        mut request: VoteRequest,
-    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
+    fn vote(&self, mut request: VoteRequest) -> RaftReply<VoteAnswer> {
         // The frame implies only the term of the leader that hands over. A term has one leader. So
         // this node has the same term only if it follows that leader.
         if let Some(from) = &mut request.leadership_transfer_from {
@@ -119,10 +99,7 @@ where
         Box::pin(async move { raft.vote(request).await.map_err(stopped) })
     }
 
-    fn pre_vote(
-        &self,
-        request: VoteRequest,
-    ) -> BoxFuture<'static, Result<VoteAnswer, ConsensusStopped>> {
+    fn pre_vote(&self, request: VoteRequest) -> RaftReply<VoteAnswer> {
         let raft = self.clone();
         Box::pin(async move {
             let mut answer = raft.pre_vote(request).await.map_err(stopped)?;
@@ -135,19 +112,12 @@ where
         })
     }
 
-    fn transfer(
-        &self,
-        request: TransferRequest,
-    ) -> BoxFuture<'static, Result<TransferAnswer, ConsensusStopped>> {
+    fn transfer(&self, request: TransferRequest) -> RaftReply<TransferAnswer> {
         let raft = self.clone();
         Box::pin(async move { raft.handle_transfer_leader(request).await.map_err(stopped) })
     }
 
-    fn install(
-        &self,
-        vote: RaftVote,
-        snapshot: Snapshot,
-    ) -> BoxFuture<'static, Result<RaftVote, ConsensusStopped>> {
+    fn install(&self, vote: RaftVote, snapshot: Snapshot) -> RaftReply<RaftVote> {
         let raft = self.clone();
         Box::pin(async move {
             let installed = raft.install_full_snapshot(vote, snapshot).await;
@@ -387,7 +357,7 @@ async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, HelloRej
 
 enum AppendSlot {
     Done(AppendAnswer),
-    Running(BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>>),
+    Running(RaftReply<AppendAnswer>),
 }
 
 /// Running appends, oldest first: sequence number, size of the frame, state.
@@ -412,7 +382,7 @@ impl Appends {
         &mut self,
         sequence: u64,
         bytes: usize,
-        mut append: BoxFuture<'static, Result<AppendAnswer, ConsensusStopped>>,
+        mut append: RaftReply<AppendAnswer>,
     ) -> io::Result<()> {
         let slot = match futures::poll!(append.as_mut()) {
             Poll::Ready(answer) => AppendSlot::Done(answer.map_err(io::Error::other)?),
@@ -578,14 +548,7 @@ async fn answer(
     if !handler.hooks.has_history() {
         return Err(PeerRefusal::new("this node has no log yet"));
     }
-    handler.identity.check_not_recovering().map_err(PeerRefusal::new)?;
-    handler
-        .identity
-        .high_water_marks()
-        .trust()
-        .check_election(&request)
-        .map_err(PeerRefusal::new)?;
-    handler.lease.check().map_err(PeerRefusal::new)?;
+    handler.identity.check_election(&handler.lease, &request).map_err(PeerRefusal::new)?;
     let vote = match &request {
         PeerRequest::Vote(asked) | PeerRequest::PreVote(asked) => Some(&asked.vote),
         PeerRequest::Transfer(asked) => Some(asked.from_leader()),
