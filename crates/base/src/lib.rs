@@ -41,6 +41,7 @@ pub mod wake_pipe;
 #[cfg(feature = "node")]
 pub mod wake_self;
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 #[cfg(feature = "node")]
@@ -89,7 +90,8 @@ impl SplitMix {
 
     /// Generator with a seed from the operating system.
     pub fn from_system() -> SplitMix {
-        SplitMix::new(system_seed())
+        // RandomState gets its seed from the operating system, once per thread.
+        SplitMix::new(RandomState::new().hash_one(std::process::id()))
     }
 }
 
@@ -106,12 +108,4 @@ impl Randomness for SplitMix {
 /// Returns `time` in whole milliseconds, at most `u64::MAX`.
 pub fn millis(time: std::time::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn system_seed() -> u64 {
-    use std::hash::{BuildHasher, Hasher};
-    // RandomState gets its seed from the operating system, once per thread.
-    let mut hasher = std::collections::hash_map::RandomState::new().build_hasher();
-    hasher.write_u32(std::process::id());
-    hasher.finish()
 }

@@ -6,6 +6,7 @@
 //! variables that resemble no setting are ignored.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use serde::Deserialize;
 use strsim::levenshtein;
@@ -43,8 +44,8 @@ impl Override {
             )));
         };
         let (key, origin) = (key.trim().to_owned(), format!("--set {}", key.trim()));
-        let known = known_value(&defaults(), &key, &origin)?;
-        let value = parse_like(&known, value.trim(), &origin)?;
+        let known = known_value(&key, &origin)?;
+        let value = parse_like(known, value.trim(), &origin)?;
         Ok(Override { key, value, origin })
     }
 }
@@ -98,10 +99,9 @@ fn defaults() -> Table {
     Table::try_from(Config::default()).unwrap_or_default()
 }
 
-/// Returns all keys, such as `timeouts.busy`.
-pub(crate) fn known_keys() -> Vec<String> {
-    flatten("", &defaults()).into_iter().map(|(key, _)| key).collect()
-}
+/// All keys, such as `timeouts.busy`, with their defaults.
+pub(crate) static SETTINGS: LazyLock<Vec<(String, Value)>> =
+    LazyLock::new(|| flatten("", &defaults()));
 
 pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Config, ConfigError> {
     let is_given = |key: &str| values.iter().any(|value| value.key == key);
@@ -113,10 +113,9 @@ pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Conf
         }
     }
 
-    let defaults = defaults();
     for Override { key, value, origin } in values {
-        let known = known_value(&defaults, &key, &origin)?;
-        let value = convert_like(&known, value, &origin)?;
+        let known = known_value(&key, &origin)?;
+        let value = convert_like(known, value, &origin)?;
         let is_of_members = key == "cluster" || key == "join";
         set(&mut table, &key, if is_of_members { tidy_addresses(value) } else { value });
         // Deserializes the table after each key, so that an error can name the key that caused it.
@@ -191,12 +190,11 @@ fn flatten(prefix: &str, table: &Table) -> Vec<(String, Value)> {
 pub(crate) fn from_environment(
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Vec<Override>, ConfigError> {
-    let table = defaults();
     let mut values = Vec::new();
     for (name, text) in environment {
         let Some(key) = key_of(&name) else { continue };
-        let known = known_value(&table, &key, &name)?;
-        let value = parse_like(&known, &text, &name)?;
+        let known = known_value(&key, &name)?;
+        let value = parse_like(known, &text, &name)?;
         values.push(Override { key, value, origin: name });
     }
     values.sort_by(|a, b| a.key.cmp(&b.key));
@@ -243,19 +241,16 @@ fn kind(known: &Value) -> &'static str {
     }
 }
 
-/// Returns the present value of `key`. The error for an unknown key suggests the most similar known
-/// key.
-fn known_value(table: &Table, key: &str, origin: &str) -> Result<Value, ConfigError> {
-    if let Some(value) = get(table, key)
-        && !value.is_table()
-    {
-        return Ok(value.clone());
+/// Returns the default of `key`. The error for an unknown key suggests the most similar known key.
+fn known_value(key: &str, origin: &str) -> Result<&'static Value, ConfigError> {
+    if let Some((_, value)) = SETTINGS.iter().find(|(known, _)| known == key) {
+        return Ok(value);
     }
-    let leaves = flatten("", table);
+
     // Suggests a key from the same section as `key`, if that section exists.
     let section = key.rsplit_once('.').map(|(section, _)| format!("{section}."));
     let within = |known: &&str| section.as_ref().is_some_and(|s| known.starts_with(s.as_str()));
-    let keys = || leaves.iter().map(|(known, _)| known.as_str());
+    let keys = || SETTINGS.iter().map(|(known, _)| known.as_str());
     let nearest = keys()
         .filter(within)
         .min_by_key(|known| levenshtein(known, key))
@@ -275,13 +270,6 @@ fn known_value(table: &Table, key: &str, origin: &str) -> Result<Value, ConfigEr
 
 fn last(key: &str) -> &str {
     key.rsplit('.').next().unwrap_or(key)
-}
-
-fn get<'a>(table: &'a Table, key: &str) -> Option<&'a Value> {
-    match key.split_once('.') {
-        None => table.get(key),
-        Some((section, rest)) => get(table.get(section)?.as_table()?, rest),
-    }
 }
 
 fn set(table: &mut Table, key: &str, value: Value) {

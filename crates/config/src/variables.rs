@@ -3,11 +3,9 @@
 //!
 //! *Invariant*: a variable can stop a node only if it resembles a setting.
 
-use std::sync::LazyLock;
-
 use strsim::osa_distance;
 
-use crate::layers::known_keys;
+use crate::layers::SETTINGS;
 use quire_base::planted;
 
 const PREFIX: &str = "QUIRE_";
@@ -34,8 +32,6 @@ const OF_COMMANDS: [&str; 8] = [
     IN_CONTAINER,
 ];
 
-static KEYS: LazyLock<Vec<String>> = LazyLock::new(known_keys);
-
 /// Returns the key that a variable names, if it is meant as a setting. The key may be misspelt.
 pub(crate) fn key_of(name: &str) -> Option<String> {
     let key = name.strip_prefix(PREFIX)?.to_ascii_lowercase().replace("__", ".");
@@ -44,7 +40,8 @@ pub(crate) fn key_of(name: &str) -> Option<String> {
         !cfg!(feature = "planted")
     } else {
         !OF_COMMANDS.contains(&name)
-            && (KEYS.iter().any(|known| resembles(&key, known)) || is_typo_of(&key, "config"))
+            && (SETTINGS.iter().any(|(known, _)| resembles(&key, known))
+                || is_typo_of(&key, "config"))
     };
     is_meant.then_some(key)
 }
