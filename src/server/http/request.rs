@@ -125,12 +125,6 @@ pub(crate) struct Traits {
     pub(super) options: &'static Options,
 }
 
-impl Default for Traits {
-    fn default() -> Traits {
-        Traits { resend: ResendRule::AsHandlerSays, runs_sql: false, options: &options::OF_CHANGE }
-    }
-}
-
 /// Whether a follower may send a request again, after the leader's answer was lost.
 #[derive(Clone, Copy)]
 pub(super) enum ResendRule {
@@ -151,6 +145,8 @@ pub(crate) struct RequestParts {
     pub client: Client,
     /// The variable `{name}` of the route's path, if it has one.
     name: Option<String>,
+    /// `None` for a request that has not passed the router.
+    variables: Option<RawPathParams>,
     resend: ResendRule,
     pub is_forwarded: bool,
     unread: UnreadBody,
@@ -195,43 +191,20 @@ impl UnreadBody {
     }
 }
 
-fn no_connection() -> Problem {
-    Problem::unavailable("UNAVAILABLE", "the request has no connection")
-}
-
-/// For the routes that serve every caller, and so take no [`HttpRequest`].
-impl FromRequestParts<Traits> for Arc<ConnectionContext> {
-    type Rejection = Problem;
-
-    async fn from_request_parts(head: &mut Parts, _: &Traits) -> Result<Self, Problem> {
-        let arrival = head.extensions.get::<RequestSource>().ok_or_else(no_connection)?;
-        Ok(arrival.connection.services.context.clone())
-    }
-}
-
 impl FromRequest<Traits> for HttpRequest {
     type Rejection = Problem;
 
+    /// Checks the head of a request, and identifies its caller.
     async fn from_request(request: Request, traits: &Traits) -> Result<HttpRequest, Problem> {
         let (mut head, _) = request.into_parts();
-        let arrival = head.extensions.remove::<RequestSource>().ok_or_else(no_connection)?;
+        let Some(arrival) = head.extensions.remove::<RequestSource>() else {
+            return Err(Problem::unavailable("UNAVAILABLE", "the request has no connection"));
+        };
         let Ok(variables) = RawPathParams::from_request_parts(&mut head, traits).await else {
             return Err(Problem::bad_request("the path is not UTF-8"));
         };
-
         let name = variables.iter().find(|(key, _)| *key == "name").map(|(_, it)| it.to_owned());
-        HttpRequest::new(arrival, head, name, *traits).await
-    }
-}
 
-impl HttpRequest {
-    /// Checks the head of a request, and identifies its caller.
-    async fn new(
-        arrival: RequestSource,
-        head: Parts,
-        name: Option<String>,
-        traits: Traits,
-    ) -> Result<HttpRequest, Problem> {
         // Only a member may name the caller. It has made the checks before forwarding the request.
         let connection = &arrival.connection;
         let forwarded =
@@ -256,8 +229,12 @@ impl HttpRequest {
         };
         let context = connection.services.context.clone();
         let client = Client { context, caller, origin, protocol: Protocol::Http };
-        let parts = RequestParts::new(arrival, head, client, name);
-        Ok(HttpRequest(Arc::new(RequestParts { resend: traits.resend, is_forwarded, ..parts })))
+        Ok(HttpRequest(Arc::new(RequestParts {
+            variables: Some(variables),
+            resend: traits.resend,
+            is_forwarded,
+            ..RequestParts::new(arrival, head, client, name)
+        })))
     }
 }
 
@@ -274,6 +251,7 @@ impl RequestParts {
             head,
             client,
             name,
+            variables: None,
             resend: ResendRule::AsHandlerSays,
             is_forwarded: false,
             body: OnceLock::new(),
@@ -423,6 +401,16 @@ impl RequestParts {
 
     pub(crate) fn header(&self, name: impl AsHeaderName) -> Option<&str> {
         self.head.headers.get(name)?.to_str().ok()
+    }
+
+    /// Returns a variable of the route's path, such as `{id}`. It is empty if the path lacks it.
+    pub(crate) fn variable(&self, key: &str) -> &str {
+        let found = self.variables.iter().flatten().find(|(name, _)| *name == key);
+        found.map_or("", |(_, value)| value)
+    }
+
+    pub(crate) fn query(&self) -> &str {
+        self.head.uri.query().unwrap_or_default()
     }
 
     /// Returns a value of the URL's query. A key without a value has the empty text.

@@ -5,14 +5,12 @@
 
 use std::sync::Arc;
 
-use axum::extract::{FromRequestParts, Path, Request};
+use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodFilter, MethodRouter};
 use futures::future::BoxFuture;
-use hyper::http::request::Parts;
 use hyper::http::{StatusCode, Uri};
-use serde::de::DeserializeOwned;
 
 use super::options::{self, Options};
 use super::problem::Problem;
@@ -57,7 +55,9 @@ impl RouteMethod {
         handler: impl Handler<T, Traits, Future = BoxResponse>,
     ) -> RouteMethod {
         let handler = Arc::new(move |request, traits| handler.clone().call(request, traits));
-        RouteMethod { traits: Traits::default(), method, handler }
+        let resend = ResendRule::AsHandlerSays;
+        let traits = Traits { resend, runs_sql: false, options: &options::OF_CHANGE };
+        RouteMethod { traits, method, handler }
     }
 
     /// The request changes nothing, so a follower may always send it again.
@@ -89,20 +89,6 @@ async fn serve(responding: BoxResponse, runs_sql: bool) -> Response {
         response.extensions_mut().insert(SqlMarker);
     }
     response
-}
-
-/// Like axum's `Path`, but it refuses with a [`Problem`], as all routes do.
-pub(super) struct Variables<T>(pub T);
-
-impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Variables<T> {
-    type Rejection = Problem;
-
-    async fn from_request_parts(head: &mut Parts, state: &S) -> Result<Self, Problem> {
-        match Path::from_request_parts(head, state).await {
-            Ok(Path(variables)) => Ok(Variables(variables)),
-            Err(_) => Err(Problem::bad_request("the path is not UTF-8")),
-        }
-    }
 }
 
 pub(super) fn build(routes: Vec<HttpRoute>) -> axum::Router {

@@ -11,7 +11,6 @@ use crate::server::admin::{AdminAction, databases};
 use crate::server::http::options::check_no_body;
 use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
-use crate::server::http::router::Variables;
 use quire_base::ReadLevel;
 use quire_cli::api::answers::{
     AccessChange, ClearedLoss, ConfirmedCopy, Invitation, RestoredGrants, Users,
@@ -129,8 +128,9 @@ pub(super) async fn import_accounts(call: HttpRequest) -> HttpResult {
     act(&call, format!("import {} users{and}", accounts.users.len()), import).await
 }
 
-pub(super) async fn put_user(Variables(name): Variables<String>, call: HttpRequest) -> HttpResult {
+pub(super) async fn put_user(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
+    let name = call.variable("name");
     let change: UserChange = call.read_json().await?;
     let roles = change.roles.as_ref().map(|roles| format!(" with the roles {roles:?}"));
     let line = format!("add or change the user {name}{}", roles.unwrap_or_default());
@@ -139,35 +139,32 @@ pub(super) async fn put_user(Variables(name): Variables<String>, call: HttpReque
         (false, true) => ExpectedUser::Existing,
         _ => ExpectedUser::Any,
     };
-    act(&call, line, || call.context().access.put_user(&name, &change, expected)).await
+    act(&call, line, || call.context().access.put_user(name, &change, expected)).await
 }
 
-pub(super) async fn remove_user(
-    Variables(name): Variables<String>,
-    call: HttpRequest,
-) -> HttpResult {
+pub(super) async fn remove_user(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
-    act(&call, format!("remove the user {name}"), || call.context().access.remove_user(&name)).await
+    let name = call.variable("name");
+    act(&call, format!("remove the user {name}"), || call.context().access.remove_user(name)).await
 }
 
-pub(super) async fn add_token(Variables(name): Variables<String>, call: HttpRequest) -> HttpResult {
+pub(super) async fn add_token(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
+    let name = call.variable("name");
     let scope: TokenScope = call.read_json().await?;
     let access = &call.context().access;
     let add = || async {
-        let token = access.add_token(&name, &scope).await?;
-        Ok(AccessChange { token: Some(token), warning: scope.warning(&access.rules(), &name) })
+        let token = access.add_token(name, &scope).await?;
+        Ok(AccessChange { token: Some(token), warning: scope.warning(&access.rules(), name) })
     };
     act(&call, format!("make a token for the user {name}"), add).await
 }
 
-pub(super) async fn remove_token(
-    Variables(id): Variables<String>,
-    call: HttpRequest,
-) -> HttpResult {
+pub(super) async fn remove_token(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     // An operator may paste the whole token. Only its id may reach the log.
-    let id = id.split('_').nth(1).unwrap_or(&id);
+    let given = call.variable("id");
+    let id = given.split('_').nth(1).unwrap_or(given);
     act(&call, format!("remove the token {id}"), || call.context().access.remove_token(id)).await
 }
 
@@ -194,17 +191,15 @@ pub(super) async fn invite(call: HttpRequest) -> HttpResult {
     act(&call, "invite a node".to_owned(), invite).await
 }
 
-pub(super) async fn rename_certificate(
-    Variables(id): Variables<String>,
-    call: HttpRequest,
-) -> HttpResult {
+pub(super) async fn rename_certificate(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct CertificateBody {
         name: String,
     }
     call.client.require(AccessNeed::ADMIN).await?;
-    let id = id.parse().map_err(|_| Problem::bad_request("a node's id is a number"))?;
+    let id = call.variable("id").parse();
+    let id = id.map_err(|_| Problem::bad_request("a node's id is a number"))?;
     let CertificateBody { name } = call.read_json().await?;
     let line = format!("demand a certificate for {name} from node {id}");
     act(&call, line, || call.context().access.rename_certificate(id, &name)).await

@@ -12,7 +12,6 @@ use crate::backup::history::settings::{self, ArchiveRequest, sets};
 use crate::member::archives;
 use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
-use crate::server::http::router::Variables;
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, DatabaseSet, InvalidDatabaseSet, Permission};
 use quire_cli::api::answers::{ArchiveChange, ArchiveList, ArchiveRule, Encryption};
@@ -64,18 +63,14 @@ pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
     act(&call, audit_line(name.as_str(), &wish), add).await
 }
 
-/// The variable of `/archives/{set}`, which `/archives` lacks.
-#[derive(Deserialize)]
-pub(super) struct SetPath {
-    set: Option<String>,
-}
-
 /// Returns the database set of the path, such as `t_*`, if the client may manage archives. A path
 /// without one stands for all databases.
-async fn admit_set(call: &HttpRequest, path: SetPath) -> Result<DatabaseSet, Problem> {
+async fn admit_set(call: &HttpRequest) -> Result<DatabaseSet, Problem> {
     call.client.require(AccessNeed::ADMIN).await?;
-    let Some(text) = path.set else { return Ok(DatabaseSet::all()) };
-    let set = DatabaseSet::parse(&text).and_then(|set| set.ok_or(InvalidDatabaseSet));
+    let set = match call.variable("set") {
+        "" => Ok(DatabaseSet::all()),
+        text => DatabaseSet::parse(text).and_then(|set| set.ok_or(InvalidDatabaseSet)),
+    };
     set.map_err(Problem::bad_request)
 }
 
@@ -83,7 +78,7 @@ fn in_words(set: &DatabaseSet) -> String {
     if set.is_all() { "all databases".to_owned() } else { set.to_string() }
 }
 
-pub(super) async fn add_rule(Variables(path): Variables<SetPath>, call: HttpRequest) -> HttpResult {
+pub(super) async fn add_rule(call: HttpRequest) -> HttpResult {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct RuleBody {
@@ -93,7 +88,7 @@ pub(super) async fn add_rule(Variables(path): Variables<SetPath>, call: HttpRequ
         #[serde(default)]
         except: Vec<String>,
     }
-    let set = admit_set(&call, path).await?;
+    let set = admit_set(&call).await?;
     let RuleBody { destination, keep_seconds, every_seconds, except } = call.read_json().await?;
     for pattern in &except {
         set.check_part(pattern).map_err(Problem::bad_request)?;
@@ -117,8 +112,8 @@ pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
     act(&call, format!("end the archive of {name}"), remove).await
 }
 
-pub(super) async fn end_rule(Variables(path): Variables<SetPath>, call: HttpRequest) -> HttpResult {
-    let set = admit_set(&call, path).await?;
+pub(super) async fn end_rule(call: HttpRequest) -> HttpResult {
+    let set = admit_set(&call).await?;
     let remove = || async {
         Ok(ArchiveChange {
             warning: sets::turn_off(call.member(), &set).await?,
@@ -158,11 +153,8 @@ pub(super) async fn renew(call: HttpRequest) -> HttpResult {
     .await
 }
 
-pub(super) async fn flush_set(
-    Variables(path): Variables<SetPath>,
-    call: HttpRequest,
-) -> HttpResult {
-    let set = admit_set(&call, path).await?;
+pub(super) async fn flush_set(call: HttpRequest) -> HttpResult {
+    let set = admit_set(&call).await?;
     call.at_leader(|| async { Ok(json(&requests::flush_set(call.member(), &set).await?)) }).await
 }
 

@@ -3,7 +3,6 @@
 use crate::backup::history::commits::{self, ChangeKind, CommitFilter, CommitQuery};
 use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
-use crate::server::http::router::Variables;
 use quire_base::{DatabaseName, Permission};
 
 pub(super) async fn list(call: HttpRequest) -> HttpResult {
@@ -34,12 +33,9 @@ fn filter_of(call: &HttpRequest) -> Result<Option<CommitFilter>, Problem> {
     Ok(Some(CommitFilter { table: table.to_string(), change, rows_min: rows_min.unwrap_or(1) }))
 }
 
-pub(super) async fn show(
-    Variables((_, version)): Variables<(String, String)>,
-    call: HttpRequest,
-) -> HttpResult {
+pub(super) async fn show(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
-    answer(&call, &name, CommitQuery::RowsOf(number("a version", &version)?), None).await
+    answer(&call, &name, CommitQuery::RowsOf(number("a version", call.variable("id"))?), None).await
 }
 
 fn number(what: &str, text: &str) -> Result<u64, Problem> {

@@ -1,7 +1,5 @@
 //! `/console`: serves the files of the [console](crate::console).
 
-use std::sync::Arc;
-
 use axum::Extension;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
@@ -12,8 +10,8 @@ use hyper::http::header::{
 use hyper::http::{HeaderValue, StatusCode};
 
 use crate::console::{FILES, PAGE};
-use crate::server::context::ConnectionContext;
 use crate::server::http::problem::{HttpResult, Problem, typed};
+use crate::server::http::request::RequestSource;
 use crate::server::http::router::FinalSlashes;
 
 /// The page may use only its own node, stands in no frame, and cannot turn a text into HTML.
@@ -25,10 +23,11 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 const FINAL_SLASHES_MAX: usize = 8;
 
 pub(super) async fn page(
-    context: Arc<ConnectionContext>,
+    Extension(arrival): Extension<RequestSource>,
     slashes: Option<Extension<FinalSlashes>>,
 ) -> HttpResult {
     // The page must know whether to ask for a token before its first request.
+    let context = &arrival.connection.services.context;
     let access = if context.access.rules().is_open() { "open" } else { "users" };
     let page = PAGE.replace("{access}", access);
 

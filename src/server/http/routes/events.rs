@@ -13,7 +13,6 @@ use bytes::Bytes;
 use hyper::http::StatusCode;
 use quire_cli::api::answers::{RestoredLog, RestoredLogs};
 use quire_events::http::{self, Call, Follower, Refusal};
-use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::AccessNeed;
@@ -29,7 +28,6 @@ use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
 use crate::server::http::problem::{EVENTS, HttpResult, JSON, Problem, json, typed};
 use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
-use crate::server::http::router::Variables;
 use quire_base::memory::Reservation;
 use quire_base::{DatabaseId, DatabaseName, Permission, ReadLevel};
 
@@ -43,40 +41,30 @@ const LEADER_CHECK_EVERY: Duration = Duration::from_millis(400);
 const LEADERLESS_MAX: Duration = Duration::from_millis(1200);
 const LEADER_CHECK_MAX: Duration = Duration::from_secs(5);
 
-/// The name of a log, a checkpoint or a lease.
-#[derive(Deserialize)]
-pub(super) struct Id {
-    id: String,
-}
-
-type IdPath = Variables<Id>;
-
-/// Checks a request. It gets the URL's query, and the body.
-trait Parse: Fn(&str, &[u8]) -> Result<Call, Refusal> + Clone + Send + Sync + 'static {}
-
-impl<F: Fn(&str, &[u8]) -> Result<Call, Refusal> + Clone + Send + Sync + 'static> Parse for F {}
+/// Checks a request. It gets the name of its log, checkpoint or lease, its query and its body.
+type Parse = fn(&str, &str, &[u8]) -> Result<Call, Refusal>;
 
 pub(super) async fn list_logs(call: HttpRequest) -> HttpResult {
-    serve(call, Permission::Read, |_: &str, _: &[u8]| Ok(Call::list_logs())).await
+    serve(call, Permission::Read, |_, _, _| Ok(Call::list_logs())).await
 }
 
-pub(super) async fn read_log(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
+pub(super) async fn read_log(call: HttpRequest) -> HttpResult {
     if wants_events(&call) {
-        return for_event_source(&call, Box::pin(open_stream(&call, &id)).await);
+        return for_event_source(&call, Box::pin(open_stream(&call)).await);
     }
-    serve(call, Permission::Read, move |query: &str, _: &[u8]| Call::read_log(&id, query)).await
+    serve(call, Permission::Read, |id, query, _| Call::read_log(id, query)).await
 }
 
-pub(super) async fn create_log(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
-    change_without_body(call, move |query: &str, _: &[u8]| Call::create_log(&id, query)).await
+pub(super) async fn create_log(call: HttpRequest) -> HttpResult {
+    change_without_body(call, |id, query, _| Call::create_log(id, query)).await
 }
 
-pub(super) async fn append(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
-    let parse = move |query: &str, body: &[u8]| Call::append(&id, query, body);
-    serve(call, Permission::Write, parse).await
+pub(super) async fn append(call: HttpRequest) -> HttpResult {
+    serve(call, Permission::Write, Call::append).await
 }
 
-pub(super) async fn drop_log(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
+pub(super) async fn drop_log(call: HttpRequest) -> HttpResult {
+    let id = call.variable("id");
     let name = call.database()?;
     let what = format!("drop the event log {id:?} of");
     let act = AdminAction::on_database(name.as_str(), Permission::Admin, &what);
@@ -89,13 +77,13 @@ pub(super) async fn drop_log(Variables(Id { id }): IdPath, call: HttpRequest) ->
     let key = RequestKey::of(&call)?;
     check_no_body(&call.head, call.read_body().await?)?;
     call.at_leader(|| async {
-        let query = call.head.uri.query().unwrap_or_default();
         call.catch_up().await?;
         let last_lost = match ResumeRecords::of(call.member(), &name) {
-            Some(notes) => Box::pin(notes.highest_earlier_number(&id)).await.map_err(unread)?,
+            Some(notes) => Box::pin(notes.highest_earlier_number(id)).await.map_err(unread)?,
             None => 0,
         };
-        let parsed = Call::drop_log(&id, query, last_lost).map_err(|refusal| problem(&refusal))?;
+        let parsed =
+            Call::drop_log(id, call.query(), last_lost).map_err(|refusal| problem(&refusal))?;
         call.client.audit(&act);
         Box::pin(answer(&call, &name, key.as_ref(), parsed)).await
     })
@@ -129,45 +117,39 @@ pub(super) async fn list_restored_logs(call: HttpRequest) -> HttpResult {
 }
 
 pub(super) async fn list_checkpoints(call: HttpRequest) -> HttpResult {
-    serve(call, Permission::Read, |query: &str, _: &[u8]| Call::list_checkpoints(query)).await
+    serve(call, Permission::Read, |_, query, _| Call::list_checkpoints(query)).await
 }
 
-pub(super) async fn load_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
-    let parse = move |query: &str, _: &[u8]| Call::load_checkpoint(&id, query);
-    serve(call, Permission::Read, parse).await
+pub(super) async fn load_checkpoint(call: HttpRequest) -> HttpResult {
+    serve(call, Permission::Read, |id, query, _| Call::load_checkpoint(id, query)).await
 }
 
-pub(super) async fn save_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
-    let parse = move |query: &str, body: &[u8]| Call::save_checkpoint(&id, query, body);
-    serve(call, Permission::Write, parse).await
+pub(super) async fn save_checkpoint(call: HttpRequest) -> HttpResult {
+    serve(call, Permission::Write, Call::save_checkpoint).await
 }
 
-pub(super) async fn remove_checkpoint(
-    Variables(Id { id }): IdPath,
-    call: HttpRequest,
-) -> HttpResult {
-    let parse = move |query: &str, _: &[u8]| Call::remove_checkpoint(&id, query);
-    change_without_body(call, parse).await
+pub(super) async fn remove_checkpoint(call: HttpRequest) -> HttpResult {
+    change_without_body(call, |id, query, _| Call::remove_checkpoint(id, query)).await
 }
 
 pub(super) async fn list_leases(call: HttpRequest) -> HttpResult {
-    serve(call, Permission::Read, |_: &str, _: &[u8]| Ok(Call::list_leases())).await
+    serve(call, Permission::Read, |_, _, _| Ok(Call::list_leases())).await
 }
 
-pub(super) async fn take_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
-    serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::take_lease(&id, body)).await
+pub(super) async fn take_lease(call: HttpRequest) -> HttpResult {
+    serve(call, Permission::Write, |id, _, body| Call::take_lease(id, body)).await
 }
 
-pub(super) async fn renew_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
-    serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::renew_lease(&id, body)).await
+pub(super) async fn renew_lease(call: HttpRequest) -> HttpResult {
+    serve(call, Permission::Write, |id, _, body| Call::renew_lease(id, body)).await
 }
 
-pub(super) async fn release_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> HttpResult {
-    serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::release_lease(&id, body)).await
+pub(super) async fn release_lease(call: HttpRequest) -> HttpResult {
+    serve(call, Permission::Write, |id, _, body| Call::release_lease(id, body)).await
 }
 
 /// Like [`serve`], for a write that has all its arguments in the URL.
-async fn change_without_body(call: HttpRequest, parse: impl Parse) -> HttpResult {
+async fn change_without_body(call: HttpRequest, parse: Parse) -> HttpResult {
     call.require_role(Permission::Write).await?;
     call.take_permit()?;
     check_no_body(&call.head, call.read_body().await?)?;
@@ -175,7 +157,7 @@ async fn change_without_body(call: HttpRequest, parse: impl Parse) -> HttpResult
 }
 
 /// Admits a caller with `role`, reads the body, and has the right member answer.
-async fn serve(call: HttpRequest, role: Permission, parse: impl Parse) -> HttpResult {
+async fn serve(call: HttpRequest, role: Permission, parse: Parse) -> HttpResult {
     let name = call.require_role(role).await?;
     call.take_permit()?;
     if call.is_local() && role != Permission::Read {
@@ -186,21 +168,17 @@ async fn serve(call: HttpRequest, role: Permission, parse: impl Parse) -> HttpRe
     let body = call.read_body().await?;
     let body = call.check_json(&*call.decode_if_bom(body).await?)?;
     let here = || async {
-        let parsed = parse_request(&call, body.clone(), parse.clone()).await?;
+        let parsed = parse_request(&call, body.clone(), parse).await?;
         Box::pin(answer(&call, &name, key.as_ref(), parsed)).await
     };
     if call.is_local() { here().await } else { call.at_leader(here).await }
 }
 
 /// A large body is parsed on another thread, so that it holds up no socket.
-async fn parse_request(
-    call: &HttpRequest,
-    body: Bytes,
-    parse: impl Parse,
-) -> Result<Call, Problem> {
+async fn parse_request(call: &HttpRequest, body: Bytes, parse: Parse) -> Result<Call, Problem> {
     let is_quick = body.len() <= QUICK_JSON_BYTES_MAX;
     let request = call.clone();
-    let parse = move || parse(request.head.uri.query().unwrap_or_default(), &body);
+    let parse = move || parse(request.variable("id"), request.query(), &body);
 
     let parsed = if is_quick {
         parse()
@@ -252,7 +230,7 @@ async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) 
     Ok(response)
 }
 
-async fn open_stream(call: &HttpRequest, log: &str) -> HttpResult {
+async fn open_stream(call: &HttpRequest) -> HttpResult {
     let name = call.admit().await?;
     call.client.check_admitted(name.as_str())?;
     // The client may come from a member that was ahead of this one.
@@ -264,8 +242,8 @@ async fn open_stream(call: &HttpRequest, log: &str) -> HttpResult {
     let db = SessionDatabase::open(call, &name, options, None).await?;
     let database = db.state.lock().await.json.session.database_id();
 
-    let query = call.head.uri.query().unwrap_or_default();
-    let opened = http::follow(db.clone(), log, query, call.header("last-event-id"));
+    let log = call.variable("id");
+    let opened = http::follow(db.clone(), log, call.query(), call.header("last-event-id"));
     let mut follower = match opened.await {
         Ok(follower) => follower,
         Err(refusal) => return refuse(call, &db, refusal).await,

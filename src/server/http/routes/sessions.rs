@@ -12,7 +12,6 @@ use crate::server::http::options::check_no_body;
 use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::relay::forward::{Recipient, RelayError};
 use crate::server::http::request::HttpRequest;
-use crate::server::http::router::Variables;
 use quire_base::NodeId;
 use quire_client::wire::response::NEVER_MS;
 use quire_client::wire::sessions::SESSION_RUNNING;
@@ -50,13 +49,12 @@ fn describe(session: &SessionInfo) -> serde_json::Value {
     })
 }
 
-pub(super) async fn end(
-    Variables((node, session)): Variables<(String, String)>,
-    call: HttpRequest,
-) -> HttpResult {
+pub(super) async fn end(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     check_no_body(&call.head, call.read_body().await?)?;
-    let (Ok(node), Ok(session)) = (node.parse::<NodeId>(), session.parse::<u64>()) else {
+    let node = call.variable("id").parse::<NodeId>();
+    let session = call.variable("session").parse::<u64>();
+    let (Ok(node), Ok(session)) = (node, session) else {
         return Err(Problem::bad_request("the ids of a member and a session are numbers"));
     };
     if node != call.member().id() {

@@ -3,7 +3,6 @@
 //! *Invariant*: without `?leader`, every answer is this node's own, and needs no leader.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::Extension;
@@ -57,7 +56,8 @@ pub(super) async fn live(Extension(arrival): Extension<RequestSource>) -> HttpRe
 }
 
 /// Answers a probe. It is no [`HttpRequest`], because a probe may use any host name and plain text.
-pub(super) async fn ready(context: Arc<ConnectionContext>, uri: Uri) -> HttpResult {
+pub(super) async fn ready(Extension(arrival): Extension<RequestSource>, uri: Uri) -> HttpResult {
+    let context = &*arrival.connection.services.context;
     let must_lead = options::flag(&uri, "leader")?;
     // Some proxies cannot take a request back from a frozen leader, but a follower can.
     let must_follow = options::flag(&uri, "follower")?;
@@ -66,14 +66,14 @@ pub(super) async fn ready(context: Arc<ConnectionContext>, uri: Uri) -> HttpResu
         Err(_) => must_lead.then(|| "this node does not lead".into()),
     };
     let why = if options::flag(&uri, "rollout")? {
-        why_no_rollout(&context, options::flag(&uri, "own")?).await
+        why_no_rollout(context, options::flag(&uri, "own")?).await
     } else {
-        why_not_ready(&context)
+        why_not_ready(context)
     };
-    let Some(why) = why.or_else(wrong_role) else { return Ok(with_cluster(&context, ok().await?)) };
+    let Some(why) = why.or_else(wrong_role) else { return Ok(with_cluster(context, ok().await?)) };
     let mut response = typed("text/plain", format!("unavailable: {why}\n"));
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-    Ok(with_cluster(&context, response))
+    Ok(with_cluster(context, response))
 }
 
 /// Tells a client whose node it has reached, before it sends a token or a request.

@@ -6,10 +6,7 @@
 
 use std::sync::Arc;
 
-use axum::extract::Path;
-use axum::extract::rejection::PathRejection;
 use hyper::http::StatusCode;
-use serde::Deserialize;
 use serde_json::json;
 
 use crate::server::http::generations::{FrameGap, Generation, LogPart};
@@ -26,24 +23,13 @@ const BYTES: &str = "application/octet-stream";
 /// Offset of the schema cookie in page 1.
 const COOKIE: std::ops::Range<usize> = 40..44;
 
-/// The variables of `export`.
-#[derive(Clone, Copy, Deserialize)]
-pub(in crate::server::http) struct ExportPath {
-    generation: u32,
-}
-
-/// The variables of `sync`. The answer has whole transactions, so it ignores where the range ends.
-#[derive(Clone, Copy, Deserialize)]
-pub(in crate::server::http) struct SyncPath {
-    generation: u32,
-    from: u32,
-    #[serde(rename = "to")]
-    _to: u32,
-}
-
 fn unknown() -> Problem {
     let why = "this replica is not one of this database and cluster: delete its local files";
     Problem::new(StatusCode::GONE, "REPLICA_UNKNOWN", why)
+}
+
+fn number_in_path(call: &HttpRequest, key: &str) -> Result<u32, Problem> {
+    call.variable(key).parse().map_err(|_| unknown())
 }
 
 /// Returns the applied version and the current generation. Fails unless `number` was issued.
@@ -87,16 +73,12 @@ pub(in crate::server::http) async fn info(call: HttpRequest) -> HttpResult {
     .await
 }
 
-pub(in crate::server::http) async fn export(
-    path: Result<Path<ExportPath>, PathRejection>,
-    call: HttpRequest,
-) -> HttpResult {
+pub(in crate::server::http) async fn export(call: HttpRequest) -> HttpResult {
     call.admit().await?;
-    let exported = path.ok().map(|Path(exported)| exported);
     call.at_leader(|| async {
         let name = catch_up(&call).await?;
         let role = role_for_pages(&call, &name).await?;
-        let ExportPath { generation } = exported.ok_or_else(unknown)?;
+        let generation = number_in_path(&call, "generation")?;
         let (source, _) = locate(&call, &name, Some(generation)).await?;
         check_page_size(&source)?;
         let pages = PageSelection::All(source.page_count);
@@ -113,13 +95,9 @@ pub(in crate::server::http) async fn export(
     .await
 }
 
-pub(in crate::server::http) async fn sync(
-    path: Result<Path<SyncPath>, PathRejection>,
-    call: HttpRequest,
-) -> HttpResult {
+pub(in crate::server::http) async fn sync(call: HttpRequest) -> HttpResult {
     call.admit().await?;
-    let wanted = path.ok().map(|Path(wanted)| wanted);
-    call.at_leader(|| Box::pin(send_frames(call.clone(), wanted))).await
+    call.at_leader(|| Box::pin(send_frames(call.clone()))).await
 }
 
 /// The answer to one request of a sync.
@@ -187,12 +165,13 @@ fn page_numbers(parts: &[Arc<LogPart>], page_count: u32) -> Vec<PageNo> {
     numbers
 }
 
-async fn send_frames(call: HttpRequest, wanted: Option<SyncPath>) -> HttpResult {
+async fn send_frames(call: HttpRequest) -> HttpResult {
     let name = catch_up(&call).await?;
     let role = role_for_pages(&call, &name).await?;
-    let wanted = wanted.ok_or_else(unknown)?;
-    let number = wanted.generation;
-    let has = wanted.from.checked_sub(1).ok_or_else(unknown)?;
+    let number = number_in_path(&call, "generation")?;
+    let has = number_in_path(&call, "from")?.checked_sub(1).ok_or_else(unknown)?;
+    // The answer has whole transactions, so it ignores where the range ends.
+    number_in_path(&call, "to")?;
     let (source, parts, end) = match plan(&call, &name, number, has).await? {
         SyncPlan::Frames { source, parts, end } => (source, parts, end),
         SyncPlan::GoOn { current } => {
