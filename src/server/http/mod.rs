@@ -7,7 +7,6 @@
 //! | `request` | one request: its caller, its body, and the way to the leader |
 //! | `options` | options of a URL: flags, and those that must not be ignored |
 //! | `origins` | requests of web pages |
-//! | `generations` | which pages a replica of libSQL lacks |
 //! | `relay` | a follower passes a request on to the leader, and may send it again |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
@@ -22,7 +21,6 @@
 //! speaks HTTP/1.0.
 
 mod database;
-mod generations;
 pub(super) mod once;
 mod options;
 mod origins;

@@ -47,13 +47,13 @@ use quire_base::memory::Reservation;
 use quire_base::{DatabaseName, Freshness, Permission, limits};
 use quire_client::wire::CLUSTER_HEADER;
 
-use super::generations::Generations;
 use super::options::{self, Options};
 use super::origins;
 use super::problem::Problem;
 use super::relay::attempt::RunningAttempt;
 use super::relay::forward::Forwarder;
 use super::relay::transactions::RelayedTransactions;
+use super::routes::replicas::generations::Generations;
 
 /// Header of a forwarded request, with the [`Caller`] as JSON.
 pub(super) const CALLER_HEADER: &str = "quire-caller";

@@ -20,7 +20,7 @@ mod lists;
 mod members;
 mod naming;
 mod query;
-mod replicas;
+pub(super) mod replicas;
 mod sessions;
 mod settings;
 mod state;

@@ -1,6 +1,8 @@
 //! Embedded replicas: clients that keep a copy of a database's pages. `libsql` and `pull` are the
-//! two protocols, and `source` has what they share. This file decides who may keep a replica.
+//! two protocols, and `source` has what they share. `generations` knows which pages a replica of
+//! libSQL lacks. This file decides who may keep a replica.
 
+pub(in crate::server::http) mod generations;
 pub(super) mod libsql;
 pub(super) mod pull;
 mod source;

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use hyper::http::StatusCode;
 use serde_json::json;
 
-use crate::server::http::generations::{FrameGap, Generation, LogPart};
 use crate::server::http::output::respond;
 use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::DatabaseName;
 use quire_store::pages::{PAGE_SIZE, PageNo};
 
+use super::generations::{FrameGap, Generation, LogPart};
 use super::source::{PageSelection, ReplicaSource, catch_up, role_for_pages};
 
 const BYTES: &str = "application/octet-stream";

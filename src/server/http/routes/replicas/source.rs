@@ -10,7 +10,6 @@ use tokio::time::Instant;
 use crate::access::AccessNeed;
 use crate::member::{Failure, replicas};
 use crate::server::admin::AdminAction;
-use crate::server::http::generations::{AppliedRevision, LogPart, PartContent};
 use crate::server::http::once::TablePosition;
 use crate::server::http::output::Output;
 use crate::server::http::problem::Problem;
@@ -19,6 +18,8 @@ use crate::server::http::statement::JsonSession;
 use quire_base::{DatabaseName, Permission};
 use quire_client::wire::pull::Revision;
 use quire_store::pages::{PAGE_SIZE, PageNo, PagesError, Snapshot};
+
+use super::generations::{AppliedRevision, LogPart, PartContent};
 
 /// Bytes of pages that are read at a time.
 const GROUP_BYTES: usize = 256 << 10;
