@@ -446,6 +446,15 @@ impl RequestParts {
         Ok(name)
     }
 
+    /// Like [`RequestParts::admit`], for a request that reads this member's own copy. Waits for all
+    /// acknowledged writes, because the client may come from a member that was ahead of this one.
+    pub(crate) async fn admit_here(&self) -> Result<DatabaseName, Problem> {
+        let name = self.admit().await?;
+        self.client.check_admitted(name.as_str())?;
+        self.catch_up().await?;
+        Ok(name)
+    }
+
     /// Counts this request as a client until the request has ended. Administration does not count.
     pub(crate) fn take_permit(&self) -> Result<(), Problem> {
         if self.permit.get().is_none() {

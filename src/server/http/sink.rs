@@ -40,7 +40,7 @@ pub(crate) struct Excerpt {
 pub(crate) struct JsonSink {
     form: RowForm,
     /// Only for `RowForm::Arrays`.
-    pub excerpt: Option<Excerpt>,
+    excerpt: Option<Excerpt>,
     pub rows_left_out: u64,
     /// The columns, with commas between them: names for `Arrays`, and objects for Hrana.
     pub columns: Vec<u8>,
@@ -56,15 +56,16 @@ pub(crate) struct JsonSink {
 }
 
 impl JsonSink {
-    pub(crate) fn new(form: RowForm, account: &Arc<Account>) -> JsonSink {
+    pub(crate) fn new(form: RowForm, excerpt: Option<Excerpt>, account: &Arc<Account>) -> JsonSink {
         JsonSink {
             form,
-            excerpt: None,
+            excerpt,
             rows_left_out: 0,
             columns: Vec::new(),
             keys: Vec::new(),
             rows: Vec::new(),
-            needs_stored_rows: true,
+            // All rows would be stored, though the client has asked only for a part.
+            needs_stored_rows: excerpt.is_none(),
             rows_written: 0,
             delivery: Delivery::Hold,
             held: account.hold_nothing(),

@@ -136,11 +136,7 @@ impl JsonSession {
     }
 
     pub(crate) fn sink(&self, form: RowForm) -> JsonSink {
-        let mut sink = JsonSink::new(form, self.session.record.account());
-        sink.excerpt = self.excerpt;
-        // All rows would be stored, though the client has asked only for a part.
-        sink.needs_stored_rows = self.excerpt.is_none();
-        sink
+        JsonSink::new(form, self.excerpt, self.session.record.account())
     }
 
     /// Begins a statement. [`JsonSession::send_rows`] must follow, unless the answer is `Done`.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::json;
 
 use super::admin::act;
 use crate::access::AccessNeed;
@@ -147,10 +146,8 @@ pub(super) async fn flush(call: HttpRequest) -> HttpResult {
 pub(super) async fn renew(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let name = admit_reader(&call).await?;
-    act(&call, format!("renew the archive of {name}"), || async {
-        requests::renew(call.member(), &name).await.map(|()| json!({}))
-    })
-    .await
+    let renew = || requests::renew(call.member(), &name);
+    act(&call, format!("renew the archive of {name}"), renew).await
 }
 
 pub(super) async fn flush_set(call: HttpRequest) -> HttpResult {

@@ -138,11 +138,8 @@ pub(super) fn for_event_source(call: &HttpRequest, answer: HttpResult) -> HttpRe
 }
 
 async fn open_stream(call: &HttpRequest) -> HttpResult {
-    let name = call.admit().await?;
-    call.client.check_admitted(name.as_str())?;
+    let name = call.admit_here().await?;
     let member = call.member();
-    // The consumer may come from a member that was ahead of this one.
-    call.catch_up().await?;
     let mut session = tables::reader(member, &name).ok_or(Failure::NoDatabase(name.clone()))?;
     let [Value::Integer(recording), Value::Integer(oldest), Value::Integer(newest)] =
         read(&mut session, ENDS, Vec::new()).await?.concat()[..]

@@ -97,9 +97,7 @@ fn unread(error: anyhow::Error) -> Problem {
 
 /// Lists the logs that the database had when it was restored or imported.
 pub(super) async fn list_restored_logs(call: HttpRequest) -> HttpResult {
-    let name = call.admit().await?;
-    call.client.check_admitted(name.as_str())?;
-    call.catch_up().await?;
+    let name = call.admit_here().await?;
     let notes = ResumeRecords::of(call.member(), &name).ok_or(Failure::NoDatabase(name))?;
 
     let mut logs = Vec::new();
@@ -203,9 +201,7 @@ async fn answer(
     if json.len() > PIECE_BYTES {
         return EventSender::start(call, db, json, None).await;
     }
-    let mut response = typed(JSON, json);
-    *response.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
-    Ok(response)
+    Ok((StatusCode::from_u16(status).unwrap_or_default(), typed(JSON, json)).into_response())
 }
 
 fn problem(refusal: &Refusal) -> Problem {
@@ -231,10 +227,7 @@ async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) 
 }
 
 async fn open_stream(call: &HttpRequest) -> HttpResult {
-    let name = call.admit().await?;
-    call.client.check_admitted(name.as_str())?;
-    // The client may come from a member that was ahead of this one.
-    call.catch_up().await?;
+    let name = call.admit_here().await?;
     call.unlist();
     let level = Some(ReadLevel::Local.into());
     let options =

@@ -37,8 +37,6 @@ struct QueryRequest {
     layout: JsonLayout,
     /// True when the transaction ends with ROLLBACK.
     is_dry_run: bool,
-    /// Hash of the body, to notice a key that is used for another request.
-    fingerprint: [u8; 16],
 }
 
 struct BoundStatement {
@@ -124,11 +122,6 @@ impl QueryRequest {
         texts.next_back().is_some_and(|last| Verb::of(last) == Verb::Vacuum)
             && texts.all(pragma::is_setting)
     }
-
-    /// Returns the bytes before the stored answer of a transaction.
-    fn outcome_head(&self) -> Vec<u8> {
-        [&self.fingerprint[..], &[self.layout.row_form() as u8]].concat()
-    }
 }
 
 /// Runs a [`QueryRequest`] in its session, and writes the answer.
@@ -177,6 +170,11 @@ impl QueryRunner<'_> {
             _ if query.only_vacuums() => Box::pin(self.vacuum()).await,
             _ => Box::pin(self.run_transaction()).await,
         }
+    }
+
+    /// Returns the bytes before the stored answer of a transaction.
+    fn outcome_head(&self) -> Vec<u8> {
+        [&self.call.fingerprint()[..], &[self.query.layout.row_form() as u8]].concat()
     }
 
     fn give_key(&mut self) -> Result<(), Problem> {
@@ -293,7 +291,7 @@ impl QueryRunner<'_> {
         self.give_key()?;
         match self.session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
-                let answer = outcome.strip_prefix(&query.outcome_head()[..]).ok_or_else(reused)?;
+                let answer = outcome.strip_prefix(&self.outcome_head()[..]).ok_or_else(reused)?;
                 if answer.is_empty() && matches!(query.layout, JsonLayout::Each(_)) {
                     return Err(OnceRequest::unstored().into());
                 }
@@ -330,7 +328,7 @@ impl QueryRunner<'_> {
 
     async fn commit(&mut self) -> Result<(), Problem> {
         if self.query.key.is_some() {
-            let mut outcome = self.query.outcome_head();
+            let mut outcome = self.outcome_head();
             // A list of results grows with its script. Without that list, the key still holds.
             if self.out.bytes.len() + 64 <= limits::REQUEST_RESULT_BYTES_MAX {
                 outcome.extend_from_slice(&self.out.bytes);

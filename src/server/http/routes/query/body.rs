@@ -7,7 +7,7 @@ use hyper::http::header::{ACCEPT, CONTENT_TYPE};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
-use crate::server::http::once::{self, RequestKey};
+use crate::server::http::once::RequestKey;
 use crate::server::http::problem::Problem;
 use crate::server::http::request::{HttpRequest, as_text};
 use crate::server::http::sink::Excerpt;
@@ -101,8 +101,7 @@ pub(super) async fn read(call: &HttpRequest) -> Result<QueryRequest, Problem> {
         ));
     }
 
-    let fingerprint = key.as_ref().map(|_| once::hash(bytes)).unwrap_or_default();
-    Ok(QueryRequest { statements, key, layout, is_dry_run: body.dry_run, fingerprint })
+    Ok(QueryRequest { statements, key, layout, is_dry_run: body.dry_run })
 }
 
 fn layout_of(call: &HttpRequest, body: &QueryBody) -> Result<JsonLayout, Problem> {

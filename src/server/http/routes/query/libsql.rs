@@ -13,7 +13,7 @@ use serde_json::{Map, Value as Json};
 
 use crate::access::AccessNeed;
 use crate::server::hrana::BASE64;
-use crate::server::http::once::{self, RequestKey};
+use crate::server::http::once::RequestKey;
 use crate::server::http::output::PIECE_BYTES;
 use crate::server::http::problem::{HttpResult, Problem, typed};
 use crate::server::http::request::HttpRequest;
@@ -58,19 +58,15 @@ pub(in crate::server::http) async fn batch(call: Result<HttpRequest, Problem>) -
 
 async fn read(call: &HttpRequest) -> Result<QueryRequest, Problem> {
     let key = RequestKey::of(call)?;
-    let bytes = call.read_body().await?;
-    let batch: LibsqlBody = call.parse(&*call.decode_if_bom(bytes).await?).await?;
+    let batch: LibsqlBody = call.read_json().await?;
 
     let mut statements = StatementCollector::new(call, &BASE64);
     for item in batch.statements {
-        match item {
-            LibsqlStatement::Plain(sql) => {
-                statements.add_one(&sql, Json::Null, ExpectedChanges::default())?
-            }
-            LibsqlStatement::WithValues { q, params } => {
-                statements.add_one(&q, params, ExpectedChanges::default())?
-            }
-        }
+        let (sql, args) = match item {
+            LibsqlStatement::Plain(sql) => (sql, Json::Null),
+            LibsqlStatement::WithValues { q, params } => (q, params),
+        };
+        statements.add_one(&sql, args, ExpectedChanges::default())?;
     }
     let statements = statements.finish()?;
     if statements.iter().flat_map(|statement| &statement.values).any(is_java_address) {
@@ -79,8 +75,7 @@ async fn read(call: &HttpRequest) -> Result<QueryRequest, Problem> {
         return Err(Problem::bad("ARGS_INVALID", why));
     }
 
-    let fingerprint = key.as_ref().map(|_| once::hash(bytes)).unwrap_or_default();
-    Ok(QueryRequest { statements, key, layout: JsonLayout::Libsql, is_dry_run: false, fingerprint })
+    Ok(QueryRequest { statements, key, layout: JsonLayout::Libsql, is_dry_run: false })
 }
 
 /// For an array, a blob, a clob or a stream, the driver sends the object's `toString()`, such as

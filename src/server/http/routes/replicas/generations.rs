@@ -34,6 +34,8 @@ use quire_base::DatabaseName;
 use quire_client::wire::pull::Revision;
 use quire_store::pages::Store;
 
+use super::source::ReplicaSource;
+
 pub(super) use self::log::{FrameGap, FrameLog, LogPart, PartContent};
 
 /// Distances from the current generation.
@@ -94,25 +96,6 @@ impl Generations {
     }
 }
 
-/// The applied version of a database.
-pub(super) struct AppliedRevision<'a> {
-    pub member: &'a Arc<Member>,
-    pub name: &'a DatabaseName,
-    pub store: &'a Arc<Store>,
-    pub revision: Revision,
-    pub page_count: u32,
-}
-
-impl AppliedRevision<'_> {
-    /// Returns the version of `revision`, if this member knows that the database has had it.
-    pub(super) fn version_of(&self, revision: Option<Revision>) -> Option<u64> {
-        let revision = revision.filter(|it| it.history == self.revision.history)?;
-        let has_had = revision.version <= self.revision.version
-            && self.store.had_digest(revision.version, revision.digest);
-        has_had.then_some(revision.version)
-    }
-}
-
 /// Why a generation ends before its time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum GenerationEnd {
@@ -144,23 +127,23 @@ impl Generation {
     /// On the leader: returns the current generation. Begins one if the known one is over.
     pub(super) async fn current<'a>(
         known: &'a mut OwnedMutexGuard<Option<Generation>>,
-        now: &AppliedRevision<'_>,
+        now: &ReplicaSource,
     ) -> Result<&'a mut Generation, Failure> {
-        let term = now.member.leading_term()?;
+        let term = now.member().leading_term()?;
         if !known.as_ref().is_some_and(|it| it.lasts(term, now)) {
             // The next number may get stored even if this request fails. Then the old generation
             // must not go on.
             let before = known.take();
             let generation = Generation::begin(before, term, now).await?;
             let slot = Arc::downgrade(OwnedMutexGuard::mutex(known));
-            let member = Arc::downgrade(now.member);
+            let member = Arc::downgrade(now.member());
             tokio::spawn(sweep(slot, member, now.name.clone(), generation.current));
             **known = Some(generation);
         }
         known.as_mut().ok_or(Failure::NotLeader)
     }
 
-    fn lasts(&self, term: u64, now: &AppliedRevision<'_>) -> bool {
+    fn lasts(&self, term: u64, now: &ReplicaSource) -> bool {
         let frames_max = now.page_count.saturating_mul(2).saturating_add(FRAMES_EXTRA);
         self.term == term
             && self.history == now.revision.history
@@ -171,16 +154,16 @@ impl Generation {
     async fn begin(
         before: Option<Generation>,
         term: u64,
-        now: &AppliedRevision<'_>,
+        now: &ReplicaSource,
     ) -> Result<Generation, Failure> {
-        let last = replicas::issued(now.member, now.name).await?;
+        let last = replicas::issued(now.member(), &now.name).await?;
         // A replica of another cluster must not find its number here.
         let first = last.as_ref().map_or_else(|| rand::random_range(1..1 << 30), |it| it.first);
         let current =
             last.as_ref().map_or(first, |it| it.current.saturating_add(GENERATION_BEFORE));
         let issued = IssuedGenerations { first, current, start: now.revision.to_string() };
-        replicas::issue(now.member, now.name, &issued).await?;
-        if now.member.leading_term()? != term {
+        replicas::issue(now.member(), &now.name, &issued).await?;
+        if now.member().leading_term()? != term {
             return Err(Failure::NotLeader);
         }
 
@@ -201,7 +184,7 @@ impl Generation {
             first,
             current,
             history: now.revision.history,
-            store: Arc::downgrade(now.store),
+            store: Arc::downgrade(now.snapshot.store()),
             logs,
             ending: None,
             repaired: before.as_ref().and_then(|it| it.repaired),
@@ -225,7 +208,7 @@ impl Generation {
         &mut self,
         number: u32,
         has: u32,
-        now: &AppliedRevision<'_>,
+        now: &ReplicaSource,
         connection: ConnectionId,
     ) -> FrameGap {
         if !self.has_issued(number) {

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use axum::response::IntoResponse as _;
 use hyper::http::StatusCode;
 use serde_json::json;
 
@@ -40,7 +41,7 @@ async fn locate(
 ) -> Result<(ReplicaSource, u32), Problem> {
     let mut known = call.services().generations.lock(call.member(), name).await;
     let source = ReplicaSource::now(call, name)?;
-    let generation = Generation::current(&mut known, &source.applied()).await?;
+    let generation = Generation::current(&mut known, &source).await?;
     if number.is_some_and(|number| !generation.has_issued(number)) {
         return Err(unknown());
     }
@@ -88,7 +89,7 @@ pub(in crate::server::http) async fn export(call: HttpRequest) -> HttpResult {
                 shift_schema_cookie(page, content, source.revision.history);
                 out.extend_from_slice(content);
             };
-            source.send(role, pages.numbers(), &mut out, put).await.map(|()| out)
+            source.send(&source.snapshot, role, pages.numbers(), &mut out, put).await.map(|()| out)
         })
         .await
     })
@@ -123,17 +124,16 @@ async fn plan(
     let mut known = call.services().generations.lock(call.member(), name).await;
     let source = ReplicaSource::now(call, name)?;
     check_page_size(&source)?;
-    let now = source.applied();
-    let generation = Generation::current(&mut known, &now).await?;
+    let generation = Generation::current(&mut known, &source).await?;
 
     let go_on = |generation: &mut Generation| {
         generation.send_on(number);
         SyncPlan::GoOn { current: generation.current }
     };
-    let round = match generation.missing(number, has, &now, call.client_connection()) {
+    let round = match generation.missing(number, has, &source, call.client_connection()) {
         FrameGap::Unknown => return Err(unknown()),
         FrameGap::Nothing => return Ok(go_on(generation)),
-        FrameGap::Forgotten => return Ok(go_on(Generation::current(&mut known, &now).await?)),
+        FrameGap::Forgotten => return Ok(go_on(Generation::current(&mut known, &source).await?)),
         FrameGap::Frames(round) => round,
     };
 
@@ -175,9 +175,8 @@ async fn send_frames(call: HttpRequest) -> HttpResult {
     let (source, parts, end) = match plan(&call, &name, number, has).await? {
         SyncPlan::Frames { source, parts, end } => (source, parts, end),
         SyncPlan::GoOn { current } => {
-            let mut response = json(&json!({ "generation": current }));
-            *response.status_mut() = StatusCode::BAD_REQUEST;
-            return Ok(response);
+            let body = json(&json!({ "generation": current }));
+            return Ok((StatusCode::BAD_REQUEST, body).into_response());
         }
     };
 

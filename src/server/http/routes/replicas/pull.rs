@@ -48,7 +48,7 @@ async fn answer(call: &HttpRequest, known: Option<Revision>, deadline: Instant) 
         call.unless_ended(wait_for_change(call, &name, known, deadline)).await??;
         (source, role) = (ReplicaSource::now(call, &name)?, role_for_pages(call, &name).await?);
     }
-    let version = source.applied().version_of(known);
+    let version = source.version_of(known);
     if known.is_some() && version.is_none() && call.member().leading_term().is_err() {
         // The leader may have run for longer, and know that revision.
         return Err(Problem::not_leader());
@@ -67,7 +67,7 @@ async fn answer(call: &HttpRequest, known: Option<Revision>, deadline: Instant) 
             // A vector has room for any message.
             let _ = PulledPage { index, content }.encode_length_delimited(out);
         };
-        source.send(role, pages.numbers(), &mut out, put).await.map(|()| out)
+        source.send(&source.snapshot, role, pages.numbers(), &mut out, put).await.map(|()| out)
     })
     .await
 }

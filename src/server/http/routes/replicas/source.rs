@@ -8,7 +8,7 @@ use hyper::http::StatusCode;
 use tokio::time::Instant;
 
 use crate::access::AccessNeed;
-use crate::member::{Failure, replicas};
+use crate::member::{Failure, Member, replicas};
 use crate::server::admin::AdminAction;
 use crate::server::http::once::TablePosition;
 use crate::server::http::output::Output;
@@ -19,7 +19,7 @@ use quire_base::{DatabaseName, Permission};
 use quire_client::wire::pull::Revision;
 use quire_store::pages::{PAGE_SIZE, PageNo, PagesError, Snapshot};
 
-use super::generations::{AppliedRevision, LogPart, PartContent};
+use super::generations::{LogPart, PartContent};
 
 /// Bytes of pages that are read at a time.
 const GROUP_BYTES: usize = 256 << 10;
@@ -78,10 +78,11 @@ impl PageSelection {
     }
 }
 
+/// The applied version of a database, for one request.
 pub(super) struct ReplicaSource {
     call: HttpRequest,
-    name: DatabaseName,
-    snapshot: Arc<Snapshot>,
+    pub name: DatabaseName,
+    pub snapshot: Arc<Snapshot>,
     pub revision: Revision,
     /// At least 1, because the protocols cannot say that a database has no pages.
     pub page_count: u32,
@@ -102,14 +103,16 @@ impl ReplicaSource {
         Ok(ReplicaSource { call, name: name.clone(), snapshot, revision, page_count, page_size })
     }
 
-    pub(super) fn applied(&self) -> AppliedRevision<'_> {
-        AppliedRevision {
-            member: self.call.member(),
-            name: &self.name,
-            store: self.snapshot.store(),
-            revision: self.revision,
-            page_count: self.page_count,
-        }
+    pub(super) fn member(&self) -> &Arc<Member> {
+        self.call.member()
+    }
+
+    /// Returns the version of `revision`, if this member knows that the database has had it.
+    pub(super) fn version_of(&self, revision: Option<Revision>) -> Option<u64> {
+        let revision = revision.filter(|it| it.history == self.revision.history)?;
+        let has_had = revision.version <= self.revision.version
+            && self.snapshot.store().had_digest(revision.version, revision.digest);
+        has_had.then_some(revision.version)
     }
 
     /// Returns the pages that a replica with `version` lacks. Page 1 is always among them.
@@ -155,18 +158,7 @@ impl ReplicaSource {
         })
     }
 
-    /// Gives each page to `put`, which writes it to the output. Leaves the last pages unsent.
-    pub(super) async fn send(
-        &self,
-        role: Permission,
-        pages: impl Iterator<Item = PageNo>,
-        out: &mut Output,
-        put: impl FnMut(PageNo, &mut [u8], &mut Vec<u8>),
-    ) -> Result<(), Problem> {
-        self.send_of(&self.snapshot, role, pages, out, put).await
-    }
-
-    /// Like [`ReplicaSource::send`], for pages that may be of an earlier version.
+    /// Like [`ReplicaSource::send`], for the pages of a log.
     pub(super) async fn send_part(
         &self,
         role: Permission,
@@ -177,7 +169,7 @@ impl ReplicaSource {
         let bytes = match &part.content {
             PartContent::Copied { bytes, .. } => bytes,
             PartContent::Snapshot(snapshot) => {
-                return self.send_of(snapshot, role, part.pages.iter().copied(), out, put).await;
+                return self.send(snapshot, role, part.pages.iter().copied(), out, put).await;
             }
         };
 
@@ -190,7 +182,9 @@ impl ReplicaSource {
         Ok(())
     }
 
-    async fn send_of(
+    /// Gives each page of `snapshot` to `put`, which writes it to the output. Leaves the last pages
+    /// unsent.
+    pub(super) async fn send(
         &self,
         snapshot: &Arc<Snapshot>,
         role: Permission,
@@ -199,7 +193,7 @@ impl ReplicaSource {
         mut put: impl FnMut(PageNo, &mut [u8], &mut Vec<u8>),
     ) -> Result<(), Problem> {
         let page_size = self.page_size;
-        let mut held = self.call.member().memory().open_account().hold_nothing();
+        let mut held = self.member().memory().open_account().hold_nothing();
         loop {
             let group: Vec<PageNo> = pages.by_ref().take(GROUP_BYTES / page_size).collect();
             if group.is_empty() {
@@ -248,7 +242,7 @@ impl ReplicaSource {
         work: impl FnOnce(&Snapshot) -> Result<T, PagesError> + Send + 'static,
     ) -> Result<T, Problem> {
         let snapshot = snapshot.clone();
-        let done = self.call.member().env().executor.blocking(move || work(&snapshot)).await;
+        let done = self.member().env().executor.blocking(move || work(&snapshot)).await;
         Ok(done.ok_or(Failure::NotLeader)?.map_err(Failure::from)?)
     }
 }
