@@ -113,8 +113,6 @@ impl Client {
 
     /// Adds the client to the list of sessions, with a new memory account.
     pub(crate) fn register(&self) -> Arc<SessionRecord> {
-        let (is_member, is_http) =
-            (self.origin == CallerOrigin::Member, self.protocol == Protocol::Http);
-        self.context.sessions.add(self.member(), self.caller.from.clone(), is_member, is_http)
+        self.context.sessions.add(self)
     }
 }

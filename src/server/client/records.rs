@@ -22,10 +22,10 @@ use tokio::sync::oneshot;
 
 use crate::member::Member;
 use crate::member::write::SlotUse;
+use crate::server::net::accepted::CallerOrigin;
 use crate::sqlite::Cancel;
 use quire_base::memory::Account;
 use quire_base::{Clock, limits, millis};
-use quire_cli::api::answers::SlowStatement;
 use quire_client::wire::response::NEVER_MS;
 use quire_client::wire::sessions::{
     ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,
@@ -33,12 +33,13 @@ use quire_client::wire::sessions::{
 };
 use quire_client::wire::{SessionInfo, Sessions, Text};
 
+use super::admission::{Client, Protocol};
 use super::statistics::StatementStatistics;
 use super::timing::StatementTimer;
 
 pub struct SessionRecords {
     open: Mutex<Registry>,
-    timing: StatementTimer,
+    pub(crate) timing: StatementTimer,
     pub(crate) statistics: StatementStatistics,
 }
 
@@ -120,32 +121,23 @@ impl SessionRecords {
         (records.len(), records.iter().filter(|it| it.state.lock().transaction.is_some()).count())
     }
 
-    pub(crate) fn slow(&self) -> Vec<SlowStatement> {
-        self.timing.slow()
-    }
-
     /// Returns all records. Dropping a record locks `self.open`, so the caller gets them without
     /// that lock.
     fn all(&self) -> Vec<Arc<SessionRecord>> {
         self.open.lock().records.values().filter_map(Weak::upgrade).collect()
     }
 
-    pub fn add(
-        self: &Arc<SessionRecords>,
-        member: &Member,
-        from: Arc<str>,
-        is_member: bool,
-        is_http: bool,
-    ) -> Arc<SessionRecord> {
+    pub(super) fn add(self: &Arc<SessionRecords>, client: &Client) -> Arc<SessionRecord> {
+        let member = client.member();
         let clock = member.env().clock.clone();
         let state = State { since: clock.monotonic(), ..State::default() };
         let mut open = self.open.lock();
         open.last += 1;
         let record = Arc::new(SessionRecord {
             number: open.last,
-            from,
-            is_member,
-            is_http,
+            from: client.caller.from.clone(),
+            is_member: client.origin == CallerOrigin::Member,
+            is_http: client.protocol == Protocol::Http,
             account: member.memory().open_account(),
             clock,
             state: Mutex::new(state),
@@ -246,11 +238,6 @@ impl SessionRecord {
         }
         state.transaction = in_transaction.then(|| state.transaction.unwrap_or(began));
         state.is_exempt &= in_transaction;
-    }
-
-    /// Records how long a request of the dqlite protocol took until its first answer.
-    pub(crate) fn observe_request(&self, took: Duration) {
-        self.all.timing.observe_request(took);
     }
 
     pub(crate) fn mark_exempt(&self) {

@@ -78,14 +78,11 @@ pub(crate) struct ClientSession {
     session: Session,
     client: Client,
     pub record: Arc<SessionRecord>,
-    pub replica: ReplicaChoice,
+    pub options: SessionOptions,
     /// Term in which this node led when the session began.
     term: Option<u64>,
     /// Set while the client has asked for a transaction that only reads.
     is_read_only: bool,
-    role_max: Permission,
-    /// Set once the client has named a read level.
-    has_own_level: bool,
     /// Generation of the rules of access that gave the session its permission.
     rules: Option<u64>,
     /// Time that other sessions have waited for this session's transaction, as measured at the end
@@ -111,8 +108,7 @@ impl ClientSession {
         name: &DatabaseName,
         options: SessionOptions,
     ) -> Result<ClientSession, ClientError> {
-        let SessionOptions { replica, level, creates, is_single_request, role_max, is_gate } =
-            options;
+        let SessionOptions { replica, level, creates, .. } = options;
         client.check_admitted(name.as_str())?;
         let member = client.member();
         let term = match replica {
@@ -140,21 +136,19 @@ impl ClientSession {
         let mut session = Session::with(member.clone(), database, Permission::Read, account);
         session.set_number(record.number());
         session.set_level(level.unwrap_or_default());
-        if is_single_request {
+        if options.is_single_request {
             session.serve_single_request();
         }
-        if is_gate {
+        if options.is_gate {
             session.serve_gate();
         }
         let mut opened = ClientSession {
             session,
             client,
             record,
-            replica,
+            options,
             term,
             is_read_only: false,
-            role_max: role_max.unwrap_or(Permission::Admin),
-            has_own_level: level.is_some(),
             rules: None,
             waited: Duration::ZERO,
             call: None,
@@ -172,9 +166,9 @@ impl ClientSession {
         if self.rules != generation {
             let role = self.client.check(AccessNeed::On(self.name().as_str(), Permission::Read));
             let role = role.inspect_err(|_| self.roll_back("its user has lost access"))?;
-            let only_reads = self.is_read_only || self.replica == ReplicaChoice::ReadOnly;
-            let role_max = if only_reads { Permission::Read } else { self.role_max };
-            self.session.set_permission(role.min(role_max));
+            let only_reads = self.is_read_only || self.options.replica == ReplicaChoice::ReadOnly;
+            let role_max = if only_reads { Some(Permission::Read) } else { self.options.role_max };
+            self.session.set_permission(role.min(role_max.unwrap_or(Permission::Admin)));
             self.rules = generation;
         }
         Ok(())
@@ -222,7 +216,7 @@ impl ClientSession {
 
     /// True when the session needs the leader, and the term in which it began is over.
     pub(crate) fn has_lost_leader(&self) -> bool {
-        self.replica == ReplicaChoice::Leader
+        self.options.replica == ReplicaChoice::Leader
             && self.client.member().leading_term().ok() != self.term
     }
 
@@ -383,7 +377,7 @@ impl ClientSession {
 
     /// If the client has named no read level, applies the database's present one.
     fn follow_level_of_database(&mut self) {
-        if !self.has_own_level {
+        if self.options.level.is_none() {
             // If the setting cannot be read, the default is the safe level.
             let level = lease_reads::level_of(self.client.member(), self.database());
             self.session.set_level(level.unwrap_or_default());
@@ -489,7 +483,7 @@ impl ClientSession {
     }
 
     pub(crate) fn set_level(&mut self, level: Freshness) {
-        self.has_own_level = true;
+        self.options.level = Some(level);
         self.session.set_level(level);
     }
 

@@ -53,6 +53,7 @@ impl StatementTimer {
         }
     }
 
+    /// Records how long a request of the dqlite protocol took until its first answer.
     pub(crate) fn observe_request(&self, took: Duration) {
         self.requests.observe(took.as_secs_f64());
     }

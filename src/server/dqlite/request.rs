@@ -41,7 +41,7 @@ use self::deletion::Deletion;
 use super::dump::DumpStream;
 use super::members;
 use super::refusal::Refusal;
-use super::sink::RowsSink;
+use super::sink::{RowExtensions, RowsSink};
 use super::statements::PreparedTexts;
 
 /// Heartbeat timeout in the answer to the Client request, as in dqlite. It is not enforced.
@@ -92,10 +92,7 @@ pub(crate) struct DqliteConnection {
     legacy: bool,
     /// Version of Quire's extensions that Hello agreed on. 0 if the client has sent no Hello.
     version: u64,
-    /// Set by [`HELLO_DECLARED_TYPES`].
-    wants_types: bool,
-    /// Set by [`HELLO_COLUMNS`].
-    takes_columns: bool,
+    extensions: RowExtensions,
     /// True if the client has given itself an id, as dqlite's Python client does.
     has_client_id: bool,
     /// True if that Python client had a transaction when its current request began.
@@ -134,8 +131,7 @@ impl DqliteConnection {
             is_refused: false,
             legacy: handshake == Handshake::Legacy,
             version: 0,
-            wants_types: false,
-            takes_columns: false,
+            extensions: RowExtensions::default(),
             has_client_id: false,
             is_python_transaction: false,
             options: SessionOptions { creates: true, ..SessionOptions::default() },
@@ -204,7 +200,7 @@ impl DqliteConnection {
         let served = self.serve(request, cancel, out).await;
         let progress = served.unwrap_or_else(|refusal| self.refuse(refusal, out));
         self.answered = self.client.member().env().clock.monotonic();
-        self.record.observe_request(self.answered.saturating_sub(began));
+        self.client.context.sessions.timing.observe_request(self.answered.saturating_sub(began));
         self.finish_request(progress)
     }
 
@@ -319,12 +315,13 @@ impl DqliteConnection {
         self.options.replica =
             if has(HELLO_FOLLOWER_READS) { ReplicaChoice::Any } else { ReplicaChoice::Leader };
         self.options.creates = !has(HELLO_NO_CREATE);
-        self.wants_types = has(HELLO_DECLARED_TYPES);
-        self.takes_columns = has(HELLO_COLUMNS);
+        self.extensions.names_types = has(HELLO_DECLARED_TYPES);
+        self.extensions.takes_columns = has(HELLO_COLUMNS);
         if let Some(session) = self.session().filter(|_| has(HELLO_NO_TIME_LIMIT)) {
             session.exempt_transaction();
         }
         self.version = version.clamp(1, wire::EXTENSION_VERSION);
+        self.extensions.takes_nul = self.version >= wire::EXTENSION_VERSION_NUL;
         let member = self.client.member();
         let name = cluster_name(member.network().cluster());
         let cluster = name.and_then(|name| NonZeroU64::new(u64::from_str_radix(&name, 16).ok()?));
@@ -394,7 +391,7 @@ impl DqliteConnection {
     /// transaction already. With the database closed, these requests fail too.
     fn refuse(&mut self, mut refusal: Refusal, out: &mut BytesMut) -> SendState {
         if refusal.code == code::NOT_LEADER {
-            self.open.take_if(|open| open.session.replica == ReplicaChoice::Leader);
+            self.open.take_if(|open| open.session.options.replica == ReplicaChoice::Leader);
         }
         if refusal.code == code::INTERRUPT && self.record.is_asked_to_end() {
             refusal.text = format!("{}: {BY_OPERATOR}", refusal.text);

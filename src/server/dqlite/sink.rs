@@ -24,6 +24,18 @@ const PART_MESSAGES_MAX: usize = 4;
 /// Stands between a column's name and its declared type.
 const TYPE_SEPARATOR: char = '\x1f';
 
+/// The extensions of rows that a client has agreed on in its Hello.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct RowExtensions {
+    /// The client accepts texts that contain a NUL. Any other client would take the NUL for the end
+    /// of the text, and gets a blob.
+    pub takes_nul: bool,
+    /// The client wants each column's declared type after its name.
+    pub names_types: bool,
+    /// The client decodes the message Columns.
+    pub takes_columns: bool,
+}
+
 /// It is boxed, or each future on the way of a query would copy it.
 pub(crate) struct RowsSink {
     /// Memory that is charged to the client's account for the messages in `out`.
@@ -40,18 +52,11 @@ pub(crate) struct RowsSink {
     messages: usize,
     part_messages: usize,
     delivery: Delivery,
-    /// Set when the client accepts texts that contain a NUL.
-    takes_nul: bool,
-    /// Set when the client wants each column's declared type after its name.
-    pub names_types: bool,
-    /// Set when the client decodes the message Columns.
-    pub takes_columns: bool,
+    extensions: RowExtensions,
 }
 
 impl RowsSink {
-    /// Creates an empty sink. Without `takes_nul`, a text with a NUL is sent as a blob: the client
-    /// would take the NUL for the end of the text.
-    pub(crate) fn new(takes_nul: bool, account: &Arc<Account>) -> Box<RowsSink> {
+    pub(crate) fn new(extensions: RowExtensions, account: &Arc<Account>) -> Box<RowsSink> {
         Box::new(RowsSink {
             held: account.hold_nothing(),
             encoder: RowsEncoder::new([]),
@@ -62,9 +67,7 @@ impl RowsSink {
             messages: 0,
             part_messages: 1,
             delivery: Delivery::Hold,
-            takes_nul,
-            names_types: false,
-            takes_columns: false,
+            extensions,
         })
     }
 
@@ -120,7 +123,7 @@ impl RowSink for Box<RowsSink> {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         let columns: smallvec::SmallVec<[_; 8]> = columns.iter().collect();
         self.names_bytes = columns.iter().map(|column| column.name.len()).sum();
-        if self.names_types {
+        if self.extensions.names_types {
             let types = columns.iter().map(|column| column.declared.unwrap_or_default());
             self.names_bytes += types.clone().map(|declared| 1 + declared.len()).sum::<usize>();
             self.make_room(&[])?;
@@ -132,7 +135,7 @@ impl RowSink for Box<RowsSink> {
             self.make_room(&[])?;
             self.encoder = RowsEncoder::new(columns.iter().map(|column| column.name.as_bytes()));
         }
-        if self.takes_columns {
+        if self.extensions.takes_columns {
             self.encoder.allow_columns();
         }
         self.declared = columns.iter().map(|column| DeclaredType::of(column.declared)).collect();
@@ -141,11 +144,12 @@ impl RowSink for Box<RowsSink> {
 
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
         self.make_room(values)?;
+        let takes_nul = self.extensions.takes_nul;
         // `collect` would copy the whole array for each row.
         let mut shown = smallvec::SmallVec::<[ValueRef<'_>; 16]>::new();
         for (value, declared) in values.iter().zip(&self.declared) {
             shown.push(match *value {
-                ValueRef::Text(text) if !self.takes_nul && memchr::memchr(0, text).is_some() => {
+                ValueRef::Text(text) if !takes_nul && memchr::memchr(0, text).is_some() => {
                     ValueRef::Blob(text)
                 }
                 value => declared.convert(value),

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use crate::server::http::relay::repeat::{Precondition, RepeatRule};
 use quire_base::sql;
+use quire_schema::alter_column::ColumnAlteration;
 
-use super::dialect::AlterColumn;
 use super::messages::{Batch, BatchCond, CursorBody, PipelineBody, RequestKind, SingleBody};
 
 /// Table in which Turso's sync SDK records its pushes. So a push needs no request id.
@@ -30,7 +30,7 @@ impl<'a> SqlList<'a> {
 
     fn add(&mut self, sql: &'a str, needs: Precondition) -> Option<()> {
         // The node turns ALTER COLUMN into a transaction of its own.
-        if AlterColumn::parse(sql).is_some() || sql.contains(PUSHES) {
+        if ColumnAlteration::parse(sql).is_some() || sql.contains(PUSHES) {
             return None;
         }
         self.all.push((sql, needs));
@@ -76,14 +76,6 @@ impl<'a> SqlList<'a> {
         Some(())
     }
 
-    fn add_single(&mut self, single: &'a SingleBody) -> Option<()> {
-        match (&single.stmt, &single.batch) {
-            (Some(stmt), None) => self.add(stmt.sql.as_deref()?, Precondition::Nothing),
-            (None, Some(batch)) => self.add_batch(batch),
-            _ => None,
-        }
-    }
-
     fn judge(add: impl FnOnce(&mut SqlList<'a>) -> Option<()>) -> RepeatRule {
         let mut statements = SqlList::default();
         if add(&mut statements).is_none() {
@@ -125,5 +117,9 @@ pub(super) fn of_cursor(cursor: &CursorBody) -> RepeatRule {
 }
 
 pub(super) fn of_single(single: &SingleBody) -> RepeatRule {
-    SqlList::judge(|statements| statements.add_single(single))
+    SqlList::judge(|statements| match (&single.stmt, &single.batch) {
+        (Some(stmt), None) => statements.add(stmt.sql.as_deref()?, Precondition::Nothing),
+        (None, Some(batch)) => statements.add_batch(batch),
+        _ => None,
+    })
 }

@@ -28,9 +28,10 @@ use crate::server::http::statement::{bind, changes, check_all_bound, check_scrip
 use crate::sqlite::{ExecSummary, Value, json};
 use quire_base::limits;
 use quire_base::sql::{self, Control, Verb};
+use quire_schema::alter_column::ColumnAlteration;
 
 use super::carried::{BatonState, reads_counters};
-use super::dialect::{AlterColumn, for_sqlite};
+use super::dialect::{alter_column, for_sqlite};
 use super::keys::KeyedRequest;
 use super::messages::{Batch, PipelineBody, RequestKind, SingleBody, Stmt, StreamRequest};
 use super::streams::{Baton, HranaStream, StreamEnd, StreamTicket};
@@ -492,8 +493,8 @@ impl StreamRunner {
         }
 
         let session = &mut self.stream.session;
-        let answer = match AlterColumn::parse(sql) {
-            Some(alter) => Box::pin(alter.run(session))
+        let answer = match ColumnAlteration::parse(sql) {
+            Some(alteration) => Box::pin(alter_column(&alteration, session))
                 .await
                 .map(|()| QueryAnswer::Done(ExecSummary::default(), session.sink(form))),
             None => {
@@ -600,7 +601,8 @@ impl StreamRunner {
         let session = &mut self.stream.session;
         let sink = session.sink(RowForm::Hrana);
         // Like ALTER COLUMN, this statement writes, and has neither parameters nor columns.
-        let text = AlterColumn::parse(sql).map_or_else(|| for_sqlite(sql), |_| "ANALYZE".into());
+        let text =
+            ColumnAlteration::parse(sql).map_or_else(|| for_sqlite(sql), |_| "ANALYZE".into());
         let described = session.session.describe_columns(&text, sink).await;
         let (described, sink) = described.map_err(|failure| self.explain(failure, out))?;
         let mut params = vec![serde_json::json!({ "name": null }); described.parameters];

@@ -75,15 +75,9 @@ enum MessageKind {
 pub(in crate::server) async fn upgrade(call: HttpRequest) -> HttpResult {
     call.database()?;
     let (response, upgraded) = transport::accept(&call)?;
-    let serve = {
-        let call = call.clone();
-        async move {
-            let account = call.member().memory().open_account();
-            let frame_bytes = call.context().frame_bytes_max;
-            let hello = async |first: Message| HranaSocket::open(&call, &account, first).await;
-            let serve = |socket: HranaSocket, reader, replies| socket.serve(reader, replies);
-            polled_again(pin!(transport::run(upgraded, &account, frame_bytes, hello, serve))).await;
-        }
+    let opening = call.clone();
+    let serve = async move {
+        polled_again(pin!(transport::run(&opening, upgraded))).await;
     };
     call.continue_with(Box::pin(serve));
     Ok(response)
@@ -229,13 +223,11 @@ impl HranaSocket {
 
         // Stored texts belong to the socket. All other requests go to a stream.
         match request.kind {
-            RequestKind::StoreSql => {
-                let stored = self.store(&mut request)?;
-                return Ok(Some(reply_to(id, request.kind, stored, permit)));
-            }
-            RequestKind::CloseSql => {
-                let forgotten = self.forget(&request)?;
-                return Ok(Some(reply_to(id, request.kind, forgotten, permit)));
+            RequestKind::StoreSql | RequestKind::CloseSql => {
+                return Ok(Some(match self.change_texts(&mut request)? {
+                    Ok(()) => lane::done(id, request.kind, permit),
+                    Err(problem) => refusal(id, &problem, permit),
+                }));
             }
             RequestKind::Close => {
                 return Err(SocketEnd::wrong("a socket ends streams by close_stream"));
@@ -361,9 +353,19 @@ impl HranaSocket {
         Ok(found)
     }
 
-    /// Stores an SQL text. The outer error closes the socket, and the inner one fails the request.
-    fn store(&mut self, request: &mut StreamRequest) -> Result<Result<(), Problem>, SocketEnd> {
+    /// Stores or removes an SQL text. The outer error closes the socket, and the inner one fails
+    /// the request.
+    fn change_texts(
+        &mut self,
+        request: &mut StreamRequest,
+    ) -> Result<Result<(), Problem>, SocketEnd> {
         let id = needed(request.sql_id)?;
+        if request.kind == RequestKind::CloseSql {
+            let freed = self.texts.remove(&id).map_or(0, |sql| sql.len() as u64);
+            let resized = self.texts_held.resize(self.texts_held.bytes() - freed);
+            return Ok(resized.map_err(Problem::from));
+        }
+
         let sql = needed(request.sql.take())?;
         if self.texts.contains_key(&id) {
             return Err(SocketEnd::wrong("an SQL text is already stored with this sql_id"));
@@ -377,12 +379,6 @@ impl HranaSocket {
         }
         self.texts.insert(id, sql);
         Ok(Ok(()))
-    }
-
-    /// Removes a stored SQL text. The errors are those of [`HranaSocket::store`].
-    fn forget(&mut self, request: &StreamRequest) -> Result<Result<(), Problem>, SocketEnd> {
-        let freed = self.texts.remove(&needed(request.sql_id)?).map_or(0, |sql| sql.len() as u64);
-        Ok(self.texts_held.resize(self.texts_held.bytes() - freed).map_err(Problem::from))
     }
 
     /// Puts stored texts in place of their ids, which the client may free or reuse at once. Charges
@@ -412,19 +408,6 @@ impl HranaSocket {
 }
 
 const HELLO_OK: &str = r#"{"type":"hello_ok"}"#;
-
-/// Returns the answer to a request that has no result: its receipt, or its error.
-fn reply_to(
-    id: i32,
-    kind: RequestKind,
-    result: Result<(), Problem>,
-    permit: OwnedSemaphorePermit,
-) -> Reply {
-    match result {
-        Ok(()) => lane::done(id, kind, permit),
-        Err(problem) => refusal(id, &problem, permit),
-    }
-}
 
 /// Returns the answer to a request that has not reached its stream.
 fn refusal(id: i32, problem: &Problem, permit: OwnedSemaphorePermit) -> Reply {

@@ -37,7 +37,7 @@ const ENDED_MAX: usize = 4096;
 
 const REPEATED_MAX: usize = 256;
 
-/// Position of the [`BatonState`] state in a baton: the last two bytes of the sequence number.
+/// Position of the [`BatonState`] in a baton: the last two bytes of the sequence number.
 const CARRIED_AT: usize = 22;
 
 pub(crate) struct Streams {

@@ -9,6 +9,7 @@ use crate::member::Failure;
 use crate::member::session::QueryAnswer;
 use crate::server::client::ClientError::{self, Failed};
 use crate::server::client::{ClientRequestId, memory};
+use crate::server::dqlite::sink::RowExtensions;
 use crate::sqlite::{BatchStatement, Cancel, ExecSummary, pragma};
 use quire_base::limits;
 use quire_base::memory::Reservation;
@@ -118,17 +119,13 @@ impl DqliteConnection {
         out: &mut BytesMut,
     ) -> Result<SendState, Refusal> {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
-        let takes_nul = self.version >= wire::EXTENSION_VERSION_NUL;
-        let wants_types = self.wants_types;
-        let takes_columns = self.takes_columns;
+        let extensions = self.extensions;
         let is_hosted = self.is_hosted();
         let sql = if is_hosted { Box::pin(self.replace_deletion(sql, cancel)).await? } else { sql };
         let session = &mut self.opened()?.session;
         let mut may_repeat = session.is_plain();
         let answer = loop {
-            let mut sink = RowsSink::new(takes_nul, session.record.account());
-            sink.names_types = wants_types;
-            sink.takes_columns = takes_columns;
+            let sink = RowsSink::new(extensions, session.record.account());
             match session.query(sql, values(params)?, once, cancel, sink).await {
                 // The database was replaced during the query. A client that uses only this member
                 // would not retry after "not leader", so the node does.
@@ -168,7 +165,8 @@ impl DqliteConnection {
             Ok(BatchStatement { sql, params, changes: *changes, may_return })
         });
         let statements = statements.collect::<Result<Vec<_>, Refusal>>()?;
-        let sink = RowsSink::new(true, self.record.account());
+        let extensions = RowExtensions { takes_nul: true, ..RowExtensions::default() };
+        let sink = RowsSink::new(extensions, self.record.account());
         let sql_at = |at: usize| items.get(at)?.sql.as_str();
         let answer = self.opened()?.session.batch(statements, sql_at, once, cancel, sink).await;
         self.rows(answer, cancel, out)

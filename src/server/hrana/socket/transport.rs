@@ -34,7 +34,9 @@ use crate::server::client::memory::request_charge;
 use crate::server::http::problem::Problem;
 use crate::server::http::request::HttpRequest;
 use quire_base::limits;
-use quire_base::memory::{Account, Reservation};
+use quire_base::memory::Reservation;
+
+use super::HranaSocket;
 
 /// RFC 6455 defines this text for the handshake.
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -118,14 +120,10 @@ pub(super) fn accept(call: &HttpRequest) -> Result<(Response, OnUpgrade), Proble
     Ok((response, upgrade.clone()))
 }
 
-/// Gives the first message to `hello`, and the socket to `serve`. Then closes it.
-pub(super) async fn run<T, F: Future<Output = SocketEnd>>(
-    upgrade: OnUpgrade,
-    account: &Arc<Account>,
-    bytes_max: usize,
-    hello: impl AsyncFnOnce(Message) -> Result<T, SocketEnd>,
-    serve: impl FnOnce(T, Reader, mpsc::UnboundedSender<Reply>) -> F,
-) -> Option<()> {
+/// Serves the socket that `call` has opened. Then closes it.
+pub(super) async fn run(call: &HttpRequest, upgrade: OnUpgrade) -> Option<()> {
+    let account = call.member().memory().open_account();
+    let bytes_max = call.context().frame_bytes_max;
     let (from, to) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
     let arrived = Arc::new(AtomicUsize::new(0));
     let held = account.hold_nothing();
@@ -137,7 +135,7 @@ pub(super) async fn run<T, F: Future<Output = SocketEnd>>(
     let mut socket = ServerBuilder::new().limits(small).config(config).serve(io);
     let first = first_message(&mut socket, &arrived);
     let first = timeout(limits::HTTP_FIRST_REQUEST_MAX, first).await.ok()??;
-    let greeted = hello(first).await;
+    let greeted = HranaSocket::open(call, &account, first).await;
 
     // The library's refusal could not name the setting, so its limit is wider.
     socket.limits_mut().set_max_payload_len(Some(bytes_max.saturating_mul(2)));
@@ -149,7 +147,7 @@ pub(super) async fn run<T, F: Future<Output = SocketEnd>>(
             let mut writing = pin!(write(&mut sink, queued));
             let closing = tokio::select! {
                 biased;
-                closing = serve(greeted, Reader { messages, arrived, bytes_max }, replies) => closing,
+                closing = greeted.serve(Reader { messages, arrived, bytes_max }, replies) => closing,
                 _ = &mut writing => return None,
             };
             // The answers that are ready still go out before the closing frame.

@@ -181,8 +181,8 @@ fn describe_cluster(client: &Client) -> ClusterState {
 
 pub(super) async fn slow(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
-    let here =
-        || async { Ok(json(&SlowStatements { statements: call.context().sessions.slow() })) };
+    let timing = &call.context().sessions.timing;
+    let here = || async { Ok(json(&SlowStatements { statements: timing.slow() })) };
     here_or_at_leader(&call, here).await
 }
 

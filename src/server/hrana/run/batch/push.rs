@@ -176,6 +176,7 @@ impl PushAttempt<'_> {
                 Err(problem) if !may_be_due_to_foreign_keys(&problem) => return Err(problem),
                 Ok(false) | Err(_) => self.undo().await?,
             }
+            self.results.clear();
         }
         self.commit_without_foreign_keys(push).await
     }
@@ -183,7 +184,7 @@ impl PushAttempt<'_> {
     /// Runs the changes with foreign keys on. Returns false, and does not commit, if an action of a
     /// foreign key may have changed a row.
     async fn commit_with_foreign_keys(&mut self, push: &Push<'_>) -> Result<bool, Problem> {
-        self.begin().await?;
+        self.control(BEGIN).await?;
         self.apply(push).await?;
 
         // SQLite counts the rows that actions and triggers change only in the total.
@@ -194,12 +195,12 @@ impl PushAttempt<'_> {
                 return Ok(false);
             }
         }
-        self.commit().await.map(|()| true)
+        self.control(COMMIT).await.map(|()| true)
     }
 
     /// Runs the changes with foreign keys off. Fails if they leave a new broken reference.
     async fn commit_without_foreign_keys(&mut self, push: &Push<'_>) -> Result<(), Problem> {
-        self.begin().await?;
+        self.control(BEGIN).await?;
         let before = BrokenReferences::find(&mut self.run.stream.session).await;
         let before = self.explain(before)?;
 
@@ -214,18 +215,12 @@ impl PushAttempt<'_> {
 
         let after = BrokenReferences::find(&mut self.run.stream.session).await;
         self.explain(after.and_then(|after| after.check_none_is_new(&before)))?;
-        self.commit().await
+        self.control(COMMIT).await
     }
 
-    async fn begin(&mut self) -> Result<(), Problem> {
-        self.results.clear();
-        let ran = self.execute(BEGIN, None).await?;
-        self.results.push(ran);
-        Ok(())
-    }
-
-    async fn commit(&mut self) -> Result<(), Problem> {
-        let ran = self.execute(COMMIT, None).await?;
+    /// Runs the BEGIN or the COMMIT of the push.
+    async fn control(&mut self, sql: &str) -> Result<(), Problem> {
+        let ran = self.execute(sql, None).await?;
         self.results.push(ran);
         Ok(())
     }
