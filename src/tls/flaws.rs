@@ -5,16 +5,18 @@
 //! every renewal has cannot keep an old certificate in use until it expires.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
+use x509_cert::TbsCertificate;
+use x509_cert::time::{Time, Validity};
 
 use super::configs::{TlsContents, TlsFile, provider};
-use super::names::{self, CertificateFields};
+use super::names;
 
 /// Kind of a flaw, from the least severe to the most.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,11 +53,10 @@ pub(super) fn worst(contents: &TlsContents, now: SystemTime) -> Option<String> {
 /// Returns the flaw of each file with certificates.
 fn find(contents: &TlsContents, now: SystemTime) -> [Option<Flaw>; 4] {
     let [_, cert, _, trusted_ca, peer_cert, _, peer_trusted_ca] = &contents.0;
-    let since_1970 = now.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let now = i64::try_from(since_1970.as_secs()).unwrap_or(i64::MAX);
+    let now = UnixTime::since_unix_epoch(now.duration_since(UNIX_EPOCH).unwrap_or_default());
     let untrusted = || {
         let (own, trusted) = peer_cert.as_ref().zip(peer_trusted_ca.as_ref())?;
-        let error = refusal(own, trusted, UnixTime::since_unix_epoch(since_1970))?;
+        let error = refusal(own, trusted, now)?;
         let why = format!("members with {} would refuse it ({error})", trusted.name);
         Some(Flaw { severity: FlawSeverity::Untrusted, text: own.wrong(why) })
     };
@@ -67,25 +68,25 @@ fn find(contents: &TlsContents, now: SystemTime) -> [Option<Flaw>; 4] {
     ]
 }
 
-fn terms_in(file: &TlsFile) -> Vec<CertificateFields> {
-    file.certificates().unwrap_or_default().iter().map_while(CertificateFields::of).collect()
+fn fields_in(file: &TlsFile) -> Vec<TbsCertificate> {
+    file.certificates().unwrap_or_default().iter().map_while(names::fields).collect()
 }
 
 /// Says why a certificate is not valid at `now`. The text does not change while time passes.
-fn why_invalid(terms: &CertificateFields, now: i64) -> Option<String> {
-    let date = |time: i64| {
-        let since_1970 = Duration::from_secs(u64::try_from(time).unwrap_or(0));
-        humantime::format_rfc3339_seconds(UNIX_EPOCH + since_1970)
-    };
-    if now > terms.until {
-        return Some(format!("expired at {}", date(terms.until)));
+fn why_invalid(certificate: &TbsCertificate, now: UnixTime) -> Option<String> {
+    let Validity { not_before, not_after } = certificate.validity;
+    let seconds = |time: Time| time.to_unix_duration().as_secs();
+    let date = |time: Time| humantime::format_rfc3339_seconds(time.to_system_time());
+    if now.as_secs() > seconds(not_after) {
+        return Some(format!("expired at {}", date(not_after)));
     }
-    (now < terms.from).then(|| format!("is not valid before {}", date(terms.from)))
+    let is_early = now.as_secs() < seconds(not_before);
+    is_early.then(|| format!("is not valid before {}", date(not_before)))
 }
 
 /// Checks the first certificate, and then its issuers as far as the file has them.
-fn in_chain(file: &TlsFile, now: i64) -> Option<Flaw> {
-    let chain = terms_in(file);
+fn in_chain(file: &TlsFile, now: UnixTime) -> Option<Flaw> {
+    let chain = fields_in(file);
     let (mut last, others) = chain.split_first()?;
     if let Some(why) = why_invalid(last, now) {
         let text = file.wrong(format!("its certificate {why}"));
@@ -103,8 +104,8 @@ fn in_chain(file: &TlsFile, now: i64) -> Option<Flaw> {
 }
 
 /// Checks that one CA of the file is valid. A bundle of CAs often has some old ones too.
-fn in_authorities(file: &TlsFile, now: i64) -> Option<Flaw> {
-    let all: Option<Vec<String>> = terms_in(file).iter().map(|it| why_invalid(it, now)).collect();
+fn in_authorities(file: &TlsFile, now: UnixTime) -> Option<Flaw> {
+    let all: Option<Vec<String>> = fields_in(file).iter().map(|it| why_invalid(it, now)).collect();
     let text = file.wrong(format!("it has no valid CA: one {}", all?.first()?));
     Some(Flaw { severity: FlawSeverity::NotValid, text })
 }

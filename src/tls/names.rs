@@ -2,10 +2,8 @@
 
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
-use x509_cert::Certificate;
 use x509_cert::der::Decode as _;
-use x509_cert::name::Name;
-use x509_cert::time::Time;
+use x509_cert::{Certificate, TbsCertificate};
 
 /// Start of the URI with which a certificate names a user.
 pub(super) const USER_URI: &str = "quire:user/";
@@ -23,26 +21,11 @@ pub(super) fn host(certificate: &CertificateDer<'_>) -> Option<String> {
 
 /// Returns the Unix time at which the certificate ends.
 pub(super) fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
-    CertificateFields::of(certificate).map(|terms| terms.until)
+    let end = fields(certificate)?.validity.not_after;
+    Some(end.to_unix_duration().as_secs().cast_signed())
 }
 
-/// Issuer, subject and validity of a certificate. The times are Unix times.
-pub(super) struct CertificateFields {
-    pub issuer: Name,
-    pub subject: Name,
-    pub from: i64,
-    pub until: i64,
-}
-
-impl CertificateFields {
-    pub(super) fn of(certificate: &CertificateDer<'_>) -> Option<CertificateFields> {
-        let signed = Certificate::from_der(certificate).ok()?.tbs_certificate;
-        let unix_time = |time: Time| time.to_unix_duration().as_secs().cast_signed();
-        Some(CertificateFields {
-            issuer: signed.issuer,
-            subject: signed.subject,
-            from: unix_time(signed.validity.not_before),
-            until: unix_time(signed.validity.not_after),
-        })
-    }
+/// Returns the signed part of a certificate, which has its issuer, subject and validity.
+pub(super) fn fields(certificate: &CertificateDer<'_>) -> Option<TbsCertificate> {
+    Some(Certificate::from_der(certificate).ok()?.tbs_certificate)
 }

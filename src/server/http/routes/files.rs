@@ -13,10 +13,11 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
+use axum::response::{AppendHeaders, IntoResponse as _};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
+use hyper::http::StatusCode;
 use hyper::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
-use hyper::http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
 use crate::access::AccessNeed;
@@ -89,13 +90,8 @@ async fn download(call: HttpRequest, as_backup: bool) -> HttpResult {
         let pages = Box::pin(pieces(snapshot));
         call.unless_ended(send_pages(&call, &header, pages, as_backup, out)).await?
     };
-    let mut response = respond(content_type, send).await?;
-    for (name, value) in headers {
-        response.headers_mut().extend(
-            HeaderValue::try_from(value).map(|it| (hyper::http::HeaderName::from_static(name), it)),
-        );
-    }
-    Ok(response)
+    let response = respond(content_type, send).await?;
+    Ok((AppendHeaders(headers), response).into_response())
 }
 
 async fn send_pages(
