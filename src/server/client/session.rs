@@ -78,7 +78,7 @@ pub(crate) struct ClientSession {
     session: Session,
     client: Client,
     pub record: Arc<SessionRecord>,
-    pub options: SessionOptions,
+    options: SessionOptions,
     /// Term in which this node led when the session began.
     term: Option<u64>,
     /// Set while the client has asked for a transaction that only reads.
@@ -202,6 +202,10 @@ impl ClientSession {
 
     pub(crate) fn client(&self) -> &Client {
         &self.client
+    }
+
+    pub(crate) fn replica(&self) -> ReplicaChoice {
+        self.options.replica
     }
 
     pub(crate) fn is_read_only(&self) -> bool {

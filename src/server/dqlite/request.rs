@@ -391,7 +391,7 @@ impl DqliteConnection {
     /// transaction already. With the database closed, these requests fail too.
     fn refuse(&mut self, mut refusal: Refusal, out: &mut BytesMut) -> SendState {
         if refusal.code == code::NOT_LEADER {
-            self.open.take_if(|open| open.session.options.replica == ReplicaChoice::Leader);
+            self.open.take_if(|open| open.session.replica() == ReplicaChoice::Leader);
         }
         if refusal.code == code::INTERRUPT && self.record.is_asked_to_end() {
             refusal.text = format!("{}: {BY_OPERATOR}", refusal.text);

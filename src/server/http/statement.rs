@@ -318,7 +318,7 @@ impl JsonSession {
             }
             self.session.finish();
         }
-        let is_local = self.session.options.replica == ReplicaChoice::ReadOnly;
+        let is_local = self.session.replica() == ReplicaChoice::ReadOnly;
         match answer {
             Err(ClientError::Failed(Failure::NotLeader)) if is_local => {
                 let why = "@local only reads, and has no transactions: leave it out of the URL";
