@@ -72,6 +72,8 @@ struct ApiResponse {
 }
 
 /// Why a member gave no final answer to a request.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 enum RequestMiss {
     /// The request has not reached the member.
     NotSent(String),
@@ -210,9 +212,7 @@ pub(crate) async fn probe(address: &str, path: &'static str, within: Duration) -
     ask::learn_name(address).await;
     match exchange(address, &request, Instant::now() + within).await {
         Ok(answer) => answer.into_body().map(drop).with_context(|| address.to_owned()),
-        Err(RequestMiss::NotSent(why) | RequestMiss::Unavailable(why) | RequestMiss::Lost(why)) => {
-            bail!("{why}")
-        }
+        Err(miss) => bail!("{miss}"),
     }
 }
 
@@ -320,12 +320,7 @@ async fn transmit(
 
 fn describe(misses: &[RequestMiss]) -> UnansweredRequest {
     let has_answer = misses.iter().any(|miss| matches!(miss, RequestMiss::Unavailable(_)));
-    let reasons = misses.iter().map(|miss| match miss {
-        RequestMiss::NotSent(why) | RequestMiss::Unavailable(why) | RequestMiss::Lost(why) => {
-            why.as_str()
-        }
-    });
-    let reasons = reasons.collect::<Vec<_>>().join("; ");
+    let reasons = misses.iter().map(RequestMiss::to_string).collect::<Vec<_>>().join("; ");
     if has_answer {
         UnansweredRequest(format!("no member can serve the request: {reasons}"))
     } else {

@@ -14,7 +14,7 @@ use anyhow::anyhow;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
 use quire_client::wire::response::Status;
-use quire_client::{Client, DriverError, MemoryStore, Options};
+use quire_client::{Client, DriverError, Leader, MemoryStore, NodeInfo, Options};
 
 /// A member that does not answer a light request within this time counts as frozen.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -25,12 +25,6 @@ const LOOKUP_MAX: Duration = Duration::from_secs(12);
 
 /// Time for which [`race`] waits for one address, before it also asks the next.
 const HEAD_START: Duration = Duration::from_millis(250);
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListedMember {
-    pub id: u64,
-    pub address: String,
-}
 
 /// Waits for the first lookup of `address`. Call it before a short time limit begins: a slow name
 /// server must not make a healthy member look frozen.
@@ -47,11 +41,10 @@ pub(crate) async fn learn_any_name(addresses: &[String]) {
 }
 
 /// Returns the leader that the node at `address` knows, if any.
-pub async fn leader(address: &str, within: Duration) -> Result<Option<ListedMember>, DriverError> {
+pub async fn leader(address: &str, within: Duration) -> Result<Option<Leader>, DriverError> {
     learn_name(address).await;
     let leader = client(address, within, within)?.leader().await?;
-    let member = ListedMember { id: leader.id, address: leader.address };
-    Ok(Some(member).filter(|member| !member.address.is_empty()))
+    Ok(Some(leader).filter(|leader| !leader.address.is_empty()))
 }
 
 /// Returns the status of the node at `address`, with its leader and members.
@@ -61,14 +54,9 @@ pub async fn status(address: &str, within: Duration) -> Result<Status, DriverErr
 }
 
 /// Returns the members that the node at `address` knows.
-pub async fn members(address: &str, within: Duration) -> Result<Vec<ListedMember>, DriverError> {
+pub async fn members(address: &str, within: Duration) -> Result<Vec<NodeInfo>, DriverError> {
     learn_name(address).await;
-    let nodes = client(address, within, within)?.cluster().await?;
-    let member = |node: &quire_client::NodeInfo| ListedMember {
-        id: node.id,
-        address: node.address.to_string(),
-    };
-    Ok(nodes.iter().map(member).collect())
+    client(address, within, within)?.cluster().await
 }
 
 /// Fails unless the member at `address` answers soon. A request to a frozen member would wait for
@@ -144,7 +132,7 @@ mod tests {
 
     use quire_client::wire::{FrameDecoder, NodeInfo, Request, Response, code};
 
-    use super::{ListedMember, leader, members};
+    use super::{Leader, leader, members};
 
     const SOON: Duration = Duration::from_secs(5);
 
@@ -185,9 +173,10 @@ mod tests {
     #[tokio::test]
     async fn answers_are_understood() {
         let at = server("127.0.0.1:9002").await;
-        let known = ListedMember { id: 2, address: "127.0.0.1:9002".into() };
-        assert_eq!(leader(&at, SOON).await.unwrap(), Some(known.clone()));
-        assert_eq!(members(&at, SOON).await.unwrap(), [known]);
+        let known = Leader { id: 2, address: "127.0.0.1:9002".into() };
+        assert_eq!(leader(&at, SOON).await.unwrap(), Some(known));
+        let listed = NodeInfo { id: 2, address: "127.0.0.1:9002".into(), role: Some(0) };
+        assert_eq!(members(&at, SOON).await.unwrap(), [listed]);
         assert_eq!(leader(&server("").await, SOON).await.unwrap(), None);
     }
 

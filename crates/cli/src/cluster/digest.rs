@@ -70,13 +70,13 @@ pub(crate) async fn run(args: &DigestArgs) -> Result<()> {
         }
     }
 
+    let comparison = Comparison { args, client, members, leader };
     let verdict = match DatabaseSet::parse(&args.database)? {
-        Some(set) => compare_set(args, &client, &members, leader, set).await,
+        Some(set) => compare_set(&comparison, set).await,
         None => {
-            let (answers, verdict) =
-                compare(args, &args.database, &client, &members, leader).await?;
+            let (answers, verdict) = compare(&comparison, &args.database).await?;
             if args.json {
-                say_json(answers.iter().map(|it| it.line(None)))?;
+                say_json(&answers)?;
             } else {
                 say(table(&answers));
             }
@@ -89,18 +89,23 @@ pub(crate) async fn run(args: &DigestArgs) -> Result<()> {
     Ok(())
 }
 
-/// Prints only the databases that differ, and a summary.
-async fn compare_set(
-    args: &DigestArgs,
-    client: &Client,
-    members: &[(u64, String)],
+/// The members whose copies are compared.
+struct Comparison<'a> {
+    args: &'a DigestArgs,
+    client: Client,
+    /// Each id, with the address at which that member answers.
+    members: Vec<(u64, String)>,
     leader: u64,
-    set: DatabaseSet,
-) -> DigestVerdict {
+}
+
+/// Prints only the databases that differ, and a summary.
+async fn compare_set(comparison: &Comparison<'_>, set: DatabaseSet) -> DigestVerdict {
+    let Comparison { args, members, .. } = comparison;
     let compare_one = async |name: &str| {
-        let (answers, verdict) = compare(args, name, client, members, leader).await?;
+        let (answers, verdict) = compare(comparison, name).await?;
         if args.json {
-            say_json(answers.iter().map(|it| it.line(Some(name))))?;
+            let named = |it: MemberDigest| MemberDigest { database: Some(name.to_owned()), ..it };
+            say_json(answers.into_iter().map(named))?;
         }
         verdict.map_err(anyhow::Error::msg)
     };
@@ -113,21 +118,16 @@ async fn compare_set(
     Ok(())
 }
 
-#[derive(Clone, Debug)]
+/// One member's answer, which is also its line of JSON.
+#[derive(Clone, Debug, Serialize)]
 struct MemberDigest {
-    id: u64,
-    address: String,
-    leads: bool,
-    digest: Digest,
-}
-
-#[derive(Serialize)]
-struct DigestLine<'a> {
     /// Only for a set.
     #[serde(skip_serializing_if = "Option::is_none")]
-    database: Option<&'a str>,
+    database: Option<String>,
+    #[serde(skip)]
+    database_id: u64,
     member: u64,
-    address: &'a str,
+    address: String,
     leader: bool,
     version: u64,
     digest: String,
@@ -137,49 +137,47 @@ struct DigestLine<'a> {
 }
 
 impl MemberDigest {
-    fn line<'a>(&'a self, database: Option<&'a str>) -> DigestLine<'a> {
-        DigestLine {
-            database,
-            member: self.id,
-            address: &self.address,
-            leader: self.leads,
-            version: self.digest.version,
-            digest: hex(&self.digest),
-            pages: self.digest.pages,
-            log_index: self.digest.log_index,
-            damaged: self.damaged(),
+    fn new(member: u64, address: String, leader: bool, digest: Digest) -> MemberDigest {
+        MemberDigest {
+            database: None,
+            database_id: digest.database,
+            member,
+            address,
+            leader,
+            version: digest.version,
+            digest: format!("{:032x}", digest.value()),
+            pages: digest.pages,
+            log_index: digest.log_index,
+            damaged: digest.state != DIGEST_HEALTHY,
         }
     }
 
-    fn damaged(&self) -> bool {
-        self.digest.state != DIGEST_HEALTHY
-    }
-
     fn name(&self) -> String {
-        format!("member {} ({})", self.id, self.address)
+        format!("member {} ({})", self.member, self.address)
     }
-}
 
-fn hex(digest: &Digest) -> String {
-    format!("{:032x}", digest.value())
+    fn has_content_of(&self, other: &MemberDigest) -> bool {
+        (self.database_id, &self.digest, self.pages)
+            == (other.database_id, &other.digest, other.pages)
+    }
 }
 
 fn table(answers: &[MemberDigest]) -> String {
     let mut table = with_header(["member", "address", "version", "digest", "pages", ""]);
     for answer in answers {
         let mut notes = Vec::new();
-        if answer.leads {
+        if answer.leader {
             notes.push("leader");
         }
-        if answer.damaged() {
+        if answer.damaged {
             notes.push("DAMAGED");
         }
         table.add_row([
-            answer.id.to_string(),
+            answer.member.to_string(),
             answer.address.clone(),
-            answer.digest.version.to_string(),
-            hex(&answer.digest),
-            answer.digest.pages.to_string(),
+            answer.version.to_string(),
+            answer.digest.clone(),
+            answer.pages.to_string(),
             notes.join(", "),
         ]);
     }
@@ -190,24 +188,22 @@ fn table(answers: &[MemberDigest]) -> String {
 type DigestVerdict = Result<(), String>;
 
 async fn compare(
-    args: &DigestArgs,
+    comparison: &Comparison<'_>,
     database: &str,
-    client: &Client,
-    members: &[(u64, String)],
-    leader: u64,
 ) -> Result<(Vec<MemberDigest>, DigestVerdict)> {
+    let Comparison { args, client, .. } = comparison;
     let mut deadline = Instant::now() + args.timeout;
 
     // Polls until every member has reached the leader's version. Even with --deep, these requests
     // ask only for the stored digests, which is cheap.
-    let mut answers = ask(client, members, leader, database, false).await?;
-    let target = answers.iter().find(|a| a.leads).map_or(0, |a| a.digest.version);
-    while answers.iter().any(|a| a.digest.version < target) {
+    let mut answers = ask(comparison, client, database, false).await?;
+    let target = answers.iter().find(|a| a.leader).map_or(0, |a| a.version);
+    while answers.iter().any(|a| a.version < target) {
         if Instant::now() > deadline {
             return Ok((answers.clone(), behind(&answers, target, args.timeout.as_secs())));
         }
         tokio::time::sleep(PAUSE).await;
-        answers = ask(client, members, leader, database, false).await?;
+        answers = ask(comparison, client, database, false).await?;
     }
 
     let mut history = DigestHistory::default();
@@ -217,7 +213,7 @@ async fn compare(
         // case the loop below compares the members by their stored digests.
         let options = Options { call_timeout: DEEP_MAX, ..Options::default() };
         let deep = args.server.client(options)?;
-        answers = ask(&deep, members, leader, database, true).await?;
+        answers = ask(comparison, &deep, database, true).await?;
         if let Some(verdict) = history.judge(&answers) {
             return Ok((answers, verdict));
         }
@@ -225,7 +221,7 @@ async fn compare(
     }
 
     loop {
-        answers = ask(client, members, leader, database, false).await?;
+        answers = ask(comparison, client, database, false).await?;
         match history.judge(&answers) {
             Some(verdict) => return Ok((answers, verdict)),
             None if Instant::now() > deadline => {
@@ -246,21 +242,21 @@ async fn compare(
 
 /// Names a member that is ahead of a leader which is still at version `target`.
 fn ahead(answers: &[MemberDigest], target: u64) -> Option<DigestVerdict> {
-    answers.iter().find(|answer| answer.leads && answer.digest.version == target)?;
-    let ahead = answers.iter().find(|answer| answer.digest.version > target)?;
+    answers.iter().find(|answer| answer.leader && answer.version == target)?;
+    let ahead = answers.iter().find(|answer| answer.version > target)?;
     Some(Err(format!(
         "{} is at version {}, but the leader stays at {target}: that member may have writes that \
          the cluster has lost. Do not empty its data directory: see `quire salvage`",
         ahead.name(),
-        ahead.digest.version
+        ahead.version
     )))
 }
 
 fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> DigestVerdict {
     let late: Vec<String> = answers
         .iter()
-        .filter(|answer| answer.digest.version < target)
-        .map(|answer| format!("{} is at version {}", answer.name(), answer.digest.version))
+        .filter(|answer| answer.version < target)
+        .map(|answer| format!("{} is at version {}", answer.name(), answer.version))
         .collect();
     Err(format!(
         "some members did not reach the leader's version {target} within {seconds} s: {}",
@@ -269,9 +265,8 @@ fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> DigestVerdict 
 }
 
 async fn ask(
+    Comparison { members, leader, .. }: &Comparison<'_>,
     client: &Client,
-    members: &[(u64, String)],
-    leader: u64,
     database: &str,
     deep: bool,
 ) -> Result<Vec<MemberDigest>> {
@@ -279,7 +274,7 @@ async fn ask(
         let digest = client.at(address)?.digest(database, deep).await;
         let digest =
             digest.with_context(|| format!("member {id} ({address}) did not send its digest"))?;
-        anyhow::Ok(MemberDigest { id: *id, address: address.clone(), leads: *id == leader, digest })
+        anyhow::Ok(MemberDigest::new(*id, address.clone(), id == leader, digest))
     };
     futures::future::try_join_all(members.iter().map(one)).await
 }
@@ -294,26 +289,25 @@ impl DigestHistory {
     /// at the same version. Returns `Ok` if each member has matched the leader at some version.
     /// Returns `None` if more answers are needed.
     fn judge(&mut self, answers: &[MemberDigest]) -> Option<DigestVerdict> {
-        if let Some(damaged) = answers.iter().find(|answer| answer.damaged()) {
+        if let Some(damaged) = answers.iter().find(|answer| answer.damaged) {
             return Some(Err(format!("{} is damaged", damaged.name())));
         }
         self.0.extend(answers.iter().cloned());
-        let what = |digest: &Digest| (digest.database, digest.digest, digest.pages);
         let mut all_compared = true;
         for answer in answers {
-            let mut compared = answer.leads;
-            for mine in self.0.iter().filter(|mine| mine.id == answer.id) {
+            let mut compared = answer.leader;
+            for mine in self.0.iter().filter(|mine| mine.member == answer.member) {
                 let same_version = |other: &&MemberDigest| {
-                    other.id != mine.id && other.digest.version == mine.digest.version
+                    other.member != mine.member && other.version == mine.version
                 };
                 for other in self.0.iter().filter(same_version) {
-                    compared |= other.leads;
-                    if what(&other.digest) != what(&mine.digest) {
+                    compared |= other.leader;
+                    if !other.has_content_of(mine) {
                         return Some(Err(format!(
                             "{} and {} disagree at version {}",
                             mine.name(),
                             other.name(),
-                            mine.digest.version
+                            mine.version
                         )));
                     }
                 }
@@ -329,12 +323,8 @@ mod tests {
     use super::{Digest, DigestHistory, MemberDigest, behind};
 
     fn answer(id: u64, version: u64, digest: u64) -> MemberDigest {
-        MemberDigest {
-            id,
-            address: format!("127.0.0.1:{id}"),
-            leads: id == 1,
-            digest: Digest { member: id, version, digest: [digest, 0], ..Digest::default() },
-        }
+        let digest = Digest { member: id, version, digest: [digest, 0], ..Digest::default() };
+        MemberDigest::new(id, format!("127.0.0.1:{id}"), id == 1, digest)
     }
 
     #[test]
@@ -361,7 +351,7 @@ mod tests {
             ))
         );
         let mut damaged = answer(2, 5, 7);
-        damaged.digest.state = 1;
+        damaged.damaged = true;
         assert_eq!(
             DigestHistory::default().judge(&[answer(1, 5, 7), damaged]),
             Some(Err("member 2 (127.0.0.1:2) is damaged".into()))

@@ -20,10 +20,10 @@ use quire_client::wire::sessions::{
     ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,
     SESSION_RUNNING,
 };
-use quire_client::{Client, DriverError, Options, SessionInfo};
+use quire_client::{Client, DriverError, NodeInfo, Options, SessionInfo};
 
 use crate::args::ServerArgs;
-use crate::ask::{self, ANSWER_MAX, ListedMember};
+use crate::ask::{self, ANSWER_MAX};
 use crate::process::{note, say, say_json};
 
 /// Time limit for ending a session. The member may first wait for the session's statement to stop.
@@ -92,7 +92,7 @@ pub(crate) async fn run(args: &SessionsArgs) -> Result<()> {
 
 /// Asks the servers for the cluster's members. Returns the first list that is not empty, and a
 /// client that can locate them.
-async fn members(server: &ServerArgs) -> Result<(Client, Vec<ListedMember>)> {
+async fn members(server: &ServerArgs) -> Result<(Client, Vec<NodeInfo>)> {
     let servers = server.addresses();
     ensure!(!servers.is_empty(), "no server is given");
     let client = server.client(Options { call_timeout: ANSWER_MAX, ..Options::default() })?;
@@ -116,16 +116,17 @@ async fn members(server: &ServerArgs) -> Result<(Client, Vec<ListedMember>)> {
 async fn list(args: &SessionsArgs) -> Result<()> {
     let (client, mut members) = members(&args.server).await?;
     if let Some(node) = &args.node {
-        members.retain(|member| member.address == *node || member.id.to_string() == *node);
+        members.retain(|it| it.address.to_string() == *node || it.id.to_string() == *node);
         if members.is_empty() {
             bail!("no member has the id or address {node}");
         }
     }
 
     let asked = members.iter().map(async |member| {
-        ask::learn_name(&member.address).await;
+        let listed = member.address.to_string();
+        ask::learn_name(&listed).await;
         let reply = async {
-            let address = client.locate(member.id, &member.address).await?;
+            let address = client.locate(member.id, &listed).await?;
             ask::client(&address, ANSWER_MAX, ANSWER_MAX)?.sessions().await
         };
         (member, reply.await)
@@ -172,7 +173,7 @@ async fn end(server: &ServerArgs, session: SessionName) -> Result<()> {
     let (client, members) = members(server).await?;
     let member = members.iter().find(|member| member.id == session.member);
     let member = member.ok_or_else(|| anyhow!("there is no member {}", session.member))?;
-    let address = ask::locate(&client, member.id, &member.address).await?;
+    let address = ask::locate(&client, member.id, &member.address.to_string()).await?;
 
     let client = ask::client(&address, ANSWER_MAX, END_MAX)?;
     let what = match client.end_session(session.number).await {

@@ -22,10 +22,11 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use quire_client::Leader;
 use quire_disk::create_private_dir;
 
 use crate::args::{LogArgs, NodeArgs};
-use crate::ask::{self, ListedMember};
+use crate::ask;
 use crate::process::{CommandError, say};
 
 /// Time that a node gets to stop. A node that takes longer is killed.
@@ -141,7 +142,7 @@ impl LocalCluster {
 }
 
 /// Waits until every node is a member and all nodes name the same leader.
-pub async fn leader(addresses: &[String]) -> ListedMember {
+pub async fn leader(addresses: &[String]) -> Leader {
     let mut logged_at = Instant::now();
     loop {
         if let Some(leader) = leader_now(addresses).await {
@@ -155,9 +156,9 @@ pub async fn leader(addresses: &[String]) -> ListedMember {
     }
 }
 
-async fn leader_now(addresses: &[String]) -> Option<ListedMember> {
+async fn leader_now(addresses: &[String]) -> Option<Leader> {
     let within = Duration::from_secs(1);
-    let mut found: Option<ListedMember> = None;
+    let mut found: Option<Leader> = None;
     for address in addresses {
         let leader = ask::leader(address, within).await.ok()??;
         let members = ask::members(address, within).await.ok()?;
