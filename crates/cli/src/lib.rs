@@ -126,7 +126,8 @@ pub enum Command {
     /// List the leases of an application, or end one
     Leases(database::ListingArgs<leases::LeasesCommand>),
     /// List, retry, reset and rebuild the projections of an application
-    Projections(projections::ProjectionsArgs),
+    #[command(mut_arg("mode", |mode| mode.help("Output format of the tables")))]
+    Projections(database::ListingArgs<projections::ProjectionsCommand>),
     /// List the erased subjects of an application, or erase them again after a restore
     Erasures(AdminArgs<erasures::ErasuresCommand>),
 }

@@ -109,16 +109,7 @@ pub enum UserCommand {
         file: PathBuf,
     },
     /// Bring back the users, roles, tokens and backup schedules of an export; others stay
-    Import {
-        /// File of `quire user export`, or - for standard input
-        file: PathBuf,
-        /// Leave the backup schedules out
-        #[arg(long)]
-        no_schedules: bool,
-        /// Also import tokens and roles that were given for another database of their name
-        #[arg(long)]
-        keep_tokens: bool,
-    },
+    Import(saved::UserImportArgs),
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -186,13 +177,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
             say("the token is removed");
         }
         UserCommand::Export { file } => saved::export(api, file).await?,
-        UserCommand::Import { file, no_schedules, keep_tokens } => {
-            let options = saved::UserImportOptions {
-                with_schedules: !no_schedules,
-                keeps_tokens: *keep_tokens,
-            };
-            saved::import(api, file, options, check).await?
-        }
+        UserCommand::Import(args) => saved::import(api, args, check).await?,
     }
     Ok(())
 }

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use hyper::Method;
 
 use super::sets::SelectorArg;
 use super::settings;
@@ -30,16 +29,13 @@ pub enum ConcurrentCommand {
 }
 
 pub(crate) async fn run(api: &Api, command: &ConcurrentCommand) -> Result<()> {
-    let (database, method, said) = match command {
-        ConcurrentCommand::On(SelectorArg { database }) => (database, Method::PUT, "concurrent"),
-        ConcurrentCommand::Off(SelectorArg { database }) => {
-            (database, Method::DELETE, "not concurrent")
-        }
+    let (database, is_on, said) = match command {
+        ConcurrentCommand::On(SelectorArg { database }) => (database, true, "concurrent"),
+        ConcurrentCommand::Off(SelectorArg { database }) => (database, false, "not concurrent"),
     };
-    let (database, _) =
-        settings::change(api, database, (method, "concurrent"), serde_json::Value::Null).await?;
+    let database = settings::switch(api, database, "concurrent", is_on).await?;
     say(format_args!("{database}: a plain BEGIN is {said}"));
-    if matches!(command, ConcurrentCommand::On(_)) {
+    if is_on {
         ADVICE.lines().for_each(note);
     }
     Ok(())

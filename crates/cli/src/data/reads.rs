@@ -2,8 +2,6 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use hyper::Method;
-use serde_json::Value;
 
 use super::sets::SelectorArg;
 use super::settings;
@@ -26,16 +24,14 @@ pub enum ReadsCommand {
 }
 
 pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
-    let change = async |which, method| {
-        settings::change(api, which, (method, "lease-reads"), Value::Null).await
-    };
+    let switch = |database, is_on| settings::switch(api, database, "lease-reads", is_on);
     match command {
         ReadsCommand::Lease(SelectorArg { database }) => {
-            tell(&change(database, Method::PUT).await?.0, ReadLevel::Lease.name());
+            tell(&switch(database, true).await?, ReadLevel::Lease.name());
             note(WARNING);
         }
         ReadsCommand::Linearizable(SelectorArg { database }) => {
-            tell(&change(database, Method::DELETE).await?.0, ReadLevel::Linearizable.name());
+            tell(&switch(database, false).await?, ReadLevel::Linearizable.name());
         }
         ReadsCommand::Show(SelectorArg { database }) => {
             let read = async |name: &str| api.get_as(&format!("/db/{name}/lease-reads")).await;

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use hyper::Method;
 
 use super::sets::SelectorArg;
 use super::settings;
@@ -21,14 +20,11 @@ const ON: &str = "each reader may keep a replica\n\
     a replica has all pages: also deleted content, and the stored answers of other users";
 
 pub(crate) async fn run(api: &Api, command: &ReplicasCommand) -> Result<()> {
-    let (database, method, said) = match command {
-        ReplicasCommand::On(SelectorArg { database }) => (database, Method::PUT, ON),
-        ReplicasCommand::Off(SelectorArg { database }) => {
-            (database, Method::DELETE, "only admins may keep a replica")
-        }
+    let (target, is_on, said) = match command {
+        ReplicasCommand::On(target) => (target, true, ON),
+        ReplicasCommand::Off(target) => (target, false, "only admins may keep a replica"),
     };
-    let (database, _) =
-        settings::change(api, database, (method, "replicas"), serde_json::Value::Null).await?;
+    let database = settings::switch(api, &target.database, "replicas", is_on).await?;
     say(format_args!("{database}: {said}"));
     Ok(())
 }

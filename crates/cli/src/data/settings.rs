@@ -68,6 +68,12 @@ pub(crate) async fn change(
     Ok((databases, last))
 }
 
+/// Turns the setting `route` on or off. Returns the description from [`for_each`].
+pub(super) async fn switch(api: &Api, on: &Selector, route: &str, is_on: bool) -> Result<String> {
+    let method = if is_on { Method::PUT } else { Method::DELETE };
+    Ok(change(api, on, (method, route), Json::Null).await?.0)
+}
+
 /// Runs `work` for the databases that exist now. Returns their description for a message, such as
 /// `shop` or `t_* (3 databases now)`.
 pub(crate) async fn for_each<T>(

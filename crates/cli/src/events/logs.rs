@@ -27,6 +27,7 @@ use quire_events::{http, schema};
 use super::checkpoints;
 use crate::access::users::AdminArgs;
 use crate::api::{Api, RefusedRequest};
+use crate::data::database::ClusterArgs;
 use crate::process::{CommandError, note, say};
 
 /// Limit of standard input. UTF-16 takes up to twice the bytes of the payload.
@@ -142,36 +143,35 @@ fn parse_source(text: &str) -> Result<(String, String), &'static str> {
 }
 
 pub(crate) async fn run(args: &AdminArgs<EventsCommand>) -> Result<(), CommandError> {
-    let open = |database: &str, create: bool| -> Result<Arc<dyn Database>> {
-        let client = args.cluster.client_with(Options { create, ..Options::default() })?;
-        Ok(Arc::new(Cluster::new(client.database(database))))
-    };
+    let cluster = &args.cluster;
     let done = match &args.command {
         EventsCommand::List(ListArgs { database, mode }) => {
-            list(&*open(database, false)?, *mode).await
+            list(&*open(cluster, database, false)?, *mode).await
         }
         EventsCommand::Append(event) => {
             let body = event.body().map_err(|error| CommandError::Usage(format!("{error:#}")))?;
-            append(open(&event.database, true)?, &event.log, body.as_bytes()).await
+            append(open(cluster, &event.database, true)?, &event.log, body.as_bytes()).await
         }
         EventsCommand::Read { selection, limit, backward, before } => {
-            let db = open(&selection.database, false)?;
             let limit = limit.unwrap_or(usize::MAX);
             if *backward {
-                read_backward(db, selection, *before, limit).await
+                read_backward(cluster, selection, *before, limit).await
             } else {
-                read(db, &args.cluster.api(), selection, limit).await
+                read(cluster, selection, limit).await
             }
         }
-        EventsCommand::Follow(selection) => {
-            follow(open(&selection.database, false)?, &args.cluster.api(), selection).await
-        }
+        EventsCommand::Follow(selection) => follow(cluster, selection).await,
         EventsCommand::Checkpoints(ListArgs { database, mode }) => {
-            checkpoints::list(open(database, false)?, *mode).await
+            checkpoints::list(open(cluster, database, false)?, *mode).await
         }
-        EventsCommand::Drop { database, log } => drop_log(&args.cluster.api(), database, log).await,
+        EventsCommand::Drop { database, log } => drop_log(&cluster.api(), database, log).await,
     };
     Ok(done?)
+}
+
+fn open(cluster: &ClusterArgs, database: &str, create: bool) -> Result<Arc<dyn Database>> {
+    let client = cluster.client_with(Options { create, ..Options::default() })?;
+    Ok(Arc::new(Cluster::new(client.database(database))))
 }
 
 async fn list(db: &dyn Database, mode: OutputMode) -> Result<()> {
@@ -240,7 +240,8 @@ async fn append(db: Arc<dyn Database>, log: &str, body: &[u8]) -> Result<()> {
 }
 
 impl EventSelection {
-    async fn open(&self, db: Arc<dyn Database>) -> Result<(SqlFeed, Position, Vec<Filter>)> {
+    async fn open(&self, cluster: &ClusterArgs) -> Result<(SqlFeed, Position, Vec<Filter>)> {
+        let db = open(cluster, &self.database, false)?;
         let feed = match SqlFeed::open(db, self.kind, &self.log).await {
             Err(Error::Gone(_)) => bail!("there is no log {}: see `quire events list`", self.log),
             opened => opened?,
@@ -254,14 +255,14 @@ impl EventSelection {
     }
 
     /// Returns the error of a read after a position. Only the node knows where to resume.
-    async fn explain(&self, api: &Api, after: Position, error: Error) -> anyhow::Error {
+    async fn explain(&self, cluster: &ClusterArgs, after: Position, error: Error) -> anyhow::Error {
         if !matches!(error, Error::BeyondHead { .. }) {
             return error.into();
         }
         let path = http::log_path(&self.database, &self.log);
-        let answer = api.get(&format!("{path}?kind={}&after={after}&limit=1", self.kind)).await;
+        let page = format!("{path}?kind={}&after={after}&limit=1", self.kind);
         let is_lost = |refused: &RefusedRequest| refused.status == StatusCode::GONE;
-        match answer {
+        match cluster.api().get(&page).await {
             Err(why) if why.downcast_ref().is_some_and(is_lost) => anyhow!("{why} (with --after)"),
             _ => anyhow!("{error} Choose where to continue with --after"),
         }
@@ -269,18 +270,13 @@ impl EventSelection {
 }
 
 /// Prints the events that the log has now. So the command ends also while others append.
-async fn read(
-    db: Arc<dyn Database>,
-    api: &Api,
-    selection: &EventSelection,
-    mut left: usize,
-) -> Result<()> {
-    let (feed, mut after, any_of) = selection.open(db).await?;
+async fn read(cluster: &ClusterArgs, selection: &EventSelection, mut left: usize) -> Result<()> {
+    let (feed, mut after, any_of) = selection.open(cluster).await?;
     let mut end = u64::MAX;
     while left > 0 && after.number() < end {
         let page = match feed.read(after, &any_of, left.min(PAGE_EVENTS_MAX)).await {
             Ok(page) => page,
-            Err(error) => return Err(selection.explain(api, after, error).await),
+            Err(error) => return Err(selection.explain(cluster, after, error).await),
         };
         if !print(&page.events)? {
             break;
@@ -292,12 +288,12 @@ async fn read(
 }
 
 async fn read_backward(
-    db: Arc<dyn Database>,
+    cluster: &ClusterArgs,
     selection: &EventSelection,
     mut before: Option<Position>,
     mut left: usize,
 ) -> Result<()> {
-    let (feed, _, any_of) = selection.open(db).await?;
+    let (feed, _, any_of) = selection.open(cluster).await?;
     while left > 0 {
         let page = feed.read_backward(before, &any_of, left).await?;
         if !print(&page.events)? || page.next.is_none() {
@@ -309,8 +305,8 @@ async fn read_backward(
     Ok(())
 }
 
-async fn follow(db: Arc<dyn Database>, api: &Api, selection: &EventSelection) -> Result<()> {
-    let (feed, after, any_of) = selection.open(db).await?;
+async fn follow(cluster: &ClusterArgs, selection: &EventSelection) -> Result<()> {
+    let (feed, after, any_of) = selection.open(cluster).await?;
     let mut events = feed::follow(feed, after, any_of);
     let mut closed = std::pin::pin!(output_closed());
     loop {
@@ -324,7 +320,7 @@ async fn follow(db: Arc<dyn Database>, api: &Api, selection: &EventSelection) ->
                 note(format_args!("warning: {error}; trying again"));
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
-            Err(error) => return Err(selection.explain(api, events.position(), error).await),
+            Err(error) => return Err(selection.explain(cluster, events.position(), error).await),
             Ok(event) => {
                 if !print(&[event])? {
                     return Ok(());

@@ -11,7 +11,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::output::table::{Output, OutputMode};
+use crate::output::table::Output;
 use quire_client::Value;
 use quire_events::db::{Cluster, Database};
 use quire_events::http::lags::CheckpointLag;
@@ -20,7 +20,7 @@ use quire_events::projections::Error;
 use quire_events::projections::admin::{self, Generation, Passed, Status};
 
 use super::checkpoints::all_checkpoints;
-use crate::data::database::ClusterArgs;
+use crate::data::database::ListingArgs;
 use crate::process::{note, plural, say, shell_word};
 
 /// Beginning of the name of a consumer's checkpoint.
@@ -30,18 +30,7 @@ const CONSUMER: &str = "reactor:";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, Args)]
-pub struct ProjectionsArgs {
-    #[command(flatten)]
-    cluster: ClusterArgs,
-    /// Output format of the tables
-    #[arg(long, global = true, value_enum, default_value_t)]
-    mode: OutputMode,
-    #[command(subcommand)]
-    command: ProjectionsCommand,
-}
-
-#[derive(Clone, Debug, Args)]
-struct ProjectionArg {
+pub struct ProjectionArg {
     /// Name of the database
     database: String,
     /// Name of the projection or the consumer; LOG/ID for a reactor of a conductor
@@ -49,7 +38,7 @@ struct ProjectionArg {
 }
 
 #[derive(Clone, Debug, Subcommand)]
-enum ProjectionsCommand {
+pub enum ProjectionsCommand {
     /// List the projections with their positions, their lag and their failures
     List {
         /// Name of the database
@@ -92,7 +81,7 @@ enum ProjectionsCommand {
     },
 }
 
-pub(crate) async fn run(args: &ProjectionsArgs) -> Result<()> {
+pub(crate) async fn run(args: &ListingArgs<ProjectionsCommand>) -> Result<()> {
     // The library's errors begin with the name of goengine, which it imitates. That tells an
     // operator nothing.
     let plain = |error: anyhow::Error| match error.downcast_ref::<Error>() {
@@ -102,7 +91,7 @@ pub(crate) async fn run(args: &ProjectionsArgs) -> Result<()> {
     execute(args).await.map_err(plain)
 }
 
-async fn execute(args: &ProjectionsArgs) -> Result<()> {
+async fn execute(args: &ListingArgs<ProjectionsCommand>) -> Result<()> {
     let client = args.cluster.client_no_create()?;
     let open = |database: &str| Cluster::new(client.database(database));
     let mut output = Output::stdout(args.mode);
@@ -115,7 +104,6 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
             for Status { name, .. } in &projections {
                 warn_of_passed(&*db, database, name).await?;
             }
-            Ok(())
         }
         ProjectionsCommand::Status(ProjectionArg { database, name }) => {
             let db = Arc::new(open(database));
@@ -128,23 +116,20 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
                     "projectors that stand back for a build with more types of events: {count}"
                 )),
             }
-            warn_of_passed(&*db, database, name).await
+            warn_of_passed(&*db, database, name).await?;
         }
         ProjectionsCommand::Accept(ProjectionArg { database, name }) => {
             let accepted = admin::accept_passed(&open(database), name).await?;
             let count: u64 = accepted.iter().map(|it| it.events + it.doubtful).sum();
             say(format_args!("{name}: {} no longer reported", plural(count, "event")));
-            Ok(())
         }
         ProjectionsCommand::Retry { target, event: Some(event), .. } => {
             admin::retry_event(&open(&target.database), &target.name, *event).await?;
             say(format_args!("{}: event {event} will be tried again", target.name));
-            Ok(())
         }
         ProjectionsCommand::Skip { target: ProjectionArg { database, name }, event, why } => {
             admin::skip(&open(database), name, *event, why).await?;
             say(format_args!("{name}: event {event} is skipped"));
-            Ok(())
         }
         ProjectionsCommand::Retry {
             target: ProjectionArg { database, name },
@@ -156,14 +141,12 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
                 bail!("{aggregate} has not failed in {name}: see `quire projections status`");
             }
             say(format_args!("{name}: {} cleared", plural(count, "failure")));
-            Ok(())
         }
         ProjectionsCommand::Reset(ProjectionArg { database, name }) => {
             let generation = admin::reset(&open(database), name).await?;
             say(format_args!(
                 "{name}: generation {generation} is in use, and empty until a projector fills it"
             ));
-            Ok(())
         }
         ProjectionsCommand::Rebuild { target: ProjectionArg { database, name }, detach } => {
             let db = open(database);
@@ -173,9 +156,9 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
             }
             let state = if *detach { "will be built by a projector" } else { "is in use" };
             say(format_args!("{name}: generation {generation} {state}"));
-            Ok(())
         }
     }
+    Ok(())
 }
 
 fn list(output: &mut Output<'_>, all: &[Status], checkpoints: &[CheckpointLag]) -> Result<()> {

@@ -5,7 +5,7 @@
 //! can be repeated.
 
 use std::io::{self, Read, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use hyper::Method;
@@ -46,10 +46,16 @@ struct UserExport {
     holders: Option<NameHolders>,
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct UserImportOptions {
-    pub with_schedules: bool,
-    pub keeps_tokens: bool,
+#[derive(Clone, Debug, clap::Args)]
+pub struct UserImportArgs {
+    /// File of `quire user export`, or - for standard input
+    file: PathBuf,
+    /// Leave the backup schedules out
+    #[arg(long)]
+    no_schedules: bool,
+    /// Also import tokens and roles that were given for another database of their name
+    #[arg(long)]
+    keep_tokens: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -163,19 +169,14 @@ async fn withhold_grants(
     Ok(withheld)
 }
 
-pub(super) async fn import(
-    api: &Api,
-    path: &Path,
-    options: UserImportOptions,
-    check: CheckAccounts,
-) -> Result<()> {
-    let saved = read(path, check).with_context(|| path.display().to_string())?;
+pub(super) async fn import(api: &Api, args: &UserImportArgs, check: CheckAccounts) -> Result<()> {
+    let saved = read(&args.file, check).with_context(|| args.file.display().to_string())?;
     let UserExport { mut accounts, schedules, recipients: keys, holders, .. } = saved;
-    let with_schedules = options.with_schedules;
+    let with_schedules = !args.no_schedules;
     // Fails early for a caller that is no admin.
     let was_open = api.get_as::<Users>("/users").await?.access == AccessMode::Open;
 
-    let withheld = match holders.as_ref().filter(|_| !options.keeps_tokens) {
+    let withheld = match holders.as_ref().filter(|_| !args.keep_tokens) {
         Some(holders) => withhold_grants(api, &mut accounts, holders).await?,
         None => Vec::new(),
     };
