@@ -12,7 +12,7 @@ use super::column::{Column, ColumnKind, FirstValue};
 use super::field::Notation;
 use super::plan::Options;
 use super::reading::{ColumnReader, FieldReading, ReadingRule};
-use super::remarks::{Example, FileFinding, excerpt};
+use super::remarks::{Example, FileFinding, Severity, excerpt};
 use super::survey::{Candidate, ColumnSurvey};
 use super::values::dates::{self, SPREADSHEET, TIME};
 use super::values::numbers::Decimal;
@@ -144,9 +144,8 @@ impl<'a> ColumnChoice<'a> {
             self.changes.push("values in quotes as text".into());
         }
         if !self.changes.is_empty() {
-            self.findings.push(
-                FileFinding::note(self.changes.join(", ")).in_column(&self.reader.column.name),
-            );
+            let note = self.finding(self.changes.join(", "));
+            self.findings.push(note);
         }
         self.reader
     }
@@ -369,8 +368,15 @@ impl<'a> ColumnChoice<'a> {
     }
 
     fn refuse(&mut self, kind: &'static str, cause: &str, example: &Example, advice: &str) {
-        let finding = FileFinding::refusal(kind, cause, example, advice);
-        self.findings.push(finding.in_column(&self.reader.column.name));
+        let finding = self.finding(format!("{cause} ({})", example.location()));
+        let advice = advice.to_owned();
+        self.findings.push(FileFinding { kind, severity: Severity::Refusal, advice, ..finding });
+    }
+
+    /// Returns a note about this column.
+    fn finding(&self, what: String) -> FileFinding {
+        let columns = vec![self.reader.column.name.clone()];
+        FileFinding { columns, what, ..FileFinding::default() }
     }
 
     /// Returns an option for this column, as the user can copy it.

@@ -49,7 +49,7 @@ pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Resu
         fields.iter().zip(&surveys).any(|(at, it)| is_quoted_by_habit(&file, *at, it));
 
     let options = &file.options;
-    let mut style = CsvStyle::new(&file);
+    let mut style = CsvStyle::new(file.width);
     let remarks = file.scan(&mut *open()?, &mut |record| {
         style.add(record);
         for (at, survey) in fields.iter().zip(&mut surveys) {
@@ -61,7 +61,7 @@ pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Resu
         Ok(())
     })?;
     let mut findings = remarks.findings();
-    findings.extend(style.findings());
+    findings.extend(style.findings(&file));
     let readers = choice::choose(&surveys, file.layout.separator, options, &mut findings);
 
     // A row of units under the header is refused for a new table. In an existing table, it is
@@ -72,7 +72,7 @@ pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Resu
         findings.push(FileFinding::at(remarks::UNITS, &Example::new(units.line, &units.shown())));
     }
 
-    let blanks = style.blanks();
+    let blanks = style.blanks(&file);
     let mut detected = file.detected();
     detected.extend(blanks.description());
     let columns = readers.iter().map(|reader| reader.column.clone()).collect();

@@ -8,9 +8,10 @@ const NAMED_MAX: usize = 5;
 
 const EXCERPT_BYTES: usize = 60;
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Severity {
     /// Says what was done.
+    #[default]
     Note,
     /// Says what is rightly not stored. Only `--strict` stops at it.
     Omission,
@@ -212,7 +213,7 @@ impl Example {
         Example { line, text: text[..text.floor_char_boundary(2 * EXCERPT_BYTES)].to_owned() }
     }
 
-    fn location(&self) -> String {
+    pub(super) fn location(&self) -> String {
         match &*self.text {
             "" => format!("line {}", self.line),
             text => format!("line {}: {}", self.line, excerpt(text)),
@@ -221,7 +222,7 @@ impl Example {
 }
 
 /// One line for the user.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct FileFinding {
     pub kind: &'static str,
     pub severity: Severity,
@@ -234,40 +235,12 @@ pub struct FileFinding {
 impl FileFinding {
     pub fn new(remark: Remark, detail: &str) -> FileFinding {
         let Remark { kind, severity, what, advice } = remark;
-        FileFinding {
-            kind,
-            severity,
-            advice: advice.to_owned(),
-            ..FileFinding::note(format!("{what} ({detail})"))
-        }
+        let what = format!("{what} ({detail})");
+        FileFinding { kind, severity, columns: Vec::new(), what, advice: advice.to_owned() }
     }
 
     pub(crate) fn at(remark: Remark, example: &Example) -> FileFinding {
         FileFinding::new(remark, &example.location())
-    }
-
-    pub(crate) fn note(what: String) -> FileFinding {
-        FileFinding {
-            kind: "",
-            severity: Severity::Note,
-            columns: Vec::new(),
-            what,
-            advice: String::new(),
-        }
-    }
-
-    pub(crate) fn refusal(
-        kind: &'static str,
-        cause: &str,
-        example: &Example,
-        advice: &str,
-    ) -> FileFinding {
-        let note = FileFinding::note(format!("{cause} ({})", example.location()));
-        FileFinding { kind, severity: Severity::Refusal, advice: advice.to_owned(), ..note }
-    }
-
-    pub(crate) fn in_column(self, name: &str) -> FileFinding {
-        FileFinding { columns: vec![name.to_owned()], ..self }
     }
 
     pub fn text(&self) -> String {

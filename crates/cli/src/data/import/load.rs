@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
 use crate::process::{note, unless_interrupted};
-use quire_client::{DriverError, Session};
+use quire_client::{DriverError, Session, Value};
 
 use super::bookmark::{self, Bookmark, UnfinishedImports};
 use super::insert::ImportPart;
@@ -42,12 +42,12 @@ pub(crate) struct TableLoad {
     /// The number of rows, if a rehearsal has counted them and printed the summary.
     rehearsed: Option<u64>,
     unfinished: UnfinishedImports,
-    /// The position after the rows that an earlier command has stored.
-    start: Bookmark,
+    /// How far an earlier command has got.
+    start: LoadProgress,
 }
 
 /// How far the commits have got.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct LoadProgress {
     /// The position after the file's rows that are stored, also by an earlier command.
     committed: Bookmark,
@@ -117,7 +117,7 @@ impl TableLoad {
             notes,
             rehearsed: None,
             unfinished,
-            start: Bookmark::default(),
+            start: LoadProgress::default(),
         };
         if run.dry_run || run.resume > 0 || !load.unfinished.bookmarks.is_empty() {
             load.rehearse(session, out).await.map_err(|error| refusal(&load.file.name, &error))?;
@@ -137,7 +137,7 @@ impl TableLoad {
             conflict = bookmark::check_last_row(session, &self.table, columns, row).await?;
         }
         self.report(Vec::from_iter(conflict))?;
-        self.start = start;
+        self.start.committed = start;
         self.rehearsed = Some(rehearsal.count - resume);
 
         self.print_summary();
@@ -173,20 +173,16 @@ impl TableLoad {
 
     /// Inserts the rows, and returns their number. A dry run rolls them back.
     pub(crate) async fn insert(&self, session: &mut Session) -> Result<u64> {
-        let mut progress = self.progress();
+        let mut progress = self.start;
         let result = self.insert_from(session, &mut progress).await;
         result.map_err(|error| self.failure(&error, progress))
     }
 
     /// Like [`Self::insert`], but Ctrl-C and SIGTERM give an error that says what is stored.
     pub(crate) async fn insert_until_signal(&self, session: &mut Session) -> Result<u64> {
-        let mut progress = self.progress();
+        let mut progress = self.start;
         let result = unless_interrupted(self.insert_from(session, &mut progress)).await;
         result.map_err(|error| self.failure(&error, progress))
-    }
-
-    fn progress(&self) -> LoadProgress {
-        LoadProgress { committed: self.start, inserted: 0, unanswered: None }
     }
 
     async fn insert_from(&self, session: &mut Session, progress: &mut LoadProgress) -> Result<u64> {
@@ -245,144 +241,134 @@ impl TableLoad {
         ending: PartEnding,
         progress: &mut LoadProgress,
     ) -> Result<()> {
-        let mut part =
-            ImportPart::new(&self.table, &self.file.plan.columns, !session.in_transaction());
-        let result = self.fill(session, &mut part, ending, progress).await;
-        part.undo(session).await;
+        let part = ImportPart::new(&self.table, &self.file.plan.columns, !session.in_transaction());
+        let mut attempt = LoadAttempt { load: self, session, part, ending, progress };
+        let result = attempt.fill().await;
+        attempt.part.undo(attempt.session).await;
         result
     }
+}
 
+/// One pass that sends the rows of a file to the cluster.
+struct LoadAttempt<'a> {
+    load: &'a TableLoad,
+    session: &'a mut Session,
+    part: ImportPart<'a>,
+    ending: PartEnding,
+    progress: &'a mut LoadProgress,
+}
+
+impl LoadAttempt<'_> {
     /// Leaves the last transaction open, unless it has committed it.
-    async fn fill(
-        &self,
-        session: &mut Session,
-        part: &mut ImportPart<'_>,
-        ending: PartEnding,
-        progress: &mut LoadProgress,
-    ) -> Result<()> {
-        let is_new = self.table.columns.is_empty();
-        part.begin(session, progress.inserted == 0).await?;
+    async fn fill(&mut self) -> Result<()> {
+        let is_new = self.load.table.columns.is_empty();
+        self.part.begin(self.session, self.progress.inserted == 0).await?;
         // A new table has no constraints to try.
-        if is_new && ending != PartEnding::Commit {
+        if is_new && self.ending != PartEnding::Commit {
             return Ok(());
         }
 
         let (sender, mut batches) = mpsc::channel(4);
-        let file = self.file.clone();
-        let skipped = progress.committed.rows;
-        let part_rows = self.run.commit_every;
+        let file = self.load.file.clone();
+        let skipped = self.progress.committed.rows;
+        let part_rows = self.load.run.commit_every;
         let reader = spawn_blocking(move || file.send(skipped, part_rows, &sender));
         let mut part_end = None;
         while let Some(batch) = batches.recv().await {
             if let Some(end) = part_end {
-                if ending == PartEnding::Trial {
-                    note(format_args!("note: constraints are tried on {} rows only", part.sent));
+                if self.ending == PartEnding::Trial {
+                    note(format_args!(
+                        "note: constraints are tried on {} rows only",
+                        self.part.sent
+                    ));
                 }
-                self.finish(session, part, PartExtent::UpTo(end), ending, progress).await?;
-                if ending != PartEnding::Commit {
+                self.finish(PartExtent::UpTo(end)).await?;
+                if self.ending != PartEnding::Commit {
                     return Ok(());
                 }
                 note(format_args!("note: the first {} rows are stored", end.rows));
-                part.begin(session, false).await?;
+                self.part.begin(self.session, false).await?;
             }
-            part.insert(session, &batch).await?;
+            self.part.insert(self.session, &batch).await?;
             part_end = batch.end;
         }
 
         reader.await??;
-        self.finish(session, part, PartExtent::Rest, ending, progress).await
+        self.finish(PartExtent::Rest).await
     }
 
     /// Prints the notes of a part, and then commits or tries it.
-    async fn finish(
-        &self,
-        session: &mut Session,
-        part: &mut ImportPart<'_>,
-        extent: PartExtent,
-        ending: PartEnding,
-        progress: &mut LoadProgress,
-    ) -> Result<()> {
-        if ending != PartEnding::Diagnosis {
-            self.report(part.losses(session).await?)?;
+    async fn finish(&mut self, extent: PartExtent) -> Result<()> {
+        if self.ending != PartEnding::Diagnosis {
+            self.load.report(self.part.losses(self.session).await?)?;
         }
-        if ending != PartEnding::Commit {
-            return self.check_references(session, progress.committed.rows, part.sent).await;
+        if self.ending != PartEnding::Commit {
+            return self.check_references().await;
         }
-        self.move_bookmark(session, extent, *progress).await?;
+        self.move_bookmark(extent).await?;
 
         // A signal may end the wait for the answer.
-        progress.unanswered = Some(extent);
-        match part.commit(session).await {
-            Ok(()) => progress.unanswered = None,
+        self.progress.unanswered = Some(extent);
+        match self.part.commit(self.session).await {
+            Ok(()) => self.progress.unanswered = None,
             Err(DriverError::OutcomeUnknown { cause }) => bail!(cause),
             Err(error) => {
-                progress.unanswered = None;
+                self.progress.unanswered = None;
                 bail!(CommitFailed(error));
             }
         }
-        progress.inserted += part.sent;
+        self.progress.inserted += self.part.sent;
         if let PartExtent::UpTo(end) = extent {
-            progress.committed = end;
+            self.progress.committed = end;
         }
         Ok(())
     }
 
     /// Records in the open transaction what its commit will have stored.
-    async fn move_bookmark(
-        &self,
-        session: &mut Session,
-        extent: PartExtent,
-        progress: LoadProgress,
-    ) -> Result<()> {
-        let table = &self.table;
-        let obsolete = &self.unfinished.obsolete;
-        if progress.inserted == 0 {
+    async fn move_bookmark(&mut self, extent: PartExtent) -> Result<()> {
+        let table = &self.load.table;
+        let obsolete = &self.load.unfinished.obsolete;
+        if self.progress.inserted == 0 {
             for old in obsolete {
-                bookmark::remove(session, table, *old).await?;
+                bookmark::remove(self.session, table, *old).await?;
             }
         }
 
         // The last commit of a killed command may have arrived after this one read the bookmark.
-        let has_bookmark = progress.committed.rows > 0;
-        if has_bookmark && !bookmark::remove(session, table, progress.committed).await? {
+        let has_bookmark = self.progress.committed.rows > 0;
+        if has_bookmark && !bookmark::remove(self.session, table, self.progress.committed).await? {
             bail!("another command has gone on with this import, or has restarted it");
         }
 
         match extent {
-            PartExtent::UpTo(end) => bookmark::add(session, table, end).await,
+            PartExtent::UpTo(end) => bookmark::add(self.session, table, end).await,
             PartExtent::Rest if has_bookmark || !obsolete.is_empty() => {
-                bookmark::tidy(session).await
+                bookmark::tidy(self.session).await
             }
             PartExtent::Rest => Ok(()),
         }
     }
 
-    /// Fails with the line of a row that the commit would refuse. The transaction has `count` rows,
-    /// which follow the `skipped` first ones of the file.
-    async fn check_references(
-        &self,
-        session: &mut Session,
-        skipped: u64,
-        count: u64,
-    ) -> Result<()> {
-        if !self.table.defers_keys {
+    /// Fails with the line of a row of this part that the commit would refuse.
+    async fn check_references(&mut self) -> Result<()> {
+        if !self.load.table.defers_keys {
             return Ok(());
         }
-        let broken = references::broken(session, &self.table, &self.file.plan.columns).await?;
+        let broken =
+            references::broken(self.session, &self.load.table, &self.load.file.plan.columns)
+                .await?;
         if broken.is_empty() {
             return Ok(());
         }
 
-        let file = self.file.clone();
-        let find = move || {
-            file.each_row(skipped..skipped + count, &mut |line, row| match broken
-                .iter()
-                .find_map(|key| key.fault_of(row))
-            {
-                Some(fault) => bail!("line {line}: {fault}"),
+        let file = self.load.file.clone();
+        let skipped = self.progress.committed.rows;
+        let rows = skipped..skipped + self.part.sent;
+        let mut check =
+            move |line: u64, row: &[Value]| match broken.iter().find_map(|key| key.fault_of(row)) {
+                Some(fault) => Err(anyhow!("line {line}: {fault}")),
                 None => Ok(()),
-            })
-        };
-        spawn_blocking(find).await?.map(drop)
+            };
+        spawn_blocking(move || file.each_row(rows, &mut check)).await?.map(drop)
     }
 }

@@ -8,8 +8,8 @@ use crate::data::files::field;
 use crate::data::files::remarks::{self, Example, FileFinding};
 
 /// Follows the rows of the first pass.
-pub(super) struct CsvStyle<'a> {
-    file: &'a CsvFile,
+#[derive(Default)]
+pub(super) struct CsvStyle {
     /// Number of fields that follow a separator, and of those that then begin with a blank.
     later_fields: u64,
     after_blank: u64,
@@ -35,20 +35,9 @@ pub(super) struct Blanks {
     around_values: bool,
 }
 
-impl<'a> CsvStyle<'a> {
-    pub(super) fn new(file: &'a CsvFile) -> CsvStyle<'a> {
-        CsvStyle {
-            file,
-            later_fields: 0,
-            after_blank: 0,
-            single_quotes: vec![(0, 0, None); file.width],
-            has_bare_quote: false,
-            quoted: None,
-            has_null: false,
-            escape: None,
-            empty: None,
-            has_other_backslash: false,
-        }
+impl CsvStyle {
+    pub(super) fn new(width: usize) -> CsvStyle {
+        CsvStyle { single_quotes: vec![(0, 0, None); width], ..CsvStyle::default() }
     }
 
     #[inline]
@@ -89,8 +78,8 @@ impl<'a> CsvStyle<'a> {
     }
 
     /// Returns the refusals. sqlite3's `.import` takes all these characters as they are.
-    pub(super) fn findings(&self) -> Vec<FileFinding> {
-        let CsvFile { layout, options, .. } = self.file;
+    pub(super) fn findings(&self, file: &CsvFile) -> Vec<FileFinding> {
+        let CsvFile { layout, options, .. } = file;
         let mut findings = Vec::new();
         if options.keeps_text || options.escapes {
             return findings;
@@ -120,8 +109,8 @@ impl<'a> CsvStyle<'a> {
         findings
     }
 
-    pub(super) fn blanks(&self) -> Blanks {
-        let CsvFile { layout, options, first, .. } = self.file;
+    pub(super) fn blanks(&self, file: &CsvFile) -> Blanks {
+        let CsvFile { layout, options, first, .. } = file;
         let has_padded_name = |is_padded: fn(&str) -> bool| {
             layout.has_header && first.bare().any(|name| is_padded(name) && !name.trim().is_empty())
         };
