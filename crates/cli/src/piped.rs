@@ -3,9 +3,8 @@
 //!
 //! *Invariant*: a command fails unless its reader has taken the whole file.
 
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
@@ -23,7 +22,6 @@ pub(crate) struct PipeSpool {
 impl PipeSpool {
     fn new(name: &str) -> Result<PipeSpool> {
         let directory = scratch::new_directory()?;
-        std::fs::set_permissions(directory.path(), Permissions::from_mode(0o700))?;
         let path = directory.path().join(name).display().to_string();
         Ok(PipeSpool { path, _directory: directory })
     }

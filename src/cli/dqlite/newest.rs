@@ -29,10 +29,14 @@ pub(super) struct MemberDirectory {
 }
 
 impl MemberDirectory {
+    /// Describes a directory without a cluster's id, and without a pending recovery.
+    fn new(dir: &Path, last: LogId, members: Vec<MemberInfo>) -> MemberDirectory {
+        MemberDirectory { dir: dir.into(), last, rank: last, members, cluster: None }
+    }
+
     pub(super) fn of_dqlite(source: &DqliteDirectory) -> MemberDirectory {
-        let DqliteDirectory { dir, last: (term, index), members, .. } = source.clone();
-        let last = LogId { term, index };
-        MemberDirectory { dir, last, rank: last, members, cluster: None }
+        let (term, index) = source.last;
+        MemberDirectory::new(&source.dir, LogId { term, index }, source.members.clone())
     }
 
     pub(super) fn of_quire(path: &Path) -> Result<MemberDirectory, CommandError> {
@@ -52,15 +56,7 @@ impl MemberDirectory {
             if error.is_configuration() { error.into() } else { unreadable(error) }
         })?;
         let Some(last) = last else {
-            let last = LogId { term: 0, index: 0 };
-            let members = Vec::new();
-            return Ok(MemberDirectory {
-                dir: path.into(),
-                last,
-                rank: last,
-                members,
-                cluster: None,
-            });
+            return Ok(MemberDirectory::new(path, LogId { term: 0, index: 0 }, Vec::new()));
         };
         let (cluster, members) = dir.cluster()?;
         let rank = dir.last_entry_after_start(last)?;

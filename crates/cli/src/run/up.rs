@@ -16,7 +16,7 @@ use clap::Args;
 use rustix::process::{Pid, test_kill_process};
 use serde::{Deserialize, Serialize};
 
-use quire_disk::create_private_dir;
+use quire_disk::{create_private_dir, if_found};
 
 use super::local::{self, LocalCluster};
 use super::ports;
@@ -189,11 +189,7 @@ fn read_layout(dir: &Path) -> Result<Option<(UpLayout, File)>, CommandError> {
 }
 
 fn is_empty(dir: &Path) -> std::io::Result<bool> {
-    match std::fs::read_dir(dir) {
-        Ok(mut entries) => Ok(entries.next().is_none()),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
-        Err(error) => Err(error),
-    }
+    Ok(if_found(std::fs::read_dir(dir))?.is_none_or(|mut entries| entries.next().is_none()))
 }
 
 fn lock(path: &Path, dir: &Path) -> Result<File, CommandError> {

@@ -362,9 +362,7 @@ impl Shell {
         show(&mut self.output, piece, rows).await
     }
 
-    /// Sends the statements in one request, inside a transaction or savepoint. If SQLite refuses a
-    /// statement, rolls the batch back and runs the statements one by one. That gives the line
-    /// number of the failing statement.
+    /// Sends the statements in one request. [`script`] explains what happens if one of them fails.
     async fn batch(&mut self, batch: &[Piece<'_>]) -> Result<(), ScriptEnd> {
         if batch.iter().any(|piece| !self.parameters.bind(piece.text).is_empty()) {
             return self.one_by_one(batch).await;

@@ -44,7 +44,7 @@ pub(super) async fn list(client: &Client, database: Option<&str>, json: bool) ->
         );
     }
     let mut tx = begin(client, database.unwrap_or(DATABASE), Begin::Deferred).await?;
-    let now = now(&mut *tx).await?;
+    let now = count(&mut *tx, "SELECT unixepoch()", vec![]).await?.cast_signed();
     let offline_after = nodes::offline_threshold(&mut *tx).await?.max(OFFLINE_MIN);
     let statuses = nodes::statuses(&mut *tx, now, offline_after).await?;
     let lines: Vec<LevelLine> = statuses
@@ -161,8 +161,4 @@ async fn begin(client: &Client, database: &str, how: Begin) -> Result<Box<dyn Tx
     let sql = tx.gate_sql("SELECT count(*) FROM sqlite_master WHERE name = 'quire_nodes'");
     ensure!(count(&mut *tx, &sql, vec![]).await? > 0, "the database {database} has no schema gate");
     Ok(tx)
-}
-
-async fn now(tx: &mut dyn Tx) -> Result<i64> {
-    Ok(count(tx, "SELECT unixepoch()", vec![]).await?.cast_signed())
 }
