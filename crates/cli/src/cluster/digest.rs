@@ -350,8 +350,8 @@ mod tests {
                 "member 1 (127.0.0.1:1) and member 3 (127.0.0.1:3) disagree at version 5".into()
             ))
         );
-        let mut damaged = answer(2, 5, 7);
-        damaged.damaged = true;
+        let digest = Digest { version: 5, digest: [7, 0], state: 1, ..Digest::default() };
+        let damaged = MemberDigest::new(2, "127.0.0.1:2".into(), false, digest);
         assert_eq!(
             DigestHistory::default().judge(&[answer(1, 5, 7), damaged]),
             Some(Err("member 2 (127.0.0.1:2) is damaged".into()))
