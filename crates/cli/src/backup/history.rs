@@ -7,7 +7,7 @@
 //! | `listing` | `quire history` |
 //! | `past` | reads an archive for the other commands |
 //! | `time` | reads the times of `--as-of` |
-//! | `settings` | brings back the settings of a cluster |
+//! | `settings` | reads the archived users and settings of a cluster |
 
 mod listing;
 pub mod past;
@@ -22,6 +22,7 @@ use anyhow::{Context as _, Result};
 use clap::Subcommand;
 
 use crate::output::table::OutputMode;
+use quire_backup::destination::find_same;
 use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
@@ -157,4 +158,9 @@ pub(super) fn absolute(destination: &str) -> String {
         Ok(path) if !destination.contains("://") => path.display().to_string(),
         _ => destination.to_owned(),
     }
+}
+
+/// True when `destination` is one of the destinations that an operator has typed.
+pub(crate) async fn is_among(destination: &str, allowed: &[String]) -> bool {
+    find_same(destination, allowed.iter().map(|it| absolute(it)).collect()).await.contains(&true)
 }

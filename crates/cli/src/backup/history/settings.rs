@@ -1,35 +1,64 @@
-//! Brings the users and settings of an archived cluster into the running one.
-//!
-//! *Invariant*: unless the operator asks for it, a cluster with users or keys of its own keeps
-//! them, and no destination is written that the operator has not named. Encryption comes before all
-//! that writes files, and is never turned off. Each kind of change is named. Members and
-//! invitations stay behind.
+//! Reads the users and settings of a cluster from a copy of its `_quire`.
 
-mod archived;
-
-use std::collections::BTreeSet;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use anyhow::Result;
-use humantime::format_duration;
-use hyper::Method;
-use serde_json::{Value as Json, json};
+use rusqlite::Connection;
+use serde::Deserialize;
 
-use quire_backup::destination::find_same;
+use quire_backup::history::Timeline;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
-use quire_client::Client;
 
 use crate::access::users::accounts::AccountsBody;
-use crate::access::users::saved::{self, SavedSchedule};
-use crate::api::Api;
-use crate::api::answers::{ArchiveList, ClusterIdentity};
-use crate::backup::brief::TopicSummary;
-use crate::backup::statuses::{route_of, show_keep};
-use crate::data::database::explain;
-use crate::data::sets::some_of;
-use crate::process::{note, say, shell_word};
-pub(crate) use archived::ArchivedSettings;
-use archived::{SavedArchive, SavedRule};
+use crate::access::users::saved::SavedSchedule;
+
+/// A cluster has only the tables that it has used.
+const TABLES: &str = "
+    CREATE TABLE IF NOT EXISTS settings(key, value);
+    CREATE TABLE IF NOT EXISTS users(name, password);
+    CREATE TABLE IF NOT EXISTS grants(user, database, role);
+    CREATE TABLE IF NOT EXISTS tokens(id, hash, user, database, role, expires);
+    CREATE TABLE IF NOT EXISTS backup_schedules(database, destination, every_ms, keep);
+    CREATE TABLE IF NOT EXISTS archives(id, destination, database, keep_ms);
+    CREATE TABLE IF NOT EXISTS archive_rules(pattern, destination, keep_ms);
+    CREATE TABLE IF NOT EXISTS archive_intervals(pattern, every_ms);
+    CREATE TABLE IF NOT EXISTS lease_reads(database);
+    CREATE TABLE IF NOT EXISTS replica_readers(database);
+    CREATE TABLE IF NOT EXISTS leaders(token);
+    CREATE TABLE IF NOT EXISTS encryption(recipients)";
+
+const READ: &str = "SELECT json_object(
+    'readers', json((SELECT json_group_array(database) FROM replica_readers)),
+    'lease_reads', json((SELECT json_group_array(database) FROM lease_reads)),
+    'intervals', json((SELECT json_group_object(pattern, every_ms / 1000) FROM archive_intervals)),
+    'leaders', json((SELECT json_group_array(token) FROM leaders)),
+    'archives', json((SELECT json_group_array(json_object(
+            'id', id, 'database', database, 'destination', destination,
+            'keep_seconds', keep_ms / 1000))
+        FROM (SELECT * FROM archives ORDER BY id))),
+    'rules', json((SELECT json_group_array(json_object(
+            'set', pattern, 'destination', destination, 'keep_seconds', keep_ms / 1000))
+        FROM (SELECT * FROM archive_rules WHERE destination IS NOT NULL AND pattern LIKE '%*'
+            ORDER BY length(pattern)))),
+    'exceptions', json((SELECT json_group_array(pattern) FROM archive_rules
+        WHERE destination IS NULL)),
+    'schedules', json((SELECT json_group_array(json_object(
+            'database', database, 'destination', destination, 'every_ms', every_ms, 'keep', keep))
+        FROM backup_schedules)),
+    'accounts', json_object(
+        'access', coalesce((SELECT value FROM settings WHERE key = 'access'), 'open'),
+        'users', json((SELECT json_group_array(json_object(
+                'name', name,
+                'password_hash', password,
+                'roles', json((SELECT json_group_object(database, role) FROM grants WHERE user = name)),
+                'tokens', json((SELECT json_group_array(json_object(
+                        'id', id, 'hash', lower(hex(hash)), 'database', database, 'role', role,
+                        'expires', expires))
+                    FROM tokens WHERE user = name))))
+            FROM users))))";
+
+const READ_KEYS: &str = "SELECT coalesce((SELECT recipients FROM encryption), '')";
 
 /// The last public keys of the archived cluster.
 pub(crate) enum ArchivedKeys {
@@ -38,498 +67,115 @@ pub(crate) enum ArchivedKeys {
     Unknown(String),
 }
 
-pub(crate) struct SettingsRequest<'a> {
-    /// The archived cluster.
-    pub cluster: &'a str,
-    /// Its name.
-    pub name: Option<&'a str>,
-    pub keys: &'a ArchivedKeys,
-    /// The destination that is restored from.
-    pub source: &'a str,
-    /// Further destinations that archives and schedules may write to. `None` leaves them all off.
-    pub write_to: Option<&'a [String]>,
-    pub replaces: bool,
-    pub with_users: bool,
-    /// The names whose archived tokens and roles may be another database's. `None` keeps them all.
-    pub ambiguous_names: Option<&'a BTreeSet<String>>,
-    pub with_keys: bool,
-    pub is_dry_run: bool,
-    pub is_verbose: bool,
+#[derive(Deserialize)]
+pub(crate) struct ArchivedSettings {
+    /// The public keys.
+    #[serde(skip)]
+    pub recipients: Vec<String>,
+    /// The databases of which readers may keep replicas.
+    pub readers: BTreeSet<String>,
+    pub lease_reads: BTreeSet<DatabaseId>,
+    /// In seconds, by name or set.
+    intervals: BTreeMap<String, u64>,
+    /// The tokens of the leaders. Those of Quire 0.15 have none.
+    leaders: Vec<u64>,
+    /// Ordered by id.
+    pub archives: Vec<SavedArchive>,
+    /// A set stands before each narrower one.
+    pub rules: Vec<SavedRule>,
+    exceptions: BTreeSet<String>,
+    pub schedules: Vec<SavedSchedule>,
+    pub accounts: AccountsBody,
 }
 
-/// True when `destination` is one of the destinations that an operator has typed.
-pub(crate) async fn is_among(destination: &str, allowed: &[String]) -> bool {
-    find_same(destination, allowed.iter().map(|it| super::absolute(it)).collect())
-        .await
-        .contains(&true)
+#[derive(Deserialize)]
+pub(crate) struct SavedArchive {
+    pub id: DatabaseId,
+    pub database: String,
+    pub destination: String,
+    pub keep_seconds: u64,
 }
 
-/// Returns the advice for a restored cluster that has not got the name of the lost one.
-pub(crate) fn advise_name(name: &str) -> String {
-    format!(
-        "if this cluster takes the place of {name}, run `quire cluster name {name}`. That guards it \
-         against a second restore of this old data"
-    )
+/// What `quire archive on` has set for a set, or with `--all`.
+#[derive(Deserialize)]
+pub(crate) struct SavedRule {
+    pub set: String,
+    pub destination: String,
+    pub keep_seconds: u64,
 }
 
-/// The changes of the running cluster. Those of the keys precede the databases, and the rest follow.
-pub(crate) struct SettingsChanges<'a> {
-    api: &'a Api,
-    client: &'a Client,
-    archived: &'a ArchivedSettings,
-    request: SettingsRequest<'a>,
-    identity: ClusterIdentity,
-    /// True when it had other keys than the archived cluster.
-    had_own_keys: bool,
-    /// False if new files might be less protected than those of the archived cluster.
-    is_encryption_sound: bool,
-    /// True once this cluster writes to a destination of the archived one.
-    has_taken_over: bool,
-    failures: Vec<(String, String)>,
-    /// The changes that were made, and the notes, until they are printed.
-    made: TopicSummary<&'static str>,
-    notes: TopicSummary<&'static str>,
-}
+impl ArchivedSettings {
+    /// It changes the copy.
+    pub(crate) fn read(copy: &Path) -> Result<ArchivedSettings> {
+        let connection = Connection::open(copy)?;
+        connection.execute_batch(TABLES)?;
+        let read = |sql| connection.query_row(sql, [], |row| row.get::<_, String>(0));
 
-/// The changes are named even after an error or a signal.
-impl Drop for SettingsChanges<'_> {
-    fn drop(&mut self) {
-        self.print();
+        let mut archived: ArchivedSettings = serde_json::from_str(&read(READ)?)?;
+        archived.recipients = read(READ_KEYS)?.split_whitespace().map(str::to_owned).collect();
+        Ok(archived)
     }
-}
 
-impl<'a> SettingsChanges<'a> {
-    /// Restores the keys.
-    pub(crate) async fn begin(
-        api: &'a Api,
-        client: &'a Client,
-        archived: &'a ArchivedSettings,
-        request: SettingsRequest<'a>,
-    ) -> Result<SettingsChanges<'a>> {
-        let own_keys = api.recipients().await?;
-        // An interrupted restore may have set the archived keys already.
-        let is_restored = matches!(request.keys, ArchivedKeys::Known(keys) if *keys == own_keys);
-        let mut changes = SettingsChanges {
-            api,
-            client,
-            archived,
-            made: TopicSummary::new(request.is_verbose),
-            notes: TopicSummary::new(request.is_verbose),
-            request,
-            identity: ClusterIdentity::read(api).await?,
-            had_own_keys: !own_keys.is_empty() && !is_restored,
-            is_encryption_sound: false,
-            has_taken_over: false,
-            failures: Vec::new(),
+    /// True when a leader that keeps a manifest has written to `system`, the timeline of these
+    /// settings. If the destination has no manifest all the same, it is lost.
+    pub(crate) fn implies_manifest(&self, system: &Timeline) -> bool {
+        self.leaders.iter().any(|token| system.has_file_of(*token))
+    }
+
+    /// Returns the destinations of the archives and schedules.
+    pub(crate) fn destinations(&self) -> BTreeSet<&str> {
+        let archives = self.archives.iter().map(|it| it.destination.as_str());
+        archives.chain(self.schedules.iter().map(|it| it.destination.as_str())).collect()
+    }
+
+    pub(crate) fn archive_destinations(&self) -> BTreeSet<&str> {
+        self.archives.iter().map(|it| it.destination.as_str()).collect()
+    }
+
+    /// Returns the seconds between two files of a database or a set, if an operator has set them.
+    pub(crate) fn interval_of(&self, name: &str) -> Option<u64> {
+        DatabaseSet::patterns_of(name).find_map(|pattern| self.intervals.get(&pattern).copied())
+    }
+
+    /// True when the most exact pattern for the name is an exception, so that it gets no archive.
+    pub(crate) fn is_left_out(&self, name: &str) -> bool {
+        let is_rule = |pattern: &String| self.rules.iter().any(|it| it.set == *pattern);
+        let mut patterns = DatabaseSet::patterns_of(name).take_while(|it| !is_rule(it));
+        patterns.any(|pattern| self.exceptions.contains(&pattern))
+    }
+
+    pub(crate) fn archive_by_id(&self, id: DatabaseId) -> Option<&SavedArchive> {
+        self.archives.get(self.archives.binary_search_by_key(&id, |it| it.id).ok()?)
+    }
+
+    /// Returns where a database with this name is archived.
+    pub(crate) fn destination_for(&self, name: &str) -> Option<&str> {
+        let own = self.archives.iter().rfind(|it| it.database == name).map(|it| &*it.destination);
+        let rule = self.rule_for(name).filter(|_| !self.is_left_out(name));
+        own.or(rule.map(|it| &*it.destination))
+    }
+
+    /// Returns the rule of the narrowest set that has the name, whether it makes an exception or not.
+    pub(crate) fn rule_for(&self, name: &str) -> Option<&SavedRule> {
+        DatabaseSet::patterns_of(name).find_map(|set| self.rules.iter().find(|it| it.set == set))
+    }
+
+    /// Returns what the rule of `set` must leave out when it is restored. It must not capture the
+    /// databases that have a destination of their own, nor the narrower sets, whose rules follow.
+    pub(crate) fn exceptions_of(&self, set: &DatabaseSet) -> BTreeSet<&str> {
+        let has_own_destination = |archive: &&SavedArchive| {
+            self.rule_for(&archive.database).is_some_and(|it| it.destination != archive.destination)
         };
-        changes.is_encryption_sound = changes.restore_keys(&own_keys).await;
-        changes.print();
-        Ok(changes)
+        let names = self.archives.iter().filter(has_own_destination).map(|it| &it.database);
+        let sets = self.rules.iter().map(|it| &it.set).filter(|it| **it != set.to_string());
+        let all = self.exceptions.iter().chain(names).chain(sets);
+        all.map(String::as_str).filter(|pattern| set.includes(pattern)).collect()
     }
 
-    pub(crate) fn is_encryption_sound(&self) -> bool {
-        self.is_encryption_sound
-    }
-
-    /// Restores the rest. `restored` has the databases that are back, with the ids that they had, and
-    /// `failed` the others. Returns the changes that have failed, with the reasons.
-    pub(crate) async fn finish(
-        mut self,
-        restored: &[(DatabaseName, DatabaseId)],
-        failed: &[(&str, DatabaseId)],
-    ) -> Result<Vec<(String, String)>> {
-        let accounts: AccountsBody = serde_json::from_value(self.api.get("/accounts").await?)?;
-        let is_same_cluster = self.is_same_cluster();
-        let has_own_users =
-            self.identity.has_revoked || accounts.has_own_users(&self.archived.accounts);
-        let is_new = !is_same_cluster && !self.had_own_keys && !has_own_users;
-
-        if self.is_encryption_sound
-            && let Some(write_to) = self.request.write_to
-        {
-            let with_source = [write_to, &[self.request.source.to_owned()]].concat();
-            let present = ArchiveList::get(self.api, None).await?;
-            let allowed = if is_same_cluster { write_to } else { &with_source };
-            self.restore_archives(&present, allowed, restored, failed).await;
-
-            // A schedule that was removed since would delete the backups of the state that is
-            // replaced. That also holds for a cluster that an earlier restore has set up.
-            let has_archives = !present.archives.is_empty();
-            let goes_back = is_same_cluster || (self.request.replaces && has_archives);
-            let allowed = if goes_back { write_to } else { &with_source };
-            self.restore_schedules(allowed, restored, failed).await?;
-        }
-        if self.identity.name.is_none() && !is_same_cluster && self.request.write_to.is_some() {
-            self.restore_name().await;
-        }
-        if is_new {
-            self.restore_lease_reads(restored).await;
-        }
-        // The users come last, because they may end the caller's access.
-        self.restore_users(&accounts, is_new || self.request.with_users, restored).await?;
-        Ok(std::mem::take(&mut self.failures))
-    }
-
-    /// True if the cluster is restored from its own archive. Its present settings are then later
-    /// decisions than the archived ones, also where one is off.
-    fn is_same_cluster(&self) -> bool {
-        self.identity.continues(self.request.cluster)
-    }
-
-    fn print(&mut self) {
-        for line in self.made.take() {
-            say(line);
-        }
-        for line in self.notes.take() {
-            note(line);
-        }
-    }
-
-    fn announce(&mut self, topic: &'static str, what: &str) {
-        let verb = if self.request.is_dry_run { "would set" } else { "set" };
-        self.made.add(topic, format!("{verb} {what}"));
-    }
-
-    /// Runs `change`, except in a dry run, and names it. Returns false if it has failed.
-    async fn make(
-        &mut self,
-        topic: &'static str,
-        what: String,
-        change: impl Future<Output = Result<()>>,
-    ) -> bool {
-        if !self.request.is_dry_run
-            && let Err(error) = change.await
-        {
-            self.failures.push((what, format!("{error:#}")));
-            return false;
-        }
-        self.announce(topic, &what);
-        true
-    }
-
-    async fn put(&mut self, topic: &'static str, what: String, path: &str, body: Json) -> bool {
-        let api = self.api;
-        self.make(topic, what, async { api.call(Method::PUT, path, body).await.map(drop) }).await
-    }
-
-    /// A copy of a destination has the settings of the original, which must not get this cluster's
-    /// files. And a cluster that goes back in time may have ended the setting on purpose.
-    fn warn_unnamed(&mut self, topic: &'static str, what: &str, command: &str) {
-        let warning = format!(
-            "warning: {what} stays off, because --write-to does not name that destination. If this \
-             cluster should write there, run `quire {command}`"
-        );
-        self.notes.add(topic, warning);
-    }
-
-    /// Returns false if new files might be less protected than those of the archived cluster.
-    async fn restore_keys(&mut self, own: &[String]) -> bool {
-        let request = &self.request;
-        let keeps_own = (self.is_same_cluster() || !own.is_empty()) && !request.with_keys;
-        let archived = match request.keys {
-            ArchivedKeys::Known(keys) => keys,
-            ArchivedKeys::Unknown(_) if keeps_own || request.write_to.is_none() => {
-                return keeps_own;
-            }
-            ArchivedKeys::Unknown(why) => {
-                let why = format!(
-                    "they stay off, because the last keys of the archived cluster are unknown \
-                     ({why}): run `quire backup encrypt` first, and then turn them on"
-                );
-                self.failures.push(("the archives and schedules".to_owned(), why));
-                return false;
-            }
-        };
-        if archived.is_empty() || archived == own {
-            return true;
-        }
-
-        let keys = archived.join(", ");
-        if keeps_own {
-            note(format_args!(
-                "note: this cluster keeps its own encryption. --with-keys would set it for {keys}"
-            ));
-            return true;
-        }
-        let instead =
-            if own.is_empty() { String::new() } else { format!(" instead of {}", own.join(", ")) };
-        let what = format!("encryption for {keys}{instead}");
-        let body = json!({ "recipients": archived });
-        self.put("keys", what, "/encryption", body).await
-    }
-
-    /// A cluster that goes on writing to the lost one's destination gets its name too. Otherwise,
-    /// after a second loss, the name would choose the first cluster and its old data.
-    async fn restore_name(&mut self) {
-        let Some(name) = self.request.name else { return };
-        if !self.has_taken_over {
-            return note(format_args!("note: {}", advise_name(name)));
-        }
-        let what = format!("the cluster's name {name}");
-        self.put("name", what, "/cluster/name", json!({ "name": name })).await;
-    }
-
-    /// `answer` is the running cluster's list of its archives.
-    async fn restore_archives(
-        &mut self,
-        answer: &ArchiveList,
-        allowed: &[String],
-        restored: &[(DatabaseName, DatabaseId)],
-        failed: &[(&str, DatabaseId)],
-    ) {
-        let present = &answer.archives;
-        let archived = self.archived;
-        let has_rules = !answer.rules.is_empty();
-        // The databases of these rules need no word of their own.
-        let mut settled_sets = BTreeSet::new();
-        for rule in &archived.rules {
-            if self.restore_rule(rule, allowed, has_rules || !present.is_empty()).await {
-                settled_sets.insert(&rule.set);
-            }
-        }
-        let is_by_rule = |name: &str, archive: &SavedArchive| {
-            let is_like_it = |rule: &SavedRule| {
-                settled_sets.contains(&rule.set)
-                    && (&rule.destination, rule.keep_seconds)
-                        == (&archive.destination, archive.keep_seconds)
-                    && archived.interval_of(&rule.set) == archived.interval_of(name)
-            };
-            archived.rule_for(name).is_some_and(is_like_it) && !archived.is_left_out(name)
-        };
-
-        // An earlier `--keep` could be shorter than that of an archive which is on, and would
-        // remove history.
-        let present_names: BTreeSet<&str> = present.iter().map(|it| it.database.as_str()).collect();
-        let needs_own =
-            |name: &str, it: &SavedArchive| !present_names.contains(name) && !is_by_rule(name, it);
-
-        for (name, id) in restored {
-            let archive = archived.archive_of(name, *id).filter(|it| needs_own(name.as_str(), it));
-            if let Some(archive) = archive {
-                self.restore_archive(name.as_str(), archive, allowed).await;
-            }
-        }
-        for (name, id) in failed {
-            if let Some(archive) = archived.archive_by_id(*id).filter(|it| needs_own(name, it)) {
-                let warning = format!(
-                    "warning: the archive of {name} stays off, because that database is not \
-                     restored. Once it is, run `quire {}`",
-                    self.command_for(name, &archive.destination, archive.keep_seconds)
-                );
-                self.notes.add("unrestored archives", warning);
-            }
-        }
-    }
-
-    async fn restore_archive(&mut self, name: &str, archive: &SavedArchive, allowed: &[String]) {
-        let SavedArchive { destination, keep_seconds, .. } = archive;
-        let what = format!("the archive of {name} to {destination}");
-        if is_among(destination, allowed).await {
-            self.has_taken_over = true;
-            let what = format!("{what}, {}", self.describe_times(name, *keep_seconds));
-            let body = self.body_for(name, destination, *keep_seconds);
-            self.put("archives", what, &format!("/db/{name}/archive"), body).await;
-        } else {
-            let command = self.command_for(name, destination, *keep_seconds);
-            self.warn_unnamed("archives", &what, &command);
-        }
-    }
-
-    /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
-    /// Returns true if the rule is set, or the operator is told the command that sets it.
-    async fn restore_rule(
-        &mut self,
-        rule: &SavedRule,
-        allowed: &[String],
-        has_archives: bool,
-    ) -> bool {
-        let SavedRule { destination, keep_seconds, .. } = rule;
-        let Ok(Some(set)) = DatabaseSet::parse(&rule.set) else { return false };
-        let of = if set.is_all() { "all databases" } else { &rule.set };
-        let except = self.archived.exceptions_of(&set);
-        let flags: String =
-            except.iter().map(|it| format!(" --except {}", shell_word(it))).collect();
-        let what = format!("the archive of {of} to {destination}");
-        let command = self.command_for(&rule.set, destination, *keep_seconds) + &flags;
-
-        if has_archives {
-            let text = format!(
-                "note: this cluster keeps its own archives. The archived one had `quire {command}`"
-            );
-            self.notes.add("rules", text);
-            return false;
-        }
-        if !is_among(destination, allowed).await {
-            self.warn_unnamed("rules", &what, &command);
-            return true;
-        }
-
-        self.has_taken_over = true;
-        let mut body = self.body_for(&rule.set, destination, *keep_seconds);
-        body["except"] = json!(except);
-        let mut what = format!("{what}, {}", self.describe_times(&rule.set, *keep_seconds));
-        if !except.is_empty() {
-            what += &format!(", except {}", Vec::from_iter(except).join(", "));
-        }
-        self.put("rules", what, &route_of(&set), body).await
-    }
-
-    fn describe_times(&self, pattern: &str, keep_seconds: u64) -> String {
-        let keep = show_keep(keep_seconds);
-        match self.archived.interval_of(pattern) {
-            Some(seconds) => format!("every {}, for {keep}", show_keep(seconds)),
-            None => format!("for {keep}"),
-        }
-    }
-
-    /// Returns the request that gives a database or a set its archive.
-    fn body_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> Json {
-        let mut body = json!({ "destination": destination, "keep_seconds": keep_seconds });
-        if let Some(seconds) = self.archived.interval_of(pattern) {
-            body["every_seconds"] = seconds.into();
-        }
-        body
-    }
-
-    /// Returns the command for the same.
-    fn command_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> String {
-        let which = if pattern == "*" { "--all".to_owned() } else { shell_word(pattern) };
-        let time = |seconds| shell_word(&show_keep(seconds));
-        let every = self.archived.interval_of(pattern).map(|it| format!(" --every {}", time(it)));
-        let destination = shell_word(destination);
-        format!(
-            "archive on {which} {destination} --keep {}{}",
-            time(keep_seconds),
-            every.unwrap_or_default()
-        )
-    }
-
-    async fn restore_schedules(
-        &mut self,
-        allowed: &[String],
-        restored: &[(DatabaseName, DatabaseId)],
-        failed: &[(&str, DatabaseId)],
-    ) -> Result<()> {
-        let (client, archived) = (self.client, self.archived);
-        let present = client.schedules().await.map_err(explain)?;
-        for schedule in &archived.schedules {
-            let SavedSchedule { database, destination, every_ms, keep } = schedule;
-            let is_present = present.iter().any(|it| {
-                it.schedule.database.as_str() == Some(database)
-                    && it.schedule.destination.as_str() == Some(destination)
-            });
-            if is_present {
-                continue;
-            }
-
-            let every = format_duration(Duration::from_millis(*every_ms)).to_string();
-            let what = format!("the schedule of {database} to {destination}");
-            let is_back = restored.iter().any(|(name, _)| name.as_str() == database);
-            if !database.ends_with('*') && !is_back {
-                // The schedule of a dropped or renamed database was only waiting.
-                let is_lacking = failed.iter().any(|(name, _)| name == database);
-                let level = if is_lacking { "warning" } else { "note" };
-                let text =
-                    format!("{level}: {what} stays off, because that database is not restored");
-                self.notes.add("unrestored schedules", text);
-            } else if is_among(destination, allowed).await {
-                self.has_taken_over = true;
-                let what = format!("{what}, every {every}, keeping {keep}");
-                self.make("schedules", what, schedule.add_to(client)).await;
-            } else {
-                let which = if database == "*" { "--all".to_owned() } else { shell_word(database) };
-                let (destination, every) = (shell_word(destination), shell_word(&every));
-                let command = format!(
-                    "backup schedule add {which} {destination} --every {every} --keep {keep}"
-                );
-                self.warn_unnamed("schedules", &what, &command);
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the names whose archived tokens and roles must not come back. Among them are those
-    /// that the restore has left to a database of the running cluster.
-    async fn ambiguous_names(
-        &self,
-        present: &AccountsBody,
-        restored: &[(DatabaseName, DatabaseId)],
-    ) -> Result<BTreeSet<String>> {
-        let Some(mut names) = self.request.ambiguous_names.cloned() else {
-            return Ok(BTreeSet::new());
-        };
-        let mut granted = present.names_granted_by(&self.archived.accounts);
-        for (name, _) in restored {
-            granted.remove(name.as_str());
-        }
-        let existing = self.client.databases().await?;
-        names.extend(existing.into_iter().filter(|name| granted.contains(name.as_str())));
-        Ok(names)
-    }
-
-    async fn restore_users(
-        &mut self,
-        present: &AccountsBody,
-        is_wanted: bool,
-        restored: &[(DatabaseName, DatabaseId)],
-    ) -> Result<()> {
-        let archived = self.archived;
-        let mut accounts = archived.accounts.clone();
-        let ambiguous = self.ambiguous_names(present, restored).await?;
-        let without_grants = Vec::from_iter(accounts.remove_grants(&ambiguous));
-        let changes = present.changes(&accounts);
-        let with_readers = restored.iter().map(|(name, _)| name);
-        let with_readers = with_readers.filter(|name| archived.readers.contains(name.as_str()));
-
-        for name in present.unknown_to(&archived.accounts) {
-            let text =
-                format!("note: the user {name} stays, although the archive does not have it");
-            self.notes.add("other users", text);
-        }
-
-        // A cluster that keeps its own users is only told what `--with-users` would change.
-        if !is_wanted {
-            if present.is_open() && !archived.accounts.is_open() {
-                note("warning: the archived cluster had access control, and this one has none");
-            }
-            if !changes.is_empty() {
-                note("note: this cluster keeps its own users, roles and tokens");
-            }
-            for (topic, change) in changes {
-                self.notes.add(topic, format!("note: --with-users would set {change}"));
-            }
-            for name in with_readers {
-                let text = format!("note: --with-users would let readers keep replicas of {name}");
-                self.notes.add("replicas", text);
-            }
-            return Ok(());
-        }
-
-        if !without_grants.is_empty() {
-            let what = format!("the tokens and roles of {}", some_of(&without_grants));
-            let why = "they may have been those of another database with that name: make new ones, \
-                       or restore with --keep-tokens";
-            self.failures.push((what, why.to_owned()));
-        }
-        for name in with_readers {
-            let what = format!("replicas of {name} on, for readers");
-            self.put("replicas", what, &format!("/db/{name}/replicas"), Json::Null).await;
-        }
-        if !self.request.is_dry_run {
-            saved::put_accounts(self.api, serde_json::to_value(&accounts)?).await?;
-        }
-        for (topic, change) in changes {
-            self.announce(topic, &change);
-        }
-        Ok(())
-    }
-
-    /// This setting belongs to a database's id, which a restore does not keep.
-    async fn restore_lease_reads(&mut self, restored: &[(DatabaseName, DatabaseId)]) {
-        let archived = self.archived;
-        for (name, _) in restored.iter().filter(|(_, id)| archived.lease_reads.contains(id)) {
-            let what = format!("lease reads for {name}");
-            self.put("lease reads", what, &format!("/db/{name}/lease-reads"), Json::Null).await;
-        }
+    /// Returns the archive of a restored database. One that has just replaced another may still
+    /// lack its own row.
+    pub(crate) fn archive_of(&self, name: &DatabaseName, id: DatabaseId) -> Option<&SavedArchive> {
+        let own = self.archive_by_id(id);
+        own.or_else(|| self.archives.iter().rfind(|it| it.database == name.as_str()))
     }
 }

@@ -4,6 +4,7 @@
 //! *Invariant*: each import that has begun is finished or cancelled, also after a signal.
 
 mod database;
+mod settings;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -27,12 +28,12 @@ use super::running::TargetCluster;
 use super::source::{RestoreSource, SETTINGS, SavedSettings, SavedVersion};
 use crate::api::{Api, UnansweredRequest};
 use crate::backup::brief::lists_each;
-use crate::backup::history::settings::{self, SettingsChanges};
 use crate::backup::room::{AT_ONCE, ReadBudget};
 use crate::data::sets::{progress_bar, some_of};
 use crate::data::upload::{UnchangedError, UnknownOutcome, is_interruption};
 use crate::events::erasures::{ErasureSources, UnrepeatedErasures};
 use crate::process::{note, say, unless_interrupted};
+use settings::SettingsChanges;
 
 /// Imports that run at the same time. Other clients may need the rest.
 const UPLOADS_MAX: usize = limits::IMPORTS_MAX / 2;

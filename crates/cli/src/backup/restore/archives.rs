@@ -31,8 +31,9 @@ use super::running::{read_identity, written_names};
 use super::source::{RestoreSource, SavedFiles, SavedVersion, TimelineEnd};
 use crate::api::answers::ArchiveList;
 use crate::api::{Api, unless_refused};
+use crate::backup::history::is_among;
 use crate::backup::history::past::{self, list_readings};
-use crate::backup::history::settings::{ArchivedSettings, is_among};
+use crate::backup::history::settings::ArchivedSettings;
 use crate::backup::statuses::{SYSTEM, show_keep};
 
 /// Archives that are completed one by one.

@@ -21,7 +21,7 @@ use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::source::{RestoreSource, SavedFiles, SavedVersion, UnsavedDatabase};
 use crate::api::answers::ClusterIdentity;
 use crate::backup::backups::{LAYOUT, names_file};
-use crate::backup::history::settings::is_among;
+use crate::backup::history::is_among;
 use crate::backup::room::AT_ONCE;
 use choice::ClusterQuery;
 pub(super) use choice::{BackupCandidate, BackupCandidates};

@@ -17,7 +17,7 @@ use crate::api::answers::{
     AccessMode, ArchiveList, ClusterIdentity, DatabasePage, ListedDatabase, Users,
 };
 use crate::api::{Api, unless_refused};
-use crate::backup::history::settings::is_among;
+use crate::backup::history::is_among;
 use crate::data::database::list_one_by_one;
 use crate::data::sets::{self, SetRoles};
 use crate::data::upload::UnchangedError;

@@ -9,7 +9,8 @@ use super::super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::super::source::{RestoreSource, UnsavedDatabase};
 use super::ClusterSurvey;
 use super::fresh::is_fresh;
-use crate::backup::history::settings::{ArchivedSettings, is_among};
+use crate::backup::history::is_among;
+use crate::backup::history::settings::ArchivedSettings;
 use crate::backup::statuses::SYSTEM;
 use crate::process::shell_word;
 

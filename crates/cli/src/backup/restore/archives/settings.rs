@@ -10,8 +10,8 @@ use quire_base::DatabaseId;
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::super::source::{RestoreSource, SETTINGS, SavedSettings};
 use super::ClusterSurvey;
-use crate::backup::history::past;
-use crate::backup::history::settings::{ArchivedKeys, ArchivedSettings, is_among};
+use crate::backup::history::settings::{ArchivedKeys, ArchivedSettings};
+use crate::backup::history::{is_among, past};
 use crate::backup::statuses::SYSTEM;
 use crate::scratch;
 
