@@ -19,7 +19,7 @@ mod verify;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 
 use crate::output::table::OutputMode;
 use quire_backup::destination::find_same;
@@ -38,30 +38,7 @@ pub enum ArchiveCommand {
     /// Archive each commit of a database from now on; waits for the first backup
     #[command(override_usage = "quire archive on [OPTIONS] <DATABASE> <DESTINATION>\n       \
         quire archive on [OPTIONS] --all <DESTINATION>")]
-    On {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = name_or_destination)]
-        database: String,
-        /// Directory that all members share, or s3://bucket/prefix
-        #[arg(required_unless_present = "all", conflicts_with = "all", value_name = "DESTINATION")]
-        destination: Option<String>,
-        /// Archive all databases, also those that are created later
-        #[arg(long)]
-        all: bool,
-        /// With --all or a set: begin no archive for this name or set; may be repeated
-        #[arg(long, value_name = "DATABASE", value_parser = name_or_set)]
-        except: Vec<String>,
-        /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
-        #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
-        keep: Option<Duration>,
-        /// Shortest time between two files of a database, up to 1h; a longer one costs fewer
-        /// requests, and a disaster loses more [default: 1s, or as it is]
-        #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
-        every: Option<Duration>,
-        /// Do not ask before a shorter time removes history
-        #[arg(long, short)]
-        yes: bool,
-    },
+    On(OnArgs),
     /// End the archive of a database; its files stay
     Off {
         /// Name of the database, or a set; `on --all` then leaves it out
@@ -107,6 +84,32 @@ pub enum ArchiveCommand {
     },
 }
 
+#[derive(Clone, Debug, Args)]
+pub struct OnArgs {
+    /// Name of the database, or a set such as 't_*'
+    #[arg(value_parser = name_or_destination)]
+    database: String,
+    /// Directory that all members share, or s3://bucket/prefix
+    #[arg(required_unless_present = "all", conflicts_with = "all", value_name = "DESTINATION")]
+    destination: Option<String>,
+    /// Archive all databases, also those that are created later
+    #[arg(long)]
+    pub all: bool,
+    /// With --all or a set: begin no archive for this name or set; may be repeated
+    #[arg(long, value_name = "DATABASE", value_parser = name_or_set)]
+    except: Vec<String>,
+    /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
+    #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
+    keep: Option<Duration>,
+    /// Shortest time between two files of a database, up to 1h; a longer one costs fewer
+    /// requests, and a disaster loses more [default: 1s, or as it is]
+    #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
+    every: Option<Duration>,
+    /// Do not ask before a shorter time removes history
+    #[arg(long, short)]
+    yes: bool,
+}
+
 /// Checks the first word of a command, which after `--all` is a destination.
 fn name_or_destination(text: &str) -> Result<String> {
     if !text.contains('/') && text != "." && DatabaseSet::parse(text)?.is_none() {
@@ -121,14 +124,7 @@ fn name_or_set(text: &str) -> Result<String> {
 
 pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     match command {
-        ArchiveCommand::On { database: first, destination, except, keep, every, yes, .. } => {
-            let (which, destination) = match destination {
-                Some(destination) => (Selector::parse(first)?, destination),
-                None => (Selector::Set(DatabaseSet::all()), first),
-            };
-            let wish = switch::ArchiveFlags { except, destination, keep: *keep, every: *every };
-            switch::turn_on(api, &which, wish, *yes).await
-        }
+        ArchiveCommand::On(args) => switch::turn_on(api, args).await,
         ArchiveCommand::Off { database, .. } => {
             switch::turn_off(api, &Selector::parse(database.as_deref().unwrap_or("*"))?).await
         }

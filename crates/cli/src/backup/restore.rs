@@ -226,8 +226,8 @@ async fn restore(request: RestoreRequest<'_>) -> Result<()> {
     let request = RestoreRequest { args, extent: request.extent, destination };
 
     let (source, running) = unless_interrupted(survey(&request, &keys)).await?;
-    let plan = plan::make(&request, &source, running.as_ref());
-    apply::apply(&request, plan, &source, running.as_ref(), &keys).await
+    let plan = plan::make(&request, &source, &running);
+    apply::apply(&request, plan, &source, &running, &keys).await
 }
 
 /// Fails early if the result could not be stored.
@@ -243,18 +243,18 @@ async fn check_target(args: &RestoreArgs) -> Result<()> {
     Ok(())
 }
 
-/// A restore into a file has no running cluster.
+/// A restore into a file needs no running cluster, and gets an empty one.
 async fn survey(
     request: &RestoreRequest<'_>,
     keys: &Identities,
-) -> Result<(RestoreSource, Option<TargetCluster>)> {
+) -> Result<(RestoreSource, TargetCluster)> {
     let mut source = latest::survey(request, keys).await?;
     if request.args.file.is_some() {
-        return Ok((source, None));
+        return Ok((source, TargetCluster::default()));
     }
     if source.settings.is_none() && source.keys.is_empty() {
         source.keys = source::last_keys(&source.saved, keys).await;
     }
     let running = TargetCluster::read(request, &source).await?;
-    Ok((source, Some(running)))
+    Ok((source, running))
 }

@@ -89,10 +89,6 @@ pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -
         Some(_) => None,
         None => look_up::<ClusterIdentity>(&client, None, "/cluster/name").await.ok(),
     };
-    let given_name = named.and_then(|it| it.name);
-    let cluster = OnceCell::new();
-    let shows_progress = set.is_none();
-    let copied = RefCell::default();
     let copier = Copier {
         args,
         client,
@@ -100,10 +96,10 @@ pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -
         is_file,
         spool,
         to,
-        cluster,
-        given_name,
-        shows_progress,
-        copied,
+        cluster: OnceCell::new(),
+        given_name: named.and_then(|it| it.name),
+        shows_progress: set.is_none(),
+        copied: RefCell::default(),
     };
 
     if let Some(set) = &set {

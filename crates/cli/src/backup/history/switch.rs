@@ -13,6 +13,7 @@ use serde_json::{Value as Json, json};
 
 use quire_base::{DatabaseName, DatabaseSet};
 
+use super::OnArgs;
 use crate::api::Api;
 use crate::api::answers::{ArchiveChange, ArchiveList, ArchiveStatus};
 use crate::backup::statuses::{SYSTEM, route_of, show_keep};
@@ -72,31 +73,24 @@ fn confirm(loss: &str, is_confirmed: bool) -> Result<()> {
     Ok(())
 }
 
-pub(super) struct ArchiveFlags<'a> {
-    /// The names and the narrower sets that a set leaves out.
-    pub except: &'a [String],
-    pub destination: &'a str,
-    pub keep: Option<Duration>,
-    pub every: Option<Duration>,
-}
+pub(super) async fn turn_on(api: &Api, args: &OnArgs) -> Result<()> {
+    let OnArgs { database: first, except, keep, every, .. } = args;
+    let (which, destination) = match &args.destination {
+        Some(destination) => (Selector::parse(first)?, destination),
+        None => (Selector::Set(DatabaseSet::all()), first),
+    };
 
-pub(super) async fn turn_on(
-    api: &Api,
-    which: &Selector,
-    ArchiveFlags { except, destination, keep, every }: ArchiveFlags<'_>,
-    is_confirmed: bool,
-) -> Result<()> {
     let keep_seconds = keep.map(|it| it.as_secs());
     let every_seconds = every.map(|it| it.as_secs());
     let mut body = json!({
         "destination": destination, "keep_seconds": keep_seconds, "every_seconds": every_seconds
     });
-    match which {
+    match &which {
         Selector::Set(set) => {
             for pattern in except {
                 set.check_part(pattern).map_err(|why| anyhow!("--except: {why}"))?;
             }
-            body["except"] = except.into();
+            body["except"] = except.as_slice().into();
         }
         Selector::One(_) => ensure!(except.is_empty(), "--except needs --all, or a set"),
     }
@@ -112,19 +106,19 @@ pub(super) async fn turn_on(
         let loss = format!(
             "this shortens the history of {what} from {old} to {new}, and removes the older files"
         );
-        confirm(&loss, is_confirmed)?;
+        confirm(&loss, args.yes)?;
 
         let before = ArchiveList::get(api, which.name()).await?;
-        only_shortens = match which {
-            Selector::One(_) => covered(&before, which).iter().any(|it| it.database != SYSTEM),
+        only_shortens = match &which {
+            Selector::One(_) => covered(&before, &which).iter().any(|it| it.database != SYSTEM),
             Selector::Set(set) => before.rule_of(set).is_some(),
         };
         answer = api.call_as(Method::PUT, &route, body).await?;
     }
     warn(&answer);
 
-    let listed = unless_interrupted(wait_for_backups(api, which, only_shortens)).await;
-    report(&listed.context("the archive is on, but has no backup yet")?, which, except)
+    let listed = unless_interrupted(wait_for_backups(api, &which, only_shortens)).await;
+    report(&listed.context("the archive is on, but has no backup yet")?, &which, except)
 }
 
 /// Says what is archived now.

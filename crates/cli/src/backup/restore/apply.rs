@@ -25,7 +25,7 @@ use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::plan::RestorePlan;
 use super::report::RestoreReport;
 use super::running::TargetCluster;
-use super::source::{RestoreSource, SETTINGS, SavedSettings, SavedVersion};
+use super::source::{RestoreSource, SETTINGS, SavedVersion};
 use crate::api::{Api, UnansweredRequest};
 use crate::backup::brief::lists_each;
 use crate::backup::room::{AT_ONCE, ReadBudget};
@@ -52,21 +52,19 @@ struct RestoreApplier<'a> {
     is_over: Cell<bool>,
 }
 
-/// `running` is `None` for a restore into a file.
 pub(super) async fn apply(
     request: &RestoreRequest<'_>,
     plan: RestorePlan<'_>,
     source: &RestoreSource,
-    running: Option<&TargetCluster>,
+    running: &TargetCluster,
     keys: &Identities,
 ) -> Result<()> {
     let RestorePlan { steps, done, settings, keys: recipients, without_keys, diagnostics } = plan;
     let mut report = RestoreReport::begin(request, diagnostics, done.len())?;
-    let nothing = TargetCluster::default();
     let applier = RestoreApplier {
         request,
         source,
-        running: running.unwrap_or(&nothing),
+        running,
         keys,
         api: request.args.cluster.api(),
         client: request.args.cluster.client()?,
@@ -78,7 +76,9 @@ pub(super) async fn apply(
 
     // An archive that is on already would write the restored databases without encryption.
     let changes = match settings {
-        Some(settings) => Some(unless_interrupted(applier.restore_keys(settings)).await),
+        Some(settings) => {
+            Some(unless_interrupted(SettingsChanges::begin(&applier, settings)).await)
+        }
         None => None,
     };
     if !recipients.is_empty() {
@@ -102,25 +102,7 @@ pub(super) async fn apply(
     report.finish()
 }
 
-impl<'a> RestoreApplier<'a> {
-    async fn restore_keys(&'a self, settings: &'a SavedSettings) -> Result<SettingsChanges<'a>> {
-        let args = self.request.args;
-        let request = settings::SettingsRequest {
-            cluster: &self.source.cluster,
-            name: self.source.cluster_name.as_deref(),
-            keys: &settings.keys,
-            source: self.request.destination.unwrap_or_default(),
-            write_to: (!args.no_archives).then_some(&args.write_to[..]),
-            replaces: args.replace,
-            with_users: args.with_users,
-            ambiguous_names: (!args.keep_tokens).then_some(&settings.ambiguous_names),
-            with_keys: args.with_keys,
-            is_dry_run: args.dry_run,
-            is_verbose: args.verbose,
-        };
-        SettingsChanges::begin(&self.api, &self.client, &settings.archived, request).await
-    }
-
+impl RestoreApplier<'_> {
     async fn set_keys(&self, recipients: &[String]) -> Result<()> {
         let is_dry_run = self.request.args.dry_run;
         if !is_dry_run {

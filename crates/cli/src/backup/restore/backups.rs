@@ -19,11 +19,10 @@ use quire_base::{DatabaseId, DatabaseName};
 use super::RestoreRequest;
 use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::source::{RestoreSource, SavedFiles, SavedVersion, UnsavedDatabase};
-use crate::api::answers::ClusterIdentity;
 use crate::backup::backups::{LAYOUT, names_file};
 use crate::backup::history::is_among;
 use crate::backup::room::AT_ONCE;
-use choice::ClusterQuery;
+use choice::choose;
 pub(super) use choice::{BackupCandidate, BackupCandidates};
 pub(super) use lists::Inventories;
 
@@ -202,20 +201,6 @@ pub(super) async fn several(
         source.diagnostics.push(Diagnostic::about("the databases", DiagnosticKind::Lacking, text));
     }
     Ok(source)
-}
-
-async fn choose(
-    request: &RestoreRequest<'_>,
-    destination: &StoragePath,
-    found: Vec<BackupCandidates>,
-    lists: &Inventories,
-) -> Result<RestoreSource> {
-    let cluster = request.args.from_cluster.as_deref();
-    let own = match cluster {
-        Some(_) => ClusterIdentity::read(&request.args.cluster.api()).await.ok(),
-        None => None,
-    };
-    choice::choose(request, destination, found, lists, ClusterQuery { cluster, own: own.as_ref() })
 }
 
 /// Finds the databases of which only an empty directory is left, or a link to a missing one.

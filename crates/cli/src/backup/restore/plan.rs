@@ -31,14 +31,12 @@ pub(super) struct RestorePlan<'a> {
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// `running` is `None` for a restore into a file.
 pub(super) fn make<'a>(
     request: &RestoreRequest<'_>,
     source: &'a RestoreSource,
-    running: Option<&TargetCluster>,
+    running: &TargetCluster,
 ) -> RestorePlan<'a> {
-    let nothing = TargetCluster::default();
-    let planner = RestorePlanner { request, source, running: running.unwrap_or(&nothing) };
+    let planner = RestorePlanner { request, source, running };
     let mut plan =
         RestorePlan { diagnostics: source.diagnostics.clone(), ..RestorePlan::default() };
 

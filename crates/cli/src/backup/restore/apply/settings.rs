@@ -16,39 +16,23 @@ use serde_json::{Value as Json, json};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::Client;
 
+use super::super::RestoreRequest;
+use super::super::source::{RestoreSource, SavedSettings};
+use super::RestoreApplier;
 use crate::access::users::accounts::AccountsBody;
 use crate::access::users::saved::{self, SavedSchedule};
 use crate::api::Api;
 use crate::api::answers::{ArchiveList, ClusterIdentity};
 use crate::backup::brief::TopicSummary;
 use crate::backup::history::is_among;
-use crate::backup::history::settings::{ArchivedKeys, ArchivedSettings, SavedArchive, SavedRule};
+use crate::backup::history::settings::{ArchivedKeys, SavedArchive, SavedRule};
 use crate::backup::statuses::{route_of, show_keep};
 use crate::data::database::explain;
 use crate::data::sets::some_of;
 use crate::process::{note, say, shell_word};
 
-pub(crate) struct SettingsRequest<'a> {
-    /// The archived cluster.
-    pub cluster: &'a str,
-    /// Its name.
-    pub name: Option<&'a str>,
-    pub keys: &'a ArchivedKeys,
-    /// The destination that is restored from.
-    pub source: &'a str,
-    /// Further destinations that archives and schedules may write to. `None` leaves them all off.
-    pub write_to: Option<&'a [String]>,
-    pub replaces: bool,
-    pub with_users: bool,
-    /// The names whose archived tokens and roles may be another database's. `None` keeps them all.
-    pub ambiguous_names: Option<&'a BTreeSet<String>>,
-    pub with_keys: bool,
-    pub is_dry_run: bool,
-    pub is_verbose: bool,
-}
-
 /// Returns the advice for a restored cluster that has not got the name of the lost one.
-pub(crate) fn advise_name(name: &str) -> String {
+pub(super) fn advise_name(name: &str) -> String {
     format!(
         "if this cluster takes the place of {name}, run `quire cluster name {name}`. That guards it \
          against a second restore of this old data"
@@ -56,11 +40,12 @@ pub(crate) fn advise_name(name: &str) -> String {
 }
 
 /// The changes of the running cluster. Those of the keys precede the databases, and the rest follow.
-pub(crate) struct SettingsChanges<'a> {
+pub(super) struct SettingsChanges<'a> {
     api: &'a Api,
     client: &'a Client,
-    archived: &'a ArchivedSettings,
-    request: SettingsRequest<'a>,
+    request: &'a RestoreRequest<'a>,
+    source: &'a RestoreSource,
+    saved: &'a SavedSettings,
     identity: ClusterIdentity,
     /// True when it had other keys than the archived cluster.
     had_own_keys: bool,
@@ -83,22 +68,22 @@ impl Drop for SettingsChanges<'_> {
 
 impl<'a> SettingsChanges<'a> {
     /// Restores the keys.
-    pub(crate) async fn begin(
-        api: &'a Api,
-        client: &'a Client,
-        archived: &'a ArchivedSettings,
-        request: SettingsRequest<'a>,
+    pub(super) async fn begin(
+        applier: &'a RestoreApplier<'a>,
+        saved: &'a SavedSettings,
     ) -> Result<SettingsChanges<'a>> {
+        let RestoreApplier { api, client, request, source, .. } = applier;
         let own_keys = api.recipients().await?;
         // An interrupted restore may have set the archived keys already.
-        let is_restored = matches!(request.keys, ArchivedKeys::Known(keys) if *keys == own_keys);
+        let is_restored = matches!(&saved.keys, ArchivedKeys::Known(keys) if *keys == own_keys);
         let mut changes = SettingsChanges {
             api,
             client,
-            archived,
-            made: TopicSummary::new(request.is_verbose),
-            notes: TopicSummary::new(request.is_verbose),
             request,
+            source,
+            saved,
+            made: TopicSummary::new(request.args.verbose),
+            notes: TopicSummary::new(request.args.verbose),
             identity: ClusterIdentity::read(api).await?,
             had_own_keys: !own_keys.is_empty() && !is_restored,
             is_encryption_sound: false,
@@ -110,27 +95,27 @@ impl<'a> SettingsChanges<'a> {
         Ok(changes)
     }
 
-    pub(crate) fn is_encryption_sound(&self) -> bool {
+    pub(super) fn is_encryption_sound(&self) -> bool {
         self.is_encryption_sound
     }
 
     /// Restores the rest. `restored` has the databases that are back, with the ids that they had, and
     /// `failed` the others. Returns the changes that have failed, with the reasons.
-    pub(crate) async fn finish(
+    pub(super) async fn finish(
         mut self,
         restored: &[(DatabaseName, DatabaseId)],
         failed: &[(&str, DatabaseId)],
     ) -> Result<Vec<(String, String)>> {
+        let RestoreRequest { args, destination, .. } = *self.request;
         let accounts: AccountsBody = serde_json::from_value(self.api.get("/accounts").await?)?;
         let is_same_cluster = self.is_same_cluster();
         let has_own_users =
-            self.identity.has_revoked || accounts.has_own_users(&self.archived.accounts);
+            self.identity.has_revoked || accounts.has_own_users(&self.saved.archived.accounts);
         let is_new = !is_same_cluster && !self.had_own_keys && !has_own_users;
 
-        if self.is_encryption_sound
-            && let Some(write_to) = self.request.write_to
-        {
-            let with_source = [write_to, &[self.request.source.to_owned()]].concat();
+        if self.is_encryption_sound && !args.no_archives {
+            let write_to = args.write_to.as_slice();
+            let with_source = [write_to, &[destination.unwrap_or_default().to_owned()]].concat();
             let present = ArchiveList::get(self.api, None).await?;
             let allowed = if is_same_cluster { write_to } else { &with_source };
             self.restore_archives(&present, allowed, restored, failed).await;
@@ -138,25 +123,25 @@ impl<'a> SettingsChanges<'a> {
             // A schedule that was removed since would delete the backups of the state that is
             // replaced. That also holds for a cluster that an earlier restore has set up.
             let has_archives = !present.archives.is_empty();
-            let goes_back = is_same_cluster || (self.request.replaces && has_archives);
+            let goes_back = is_same_cluster || (args.replace && has_archives);
             let allowed = if goes_back { write_to } else { &with_source };
             self.restore_schedules(allowed, restored, failed).await?;
         }
-        if self.identity.name.is_none() && !is_same_cluster && self.request.write_to.is_some() {
+        if self.identity.name.is_none() && !is_same_cluster && !args.no_archives {
             self.restore_name().await;
         }
         if is_new {
             self.restore_lease_reads(restored).await;
         }
         // The users come last, because they may end the caller's access.
-        self.restore_users(&accounts, is_new || self.request.with_users, restored).await?;
+        self.restore_users(&accounts, is_new || args.with_users, restored).await?;
         Ok(std::mem::take(&mut self.failures))
     }
 
     /// True if the cluster is restored from its own archive. Its present settings are then later
     /// decisions than the archived ones, also where one is off.
     fn is_same_cluster(&self) -> bool {
-        self.identity.continues(self.request.cluster)
+        self.identity.continues(&self.source.cluster)
     }
 
     fn print(&mut self) {
@@ -169,7 +154,7 @@ impl<'a> SettingsChanges<'a> {
     }
 
     fn announce(&mut self, topic: &'static str, what: &str) {
-        let verb = if self.request.is_dry_run { "would set" } else { "set" };
+        let verb = if self.request.args.dry_run { "would set" } else { "set" };
         self.made.add(topic, format!("{verb} {what}"));
     }
 
@@ -180,7 +165,7 @@ impl<'a> SettingsChanges<'a> {
         what: String,
         change: impl Future<Output = Result<()>>,
     ) -> bool {
-        if !self.request.is_dry_run
+        if !self.request.args.dry_run
             && let Err(error) = change.await
         {
             self.failures.push((what, format!("{error:#}")));
@@ -207,11 +192,11 @@ impl<'a> SettingsChanges<'a> {
 
     /// Returns false if new files might be less protected than those of the archived cluster.
     async fn restore_keys(&mut self, own: &[String]) -> bool {
-        let request = &self.request;
-        let keeps_own = (self.is_same_cluster() || !own.is_empty()) && !request.with_keys;
-        let archived = match request.keys {
+        let args = self.request.args;
+        let keeps_own = (self.is_same_cluster() || !own.is_empty()) && !args.with_keys;
+        let archived = match &self.saved.keys {
             ArchivedKeys::Known(keys) => keys,
-            ArchivedKeys::Unknown(_) if keeps_own || request.write_to.is_none() => {
+            ArchivedKeys::Unknown(_) if keeps_own || args.no_archives => {
                 return keeps_own;
             }
             ArchivedKeys::Unknown(why) => {
@@ -244,7 +229,7 @@ impl<'a> SettingsChanges<'a> {
     /// A cluster that goes on writing to the lost one's destination gets its name too. Otherwise,
     /// after a second loss, the name would choose the first cluster and its old data.
     async fn restore_name(&mut self) {
-        let Some(name) = self.request.name else { return };
+        let Some(name) = self.source.cluster_name.as_deref() else { return };
         if !self.has_taken_over {
             return note(format_args!("note: {}", advise_name(name)));
         }
@@ -261,7 +246,7 @@ impl<'a> SettingsChanges<'a> {
         failed: &[(&str, DatabaseId)],
     ) {
         let present = &answer.archives;
-        let archived = self.archived;
+        let archived = &self.saved.archived;
         let has_rules = !answer.rules.is_empty();
         // The databases of these rules need no word of their own.
         let mut settled_sets = BTreeSet::new();
@@ -329,7 +314,7 @@ impl<'a> SettingsChanges<'a> {
         let SavedRule { destination, keep_seconds, .. } = rule;
         let Ok(Some(set)) = DatabaseSet::parse(&rule.set) else { return false };
         let of = if set.is_all() { "all databases" } else { &rule.set };
-        let except = self.archived.exceptions_of(&set);
+        let except = self.saved.archived.exceptions_of(&set);
         let flags: String =
             except.iter().map(|it| format!(" --except {}", shell_word(it))).collect();
         let what = format!("the archive of {of} to {destination}");
@@ -359,7 +344,7 @@ impl<'a> SettingsChanges<'a> {
 
     fn describe_times(&self, pattern: &str, keep_seconds: u64) -> String {
         let keep = show_keep(keep_seconds);
-        match self.archived.interval_of(pattern) {
+        match self.saved.archived.interval_of(pattern) {
             Some(seconds) => format!("every {}, for {keep}", show_keep(seconds)),
             None => format!("for {keep}"),
         }
@@ -368,7 +353,7 @@ impl<'a> SettingsChanges<'a> {
     /// Returns the request that gives a database or a set its archive.
     fn body_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> Json {
         let mut body = json!({ "destination": destination, "keep_seconds": keep_seconds });
-        if let Some(seconds) = self.archived.interval_of(pattern) {
+        if let Some(seconds) = self.saved.archived.interval_of(pattern) {
             body["every_seconds"] = seconds.into();
         }
         body
@@ -378,7 +363,8 @@ impl<'a> SettingsChanges<'a> {
     fn command_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> String {
         let which = if pattern == "*" { "--all".to_owned() } else { shell_word(pattern) };
         let time = |seconds| shell_word(&show_keep(seconds));
-        let every = self.archived.interval_of(pattern).map(|it| format!(" --every {}", time(it)));
+        let every =
+            self.saved.archived.interval_of(pattern).map(|it| format!(" --every {}", time(it)));
         let destination = shell_word(destination);
         format!(
             "archive on {which} {destination} --keep {}{}",
@@ -393,9 +379,9 @@ impl<'a> SettingsChanges<'a> {
         restored: &[(DatabaseName, DatabaseId)],
         failed: &[(&str, DatabaseId)],
     ) -> Result<()> {
-        let (client, archived) = (self.client, self.archived);
+        let client = self.client;
         let present = client.schedules().await.map_err(explain)?;
-        for schedule in &archived.schedules {
+        for schedule in &self.saved.archived.schedules {
             let SavedSchedule { database, destination, every_ms, keep } = schedule;
             let is_present = present.iter().any(|it| {
                 it.schedule.database.as_str() == Some(database)
@@ -438,10 +424,11 @@ impl<'a> SettingsChanges<'a> {
         present: &AccountsBody,
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<BTreeSet<String>> {
-        let Some(mut names) = self.request.ambiguous_names.cloned() else {
+        if self.request.args.keep_tokens {
             return Ok(BTreeSet::new());
-        };
-        let mut granted = present.names_granted_by(&self.archived.accounts);
+        }
+        let mut names = self.saved.ambiguous_names.clone();
+        let mut granted = present.names_granted_by(&self.saved.archived.accounts);
         for (name, _) in restored {
             granted.remove(name.as_str());
         }
@@ -456,7 +443,7 @@ impl<'a> SettingsChanges<'a> {
         is_wanted: bool,
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<()> {
-        let archived = self.archived;
+        let archived = &self.saved.archived;
         let mut accounts = archived.accounts.clone();
         let ambiguous = self.ambiguous_names(present, restored).await?;
         let without_grants = Vec::from_iter(accounts.remove_grants(&ambiguous));
@@ -498,7 +485,7 @@ impl<'a> SettingsChanges<'a> {
             let what = format!("replicas of {name} on, for readers");
             self.put("replicas", what, &format!("/db/{name}/replicas"), Json::Null).await;
         }
-        if !self.request.is_dry_run {
+        if !self.request.args.dry_run {
             saved::put_accounts(self.api, serde_json::to_value(&accounts)?).await?;
         }
         for (topic, change) in changes {
@@ -509,7 +496,7 @@ impl<'a> SettingsChanges<'a> {
 
     /// This setting belongs to a database's id, which a restore does not keep.
     async fn restore_lease_reads(&mut self, restored: &[(DatabaseName, DatabaseId)]) {
-        let archived = self.archived;
+        let archived = &self.saved.archived;
         for (name, _) in restored.iter().filter(|(_, id)| archived.lease_reads.contains(id)) {
             let what = format!("lease reads for {name}");
             self.put("lease reads", what, &format!("/db/{name}/lease-reads"), Json::Null).await;

@@ -32,14 +32,6 @@ const CLOCKS_APART_MAX: Duration = Duration::from_secs(600);
 
 const ADVICE: &str = "name a file of `quire backup list`";
 
-#[derive(Clone, Copy)]
-pub(super) struct ClusterQuery<'a> {
-    /// The value of `--from-cluster`.
-    pub cluster: Option<&'a str>,
-    /// The running cluster.
-    pub own: Option<&'a ClusterIdentity>,
-}
-
 /// A backup with a readable header.
 pub(in crate::backup::restore) struct BackupCandidate {
     pub backup: listing::Backup,
@@ -288,12 +280,14 @@ fn with_predecessors(
     clusters
 }
 
-/// Returns the only succession of clusters that `asked` allows, the newest first.
+/// Returns the only succession of clusters that `asked` allows, the newest first. `own` is the
+/// running cluster.
 fn choose_clusters<'a>(
     archive: &StoragePath,
     newest: &BTreeMap<&'a str, &'a Header>,
     all: &'a [BackupCandidates],
-    ClusterQuery { cluster: asked, own }: ClusterQuery<'_>,
+    asked: Option<&str>,
+    own: Option<&ClusterIdentity>,
 ) -> Result<Vec<String>> {
     let is_asked = |cluster: &&str| {
         let Some(asked) = asked else { return true };
@@ -363,19 +357,24 @@ fn find_gone(
     all.iter().filter_map(why_gone).collect()
 }
 
-/// Returns a file for each database. The cluster is `asked`, or else the only one in `archive`. The
-/// cluster that gets the databases has no preference: after a loss, its own backups are empty.
-pub(super) fn choose(
+/// Returns a file for each database. The cluster is that of `--from-cluster`, or else the only one
+/// in `archive`. The running cluster has no preference: after a loss, its own backups are empty.
+pub(super) async fn choose(
     request: &RestoreRequest<'_>,
     archive: &StoragePath,
     all: Vec<BackupCandidates>,
     lists: &Inventories,
-    asked: ClusterQuery<'_>,
 ) -> Result<RestoreSource> {
+    let asked = request.args.from_cluster.as_deref();
+    let own = match asked {
+        Some(_) => ClusterIdentity::read(&request.args.cluster.api()).await.ok(),
+        None => None,
+    };
+
     // A database that was dropped before an upgrade has only unnamed backups. That is no sign of a
     // second cluster.
     let mut newest: BTreeMap<&str, &Header> = BTreeMap::new();
-    for candidates in all.iter().filter(|it| asked.cluster.is_some() || !it.has_only_unnamed()) {
+    for candidates in all.iter().filter(|it| asked.is_some() || !it.has_only_unnamed()) {
         for (cluster, at) in &candidates.by_cluster {
             let header = &candidates.all[*at].header;
             let known = newest.entry(cluster).or_insert(header);
@@ -384,7 +383,7 @@ pub(super) fn choose(
             }
         }
     }
-    let clusters = choose_clusters(archive, &newest, &all, asked)?;
+    let clusters = choose_clusters(archive, &newest, &all, asked, own.as_ref())?;
     let cluster = &clusters[0];
 
     let mut source = RestoreSource::default();
@@ -409,7 +408,7 @@ pub(super) fn choose(
             source.diagnostics.push(Diagnostic::new(DiagnosticKind::LeftOut, text));
             continue;
         }
-        let is_unnamed = asked.cluster.is_none() && candidates.has_only_unnamed();
+        let is_unnamed = asked.is_none() && candidates.has_only_unnamed();
         match candidates.take(if is_unnamed { &unnamed } else { &clusters }, lists) {
             Ok(Some((BackupCandidate { backup, header }, diagnostic))) => {
                 let saved = SavedVersion::of_listed(request.target_of(&name), &backup, &header);

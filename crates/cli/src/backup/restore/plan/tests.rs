@@ -50,7 +50,7 @@ fn own_cluster(
 fn outcome(words: &str, source: &RestoreSource, running: &TargetCluster) -> String {
     let Command { args } = Command::parse_from(["restore"].into_iter().chain(words.split(' ')));
     let request = RestoreRequest::of(&args).unwrap();
-    let plan = make(&request, source, Some(running));
+    let plan = make(&request, source, running);
 
     let mut parts = vec![Vec::from_iter(plan.steps.iter().map(|it| it.name.as_str())).join(" ")];
     for Diagnostic { kind, .. } in plan.diagnostics {
