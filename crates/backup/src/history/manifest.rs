@@ -156,6 +156,11 @@ impl Manifest {
         self.databases.get(at)
     }
 
+    /// Returns the databases that were not dropped or replaced.
+    pub fn living(&self) -> impl Iterator<Item = &ManifestEntry> {
+        self.databases.iter().filter(|it| it.until_ms.is_none())
+    }
+
     /// Returns the token of the leader that wrote this manifest.
     pub fn token(&self) -> u64 {
         self.leaders.last().map_or(0, |it| it.token)

@@ -24,6 +24,7 @@ mod report;
 mod running;
 mod source;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
@@ -34,6 +35,7 @@ use quire_base::{DatabaseName, DatabaseSet};
 use quire_client::side_files::check_none_beside;
 
 use super::backups::BackupSelection;
+use crate::backup::history::is_among;
 use crate::backup::history::past::PastArgs;
 use crate::data::database::ClusterArgs;
 use crate::events::erasures::RepeatArgs;
@@ -198,6 +200,18 @@ impl<'a> RestoreRequest<'a> {
             RestoreExtent::Set(set) => set.contains(name),
             RestoreExtent::All => DatabaseName::is_valid(name),
         }
+    }
+
+    /// Returns those of `all` that are the command's destination, or all if it names none.
+    async fn find_own_destination<'d>(&self, all: &BTreeSet<&'d str>) -> BTreeSet<&'d str> {
+        let Some(given) = self.destination else { return all.clone() };
+        let mut here = BTreeSet::new();
+        for destination in all {
+            if is_among(destination, &[given.to_owned()]).await {
+                here.insert(*destination);
+            }
+        }
+        here
     }
 
     /// Returns the name under which the saved database `name` comes back.

@@ -385,11 +385,9 @@ fn why_outlived(timeline: &Timeline, wanted: &VersionQuery<'_>) -> Option<String
     if !wanted.timelines.is_empty() || wanted.from_cluster == Some(timeline.cluster()) {
         return None;
     }
-    let is_living =
-        |known: &ManifestEntry| known.name == wanted.database && known.until_ms.is_none();
     let mut successors =
         timeline.namesakes.iter().filter(|it| it.descends_from(timeline.cluster()));
-    let successor = successors.find(|it| it.databases.iter().any(is_living))?;
+    let successor = successors.find(|it| it.living().any(|known| known.name == wanted.database))?;
     let title = show_cluster(&successor.cluster, Some(successor));
     Some(format!("this destination has no file of it from {title}"))
 }

@@ -44,9 +44,7 @@ impl ArchiveSurvey {
     /// Also returns a cluster that has lost all files but its manifest.
     fn clusters(&self) -> BTreeSet<&str> {
         let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
-        let has_databases =
-            |manifest: &Manifest| manifest.databases.iter().any(|it| it.until_ms.is_none());
-        let listed = self.manifests.iter().filter(|(_, manifest)| has_databases(manifest));
+        let listed = self.manifests.iter().filter(|(_, it)| it.living().next().is_some());
         let listed = listed.map(|(cluster, _)| cluster.as_str());
         self.timelines.iter().map(Timeline::cluster).chain(unread).chain(listed).collect()
     }

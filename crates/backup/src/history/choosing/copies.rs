@@ -56,8 +56,7 @@ impl Manifest {
         let mut manifest = self.clone();
         manifest.leaders = self.leaders.iter().copied().take_while(|it| it != next).collect();
         manifest.forget_from(next);
-        let living = manifest.databases.iter().filter(|it| it.until_ms.is_none());
-        manifest.archived = living.map(|it| (it.id, 0)).collect();
+        manifest.archived = manifest.living().map(|it| (it.id, 0)).collect();
         manifest
     }
 }

@@ -120,8 +120,7 @@ impl Timeline {
 
     /// Returns the id of the database that has `name`, by the last list of its cluster.
     pub fn holder_of(&self, name: &str) -> Option<DatabaseId> {
-        let mut all = self.manifest.as_ref()?.databases.iter();
-        all.find(|it| it.name == name && it.until_ms.is_none()).map(|it| it.id)
+        self.manifest.as_ref()?.living().find(|it| it.name == name).map(|it| it.id)
     }
 
     /// If this database began empty after another of its name was dropped, returns the drop's time.

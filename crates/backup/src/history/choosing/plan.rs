@@ -42,6 +42,7 @@ pub struct ClusterPlan<'a> {
 }
 
 /// A database that existed, or may have, and has no version to restore.
+#[derive(Clone)]
 pub struct MissingDatabase {
     pub id: DatabaseId,
     pub database: String,
@@ -49,6 +50,18 @@ pub struct MissingDatabase {
     pub lack: MissingCause,
 }
 
+impl MissingDatabase {
+    fn new(id: DatabaseId, database: &str, why: String, lack: MissingCause) -> MissingDatabase {
+        MissingDatabase { id, database: database.to_owned(), why, lack }
+    }
+
+    pub fn without_files(id: DatabaseId, database: &str) -> MissingDatabase {
+        let why = "this destination has no file of it".to_owned();
+        MissingDatabase::new(id, database, why, MissingCause::Files)
+    }
+}
+
+#[derive(Clone)]
 pub enum MissingCause {
     /// The destination has no file of it.
     Files,
@@ -308,12 +321,7 @@ impl<'a> ClusterPlan<'a> {
     }
 
     fn add_missing(&mut self, id: DatabaseId, database: &str, why: String) {
-        self.missing.push(MissingDatabase {
-            id,
-            database: database.to_owned(),
-            why,
-            lack: MissingCause::Version,
-        });
+        self.missing.push(MissingDatabase::new(id, database, why, MissingCause::Version));
     }
 
     /// Records a name that the operator must give to one of its databases.
@@ -321,12 +329,9 @@ impl<'a> ClusterPlan<'a> {
         let Some((last, others)) = timelines.split_last() else { return };
         self.targets.remove(name);
         self.absent.extend(others.iter().map(|timeline| (*timeline, "may have lost its name")));
-        self.missing.push(MissingDatabase {
-            id: last.id(),
-            database: name.to_owned(),
-            why: format!("{as_of} fits several histories, because a clock was set back"),
-            lack: MissingCause::Choice(fork_options(timelines.iter().copied())),
-        });
+        let why = format!("{as_of} fits several histories, because a clock was set back");
+        let lack = MissingCause::Choice(fork_options(timelines.iter().copied()));
+        self.missing.push(MissingDatabase::new(last.id(), name, why, lack));
     }
 
     /// Returns `choice`, unless it ends a timeline that its database is known to have outlived.
@@ -355,12 +360,9 @@ impl<'a> ClusterPlan<'a> {
         let Some(why) = timeline.why_stale().filter(|_| !scope.allows_stale) else {
             return Some(choice);
         };
-        self.missing.push(MissingDatabase {
-            id: known.id,
-            database: known.name.clone(),
-            why: format!("{why} (--allow-stale restores that version)"),
-            lack: if timeline.is_off() { MissingCause::Off } else { MissingCause::Version },
-        });
+        let why = format!("{why} (--allow-stale restores that version)");
+        let lack = if timeline.is_off() { MissingCause::Off } else { MissingCause::Version };
+        self.missing.push(MissingDatabase::new(known.id, &known.name, why, lack));
         None
     }
 
@@ -388,12 +390,8 @@ impl<'a> ClusterPlan<'a> {
 
             let why = "a last version fits several histories, because that database was dropped, \
                        and a client may have created it again";
-            self.missing.push(MissingDatabase {
-                id: timeline.id(),
-                database: (*name).to_owned(),
-                why: why.to_owned(),
-                lack: MissingCause::Choice(options),
-            });
+            let lack = MissingCause::Choice(options);
+            self.missing.push(MissingDatabase::new(timeline.id(), name, why.to_owned(), lack));
             false
         });
     }
@@ -566,12 +564,7 @@ impl<'a> ClusterPlan<'a> {
                 _ => known.until_ms.is_none(),
             };
             if existed && !planned.contains(&known.id) {
-                self.missing.push(MissingDatabase {
-                    id: known.id,
-                    database: known.name.clone(),
-                    why: "this destination has no file of it".to_owned(),
-                    lack: MissingCause::Files,
-                });
+                self.missing.push(MissingDatabase::without_files(known.id, &known.name));
             }
         }
     }

@@ -74,8 +74,8 @@ impl ArchiveSurvey {
         for timeline in self.timelines_in(cluster) {
             versions.entry(timeline.id()).and_modify(|it| *it = timeline.last_version().max(*it));
         }
-        let living = manifest.databases.iter().filter(|it| it.until_ms.is_none());
-        living.filter(|it| !is_system(&it.name)).filter_map(|it| versions.get(&it.id)).sum()
+        let of_users = manifest.living().filter(|it| !is_system(&it.name));
+        of_users.filter_map(|it| versions.get(&it.id)).sum()
     }
 
     fn latest_ms_of(&self, cluster: &str) -> u64 {
@@ -123,7 +123,7 @@ impl ArchiveSurvey {
         let lineage = |it: &ManifestEntry| {
             it.lineage.clone().unwrap_or_else(|| format!("{cluster}-{}", it.id))
         };
-        let living = own.databases.iter().filter(|it| it.until_ms.is_none());
+        let living = own.living();
         let created = own.databases.iter().filter(|it| it.origin == Some(DatabaseOrigin::Created));
         let strays =
             &BTreeSet::from_iter(living.map(lineage)) & &BTreeSet::from_iter(created.map(lineage));

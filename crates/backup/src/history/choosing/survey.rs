@@ -44,7 +44,7 @@ impl ArchiveSurvey {
         self.manifests.contains_key(cluster) || self.unread_manifests.contains_key(cluster)
     }
 
-    pub(super) fn manifest_of(&self, cluster: &str) -> Option<&Manifest> {
+    pub fn manifest_of(&self, cluster: &str) -> Option<&Manifest> {
         self.manifests.get(cluster).map(|it| &**it)
     }
 

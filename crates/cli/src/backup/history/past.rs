@@ -363,6 +363,10 @@ pub(crate) fn why_emptied(timeline: &Timeline) -> Option<String> {
     ))
 }
 
+pub(crate) fn why_outdated(timeline: &Timeline) -> Option<String> {
+    Some(format!("{} may be outdated, because {}", timeline.database(), timeline.why_stale()?))
+}
+
 pub(crate) fn faults(rebuilt: &RebuiltFile) -> impl Iterator<Item = String> {
     rebuilt.faults.iter().map(|fault| format!("{fault}; other files were used instead"))
 }

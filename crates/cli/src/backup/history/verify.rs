@@ -382,7 +382,7 @@ impl<'a> ArchiveCheck<'a> {
 
     /// Checks that the archive has not ended before its database, unless it was turned off.
     fn currency(&mut self, timeline: &Timeline) {
-        let Some(text) = why_outdated(timeline) else { return };
+        let Some(text) = past::why_outdated(timeline) else { return };
         if timeline.has_gap_before_drop() {
             self.warn("ends", &text);
         } else if !timeline.is_off() {
@@ -392,7 +392,7 @@ impl<'a> ArchiveCheck<'a> {
 
     fn warn_if_off(&mut self, timeline: &Timeline) {
         if let Some(text) =
-            why_outdated(timeline).filter(|_| timeline.is_off() && !timeline.is_dropped())
+            past::why_outdated(timeline).filter(|_| timeline.is_off() && !timeline.is_dropped())
         {
             self.warn("ends", &text);
         }
@@ -426,10 +426,6 @@ impl<'a> ArchiveCheck<'a> {
         ensure!(!self.lacks_key, "the archive is encrypted: give --identity to check its content");
         Ok(())
     }
-}
-
-fn why_outdated(timeline: &Timeline) -> Option<String> {
-    Some(format!("{} may be outdated, because {}", timeline.database(), timeline.why_stale()?))
 }
 
 /// Returns the backups of one database that cannot be read, with the errors.

@@ -31,7 +31,6 @@ use super::running::{read_identity, written_names};
 use super::source::{RestoreSource, SavedFiles, SavedVersion, TimelineEnd};
 use crate::api::answers::ArchiveList;
 use crate::api::{Api, unless_refused};
-use crate::backup::history::is_among;
 use crate::backup::history::past::{self, list_readings};
 use crate::backup::history::settings::ArchivedSettings;
 use crate::backup::statuses::{SYSTEM, show_keep};
@@ -108,12 +107,8 @@ pub(super) fn saved_of(
         .map(|it| Diagnostic::new(DiagnosticKind::Renamed, it));
     let emptied =
         past::why_emptied(timeline).map(|it| Diagnostic::new(DiagnosticKind::BeganEmpty, it));
-    let stale = timeline.why_stale().filter(|_| is_end).map(|why| {
-        Diagnostic::new(
-            DiagnosticKind::Ended,
-            format!("{} may be outdated, because {why}", timeline.database()),
-        )
-    });
+    let stale = past::why_outdated(timeline).filter(|_| is_end);
+    let stale = stale.map(|it| Diagnostic::new(DiagnosticKind::Ended, it));
     let end = if timeline.is_dropped() {
         TimelineEnd::Dropped
     } else if timeline.is_off() {
@@ -284,18 +279,12 @@ async fn has_only_backups(
 /// it has done that.
 async fn complete_archives(api: &Api, request: &RestoreRequest<'_>) -> Result<bool> {
     let Some(listed) = unless_refused(ArchiveList::get(api, None).await)? else { return Ok(false) };
-    let given = [request.destination.unwrap_or_default().to_owned()];
-    let mut here = BTreeSet::new();
-    let destinations = BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination));
-    for destination in &destinations {
-        if is_among(destination, &given).await {
-            here.insert(*destination);
-        }
-    }
+    let destinations = BTreeSet::from_iter(listed.archives.iter().map(|it| &*it.destination));
+    let here = request.find_own_destination(&destinations).await;
 
     // A database outside of the set may have been in it at the wanted time.
     let mut live = Vec::from_iter(&listed.archives);
-    live.retain(|it| !it.is_dropped && here.contains(&it.destination));
+    live.retain(|it| !it.is_dropped && here.contains(it.destination.as_str()));
     let is_sound = !live.is_empty() && live.iter().all(|it| it.error.is_none());
     live.retain(|it| it.error.is_none());
 

@@ -103,11 +103,7 @@ pub(super) async fn find_all(
     for (name, result) in names.into_iter().zip(results) {
         match result {
             Ok(candidates) => found.extend(candidates),
-            Err(error) => unlisted.push(Diagnostic::about(
-                name,
-                DiagnosticKind::Lacking,
-                format!("{error:#}"),
-            )),
+            Err(error) => unlisted.push(Diagnostic::of_error(name, &error)),
         }
     }
     Ok((found, unlisted))
@@ -230,7 +226,7 @@ pub(super) fn add_without_backup(
     let settled: BTreeSet<String> =
         saved.chain(source.unsaved.iter().map(|it| it.diagnostic.about.clone())).collect();
 
-    for known in manifest.databases.iter().filter(|it| it.until_ms.is_none()) {
+    for known in manifest.living() {
         let name = &known.name;
         if !request.covers(name) || settled.contains(name) {
             continue;

@@ -11,6 +11,8 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use quire_base::DatabaseId;
+
 use super::RestoreRequest;
 use super::diagnostics::{Consequence, Diagnostic, DiagnosticKind};
 use super::running::{Relation, TargetCluster, TargetDatabase};
@@ -78,6 +80,11 @@ impl<'a> RestorePlanner<'a, '_> {
         self.present(name).is_none_or(TargetDatabase::awaits_data)
     }
 
+    /// True when `present` is the saved database `id` itself.
+    fn is_original(&self, id: Option<DatabaseId>, present: &TargetDatabase) -> bool {
+        id == Some(present.id) && self.running.identity.continues(&self.source.cluster)
+    }
+
     fn add_saved(&self, plan: &mut RestorePlan<'a>, saved: &'a SavedVersion) {
         let stays = |it: &&TargetDatabase| !it.awaits_data() || self.is_back(saved, it);
         let present = self.present(saved.name.as_str()).filter(stays);
@@ -111,9 +118,7 @@ impl<'a> RestorePlanner<'a, '_> {
         }
 
         // Any other database of that name may be empty, even one that an import has made.
-        let is_original =
-            *id == Some(present.id) && self.running.identity.continues(&self.source.cluster);
-        if *may_stay && is_original {
+        if *may_stay && self.is_original(*id, present) {
             return Some(Diagnostic::new(
                 DiagnosticKind::Stays,
                 format!("{name} stays as it is: {}", diagnostic.text),

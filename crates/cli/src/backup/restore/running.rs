@@ -17,7 +17,6 @@ use crate::api::answers::{
     AccessMode, ArchiveList, ClusterIdentity, DatabasePage, ListedDatabase, Users,
 };
 use crate::api::{Api, unless_refused};
-use crate::backup::history::is_among;
 use crate::data::database::list_one_by_one;
 use crate::data::sets::{self, SetRoles};
 use crate::data::upload::UnchangedError;
@@ -248,21 +247,15 @@ impl TargetCluster {
         let Some(listed) = unless_refused(ArchiveList::get(api, None).await)? else {
             return Ok(());
         };
-        let mut here = BTreeSet::new();
-        for destination in BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination)) {
-            let is_here = match request.destination {
-                Some(given) => is_among(destination, &[given.to_owned()]).await,
-                None => true,
-            };
-            here.extend(is_here.then_some(destination));
-        }
+        let destinations = BTreeSet::from_iter(listed.archives.iter().map(|it| &*it.destination));
+        let here = request.find_own_destination(&destinations).await;
 
         let mut failing = BTreeSet::new();
         for status in &listed.archives {
             self.archived.insert(status.database.clone());
             if status.error.is_some() {
                 failing.insert(&status.database);
-            } else if here.contains(&status.destination) {
+            } else if here.contains(status.destination.as_str()) {
                 self.archived_here.insert(status.database.clone());
             }
         }

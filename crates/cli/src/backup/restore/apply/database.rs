@@ -306,8 +306,7 @@ impl RestoreApplier<'_> {
             )),
             Ok(_) => None,
             Err(error) => {
-                let about = format!("the tokens and roles of {name}");
-                Some(Diagnostic::about(about, DiagnosticKind::Lacking, format!("{error:#}")))
+                Some(Diagnostic::of_error(format!("the tokens and roles of {name}"), &error))
             }
         }
     }

@@ -9,7 +9,6 @@ use super::super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::super::source::{RestoreSource, UnsavedDatabase};
 use super::ClusterSurvey;
 use super::fresh::is_fresh;
-use crate::backup::history::is_among;
 use crate::backup::history::settings::ArchivedSettings;
 use crate::backup::statuses::SYSTEM;
 use crate::process::shell_word;
@@ -19,24 +18,10 @@ const LIST: &str = "the list of databases";
 const LIST_IS_LOST: &str = "its file `_archive/*-facts.json` is missing, so databases and commits \
     may be missing too (--allow-stale accepts that)";
 
-const NO_FILE: &str = "this destination has no file of it";
-
-/// A database without a version.
-struct AbsentDatabase<'a> {
-    id: DatabaseId,
-    name: &'a str,
-    why: &'a str,
-    lack: &'a MissingCause,
-}
-
 impl ClusterSurvey<'_> {
     /// Returns the list of databases, unless a later leader has kept none.
     fn current_manifest(&self) -> Option<&Manifest> {
-        self.survey
-            .manifests
-            .get(&self.plan.cluster)
-            .filter(|_| self.has_current_manifest)
-            .map(|it| &**it)
+        self.survey.manifest_of(&self.plan.cluster).filter(|_| self.has_current_manifest)
     }
 
     /// The manifest lacks what a leader of 0.15 did. Only the settings know which archive was off.
@@ -62,14 +47,9 @@ impl ClusterSurvey<'_> {
         archived: Option<&ArchivedSettings>,
     ) {
         source.diagnostics.extend(self.check_list(archived));
-        let mut elsewhere = BTreeSet::new();
-        let given = [self.request.destination.unwrap_or_default().to_owned()];
         let destinations = archived.map(ArchivedSettings::archive_destinations).unwrap_or_default();
-        for destination in destinations {
-            if !is_among(destination, &given).await {
-                elsewhere.insert(destination);
-            }
-        }
+        let here = self.request.find_own_destination(&destinations).await;
+        let elsewhere = &destinations - &here;
 
         for absent in self.find_absent(archived) {
             if self.may_be_wanted(&absent) {
@@ -113,11 +93,7 @@ impl ClusterSurvey<'_> {
         let mut diagnostics = Vec::new();
         // The file that cannot be read may be the newest, or that of another copy of the cluster.
         if let Some(error) = self.survey.unread_manifests.get(cluster) {
-            diagnostics.push(Diagnostic::about(
-                LIST,
-                DiagnosticKind::Lacking,
-                format!("{error:#}"),
-            ));
+            diagnostics.push(Diagnostic::of_error(LIST, error));
         } else if self.current_manifest().is_none() {
             let text = "the destination has no list of this cluster's databases from its last \
                         leader, so those without an archive cannot be named";
@@ -133,15 +109,9 @@ impl ClusterSurvey<'_> {
         diagnostics
     }
 
-    fn find_absent<'a>(
-        &'a self,
-        archived: Option<&'a ArchivedSettings>,
-    ) -> Vec<AbsentDatabase<'a>> {
+    fn find_absent(&self, archived: Option<&ArchivedSettings>) -> Vec<MissingDatabase> {
         let plan = self.plan;
-        let mut all = Vec::new();
-        for MissingDatabase { id, database, why, lack, .. } in &plan.missing {
-            all.push(AbsentDatabase { id: *id, name: database, why, lack });
-        }
+        let mut all = plan.missing.clone();
 
         // The list of databases may be missing, or older than the settings, as in a copy of a
         // destination that was in use. The settings still know the databases that had an archive.
@@ -152,35 +122,35 @@ impl ClusterSurvey<'_> {
                 self.current_manifest().is_some_and(|manifest| manifest.database(id).is_some());
             let name = archive.database.as_str();
             if !is_listed && !planned.contains(&id) && !plan.targets.contains_key(name) {
-                all.push(AbsentDatabase { id, name, why: NO_FILE, lack: &MissingCause::Files });
+                all.push(MissingDatabase::without_files(id, name));
             }
         }
         all
     }
 
     /// It may have had one of its other names at the wanted time.
-    fn may_be_wanted(&self, absent: &AbsentDatabase<'_>) -> bool {
+    fn may_be_wanted(&self, absent: &MissingDatabase) -> bool {
         let manifest = self.survey.manifests.get(&self.plan.cluster);
         let known = manifest.and_then(|manifest| manifest.database(absent.id));
         let earlier = known.into_iter().flat_map(|it| &it.earlier_names).map(String::as_str);
         let in_files = self.timelines_of(absent.id).iter().flat_map(|it| it.names());
-        absent.name != SYSTEM
-            && in_files.chain(earlier).chain([absent.name]).any(|it| self.wants(it))
+        absent.database != SYSTEM
+            && in_files.chain(earlier).chain([absent.database.as_str()]).any(|it| self.wants(it))
     }
 
     /// True if the database was just made or dropped, and its cluster has yet to write the rest.
     fn is_awaited(
         &self,
-        absent: &AbsentDatabase<'_>,
+        absent: &MissingDatabase,
         archived: Option<&ArchivedSettings>,
         elsewhere: &BTreeSet<&str>,
     ) -> bool {
         let Some(manifest) = self.current_manifest().filter(|_| self.as_of == AsOf::Latest) else {
             return false;
         };
-        match absent.lack {
+        match &absent.lack {
             MissingCause::Files => {
-                let destination = archived.and_then(|it| it.destination_for(absent.name));
+                let destination = archived.and_then(|it| it.destination_for(&absent.database));
                 let is_new = manifest.database(absent.id).is_none_or(|it| is_fresh(it.since_ms));
                 is_new
                     && destination.is_some_and(|it| !elsewhere.contains(it))
@@ -204,11 +174,12 @@ impl ClusterSurvey<'_> {
     /// `elsewhere` has the archived cluster's other destinations.
     fn explain(
         &self,
-        absent: &AbsentDatabase<'_>,
+        absent: &MissingDatabase,
         archived: Option<&ArchivedSettings>,
         elsewhere: &BTreeSet<&str>,
     ) -> UnsavedDatabase {
-        let AbsentDatabase { id, name, why, lack } = *absent;
+        let MissingDatabase { database: name, why, lack, .. } = absent;
+        let id = absent.id;
         let version_min = Some(self.last_known_version(id));
         let unsaved = |diagnostic| UnsavedDatabase {
             id: Some(id),
@@ -252,7 +223,7 @@ impl ClusterSurvey<'_> {
                 let why = if matches!(lack, MissingCause::Files) {
                     "it has no archive here"
                 } else {
-                    why
+                    why.as_str()
                 };
                 let text = format!(
                     "{why}. It was archived to {destination}: see `quire history {name} \

@@ -421,9 +421,7 @@ pub(super) async fn choose(
                 source.diagnostics.push(Diagnostic::new(DiagnosticKind::Stays, text));
             }
             Err(error) => {
-                let diagnostic =
-                    Diagnostic::about(name, DiagnosticKind::Lacking, format!("{error:#}"));
-                source.unsaved.push(UnsavedDatabase::of(diagnostic));
+                source.unsaved.push(UnsavedDatabase::of(Diagnostic::of_error(name, &error)));
             }
         }
     }

@@ -117,8 +117,8 @@ impl RestorePlanner<'_, '_> {
     /// False if the saved database comes back beside the running cluster's, as a scratch copy does.
     fn replaces_original(&self, saved: &SavedVersion) -> bool {
         let name = saved.name.as_str();
-        let is_renamed_original = self.present(name).is_some_and(|it| Some(it.id) == saved.id)
-            && self.running.identity.continues(&self.source.cluster);
+        let is_renamed_original =
+            self.present(name).is_some_and(|it| self.is_original(saved.id, it));
         !self.request.is_one()
             || (self.has_own_name(saved) && self.running.knows(name))
             || is_renamed_original

@@ -57,10 +57,8 @@ impl<'a> RestorePlanner<'a, '_> {
 
     /// True when `present` is not the saved database `id`, and no operator has put it there.
     fn is_stray(&self, id: Option<DatabaseId>, present: &TargetDatabase) -> bool {
-        let is_own = self.running.identity.continues(&self.source.cluster);
-        let is_original = is_own && id == Some(present.id);
         // An old backup does not tell whose it is.
-        !is_original && !present.is_imported && id.is_some()
+        !self.is_original(id, present) && !present.is_imported && id.is_some()
     }
 
     /// Finds what an earlier `--only-missing` has left, once this cluster has its own backups there.
