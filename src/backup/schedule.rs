@@ -114,7 +114,6 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     member.confirm_by_quorum().await?;
     // The test comes first, because it makes the directory that a link or `..` may lead to.
     test_destination(member, &destination::plain(to)).await?;
-    test_sharing(member, &destination::plain(to)).await?;
     let schedules = list(member).await?;
     let count = schedules.len();
     let here = find_at(schedules, to).await;
@@ -153,13 +152,11 @@ pub(super) fn check_destination(to: &str) -> Result<(), Failure> {
     if is_valid { Ok(()) } else { Err(Failure::Refused(why.to_owned())) }
 }
 
-/// Fails if a member that answers cannot use the destination `to`.
+/// Fails if a member that answers cannot use the destination `to`, or has other storage there than
+/// this one.
 pub(super) async fn test_destination(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
-    probe_everywhere(member, &BackupJob::Probe { destination: to.into(), witness: None }).await
-}
+    probe_everywhere(member, &BackupJob::Probe { destination: to.into(), witness: None }).await?;
 
-/// Fails if a member that answers has other storage at `to` than this one.
-pub(super) async fn test_sharing(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
     let refused = |error: anyhow::Error| Failure::Refused(format!("{error:#}"));
     let number = member.env().random.next_u64();
     let witness = ProbeFile::at(&StoragePath::parse(to).await.map_err(refused)?, number);

@@ -278,11 +278,11 @@ impl Archiver {
             delta: (delta.term, delta.sequence),
             page_size: snapshot.store().page_size(),
             cookie: page_start.last_chunk().copied().unwrap_or_default(),
-            time: CommitTime { ms: moment.time_ms, is_known: true },
+            time: CommitTime { ms: moment.end.time_ms, is_known: true },
             index: cursor.needs(),
             replay: 0,
         };
-        let file = self.upkeep.back_up(run, snapshot, &name, moment.time_ms).await?;
+        let file = self.upkeep.back_up(run, snapshot, &name, moment.end.time_ms).await?;
         drop(backup_permit);
 
         // A backup has no index of the log. Without this segment, which has one, the next leader
@@ -509,7 +509,7 @@ impl Archiver {
         let Upkeep { archive, state, .. } = &self.upkeep;
         let mut moment = self.upkeep.moment().await?;
         let Some((snapshot, name)) = moment.database.take() else {
-            return Ok(CatchUpGoal { log_end: moment.end, database: None, page_use: None });
+            return Ok(CatchUpGoal { log_end: moment.end.index, database: None, page_use: None });
         };
 
         let point = snapshot.point();
@@ -527,7 +527,7 @@ impl Archiver {
             open.cursor = CommitCursor::at(archive.id, &moment);
         }
 
-        Ok(CatchUpGoal { log_end: moment.end, database: Some((point, name)), page_use })
+        Ok(CatchUpGoal { log_end: moment.end.index, database: Some((point, name)), page_use })
     }
 
     /// Reads the log up to the goal, and writes each batch but the last one. Returns the last

@@ -21,15 +21,18 @@ use crate::raft::command::{DecodedCommand, STAMP, decode};
 use quire_backup::history::CommitBatch;
 use quire_base::codec::Reader;
 use quire_base::{DatabaseId, DatabaseName, millis};
-use quire_store::log::{Entry, EntryKind};
+use quire_store::log::{Entry, EntryKind, LogId};
 use quire_store::pages::{CatalogChange, DeltaHeader, DeltaPart, Snapshot};
+
+/// Returns the end of the applied log at this time. `last` is its last entry.
+pub(super) fn applied_end(member: &Member, last: Option<LogId>) -> AppliedEnd {
+    let (index, term) = last.map_or((0, 0), |last| (last.index + 1, last.term));
+    AppliedEnd { index, term, time_ms: millis(member.env().clock.unix()) }
+}
 
 /// The database at the last applied entry.
 pub(super) struct DatabaseMoment {
-    /// Index after that entry.
-    pub end: u64,
-    pub term: u64,
-    pub time_ms: u64,
+    pub end: AppliedEnd,
     /// `None` after a drop.
     pub database: Option<(Snapshot, DatabaseName)>,
     /// Index of the first part of a large delta that lacks its last one.
@@ -44,7 +47,6 @@ impl DatabaseMoment {
         let look = move || {
             // This guard stops the state machine, so all that follows is of the same entry.
             let applied = member.catalog().applied();
-            let (end, term) = applied.last.map_or((0, 0), |last| (last.index + 1, last.term));
 
             let store = member.catalog().by_id(id);
             let before_first_part = store.as_ref().and_then(|store| store.stage()?.1.last);
@@ -53,13 +55,8 @@ impl DatabaseMoment {
                 None => None,
             };
 
-            Ok(DatabaseMoment {
-                end,
-                term,
-                time_ms: millis(member.env().clock.unix()),
-                database,
-                staged_from: before_first_part.map(|entry| entry.index + 1),
-            })
+            let staged_from = before_first_part.map(|entry| entry.index + 1);
+            Ok(DatabaseMoment { end: applied_end(&member, applied.last), database, staged_from })
         };
         executor.blocking(look).await.context("the node is stopping")?
     }
@@ -180,11 +177,8 @@ impl CommitCursor {
     /// Returns a cursor for the commits after `moment`. If a large delta is on its way, the cursor
     /// begins at its first part.
     pub(super) fn at(database: DatabaseId, moment: &DatabaseMoment) -> CommitCursor {
-        let index = moment.staged_from.unwrap_or(moment.end);
-        CommitCursor::after(
-            database,
-            AppliedEnd { index, term: moment.term, time_ms: moment.time_ms },
-        )
+        let index = moment.staged_from.unwrap_or(moment.end.index);
+        CommitCursor::after(database, AppliedEnd { index, ..moment.end })
     }
 
     /// Like [`CommitCursor::at`], for a database without a large delta on its way.

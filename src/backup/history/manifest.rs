@@ -46,7 +46,7 @@ const WRITING_MAX: Duration = Duration::from_secs(3);
 const WRITING_POLL: Duration = Duration::from_millis(50);
 
 /// What the task of one destination must write.
-#[derive(Clone, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 struct ManifestUpdate {
     manifest: Manifest,
     /// The shortest time that is kept there. `None` after the last archive was turned off.
@@ -244,7 +244,7 @@ impl TermState {
         }
 
         let mut destinations: BTreeMap<String, ManifestUpdate> = BTreeMap::new();
-        let left = || ManifestUpdate::without_archives(self.manifest.clone());
+        let left = || ManifestUpdate { manifest: self.manifest.clone(), ..Default::default() };
         for archive in all {
             let wanted = destinations.entry(archive.destination.clone()).or_insert_with(left);
             wanted.add(archive);
@@ -273,17 +273,6 @@ impl TermState {
 }
 
 impl ManifestUpdate {
-    fn without_archives(manifest: Manifest) -> ManifestUpdate {
-        ManifestUpdate {
-            manifest,
-            keep_ms: None,
-            since: 0,
-            gap_ms: None,
-            has_stuck: false,
-            every: None,
-        }
-    }
-
     fn add(&mut self, archive: &Archive) {
         self.keep_ms = Some(archive.keep_ms.min(self.keep_ms.unwrap_or(u64::MAX)));
         self.since = self.since.max(archive.since);

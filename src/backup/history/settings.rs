@@ -12,7 +12,7 @@ use super::manifest::wait_until_written;
 use super::waiting::{
     POLL_EVERY, check_all, flush_all, listed, named, refuse, running, while_leading,
 };
-use crate::backup::schedule::{check_destination, test_destination, test_sharing};
+use crate::backup::schedule::{check_destination, test_destination};
 use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveSettings, ArchiveTarget};
 use crate::member::{Failure, Member};
 use quire_backup::encryption::Recipients;
@@ -193,7 +193,6 @@ impl CheckedRequest {
         mut archives: Vec<&Archive>,
     ) -> Result<Option<ArchiveEdit>, Failure> {
         test_destination(member, &self.destination).await?;
-        test_sharing(member, &self.destination).await?;
         let marked = async { mark(&StoragePath::parse(&self.destination).await?).await };
         let is_new = marked.await.or_else(|error| refuse(format!("{error:#}")))?;
         if is_new {
@@ -336,19 +335,22 @@ pub(crate) async fn turn_off(
     drop(settings);
 
     let lack = flushed.err().map(|why| format!("the archive may lack the last commits: {why}"));
-    Ok(finish_ending(member, &ended, lack).await)
+    Ok(finish_ending(member, &ended, Vec::from_iter(lack)).await)
 }
 
-/// Waits until the archives have stopped, and their destinations know that. Returns `lack` with a
-/// warning about each destination that does not.
-async fn finish_ending(member: &Member, ended: &[Archive], lack: Option<String>) -> Option<String> {
+/// Waits until the archives have stopped, and their destinations know that. Returns `warnings`,
+/// with a further one about each destination that does not.
+async fn finish_ending(
+    member: &Member,
+    ended: &[Archive],
+    mut warnings: Vec<String>,
+) -> Option<String> {
     wait_until_stopped(member, ended).await;
     let is_recorded = |destination: &str, manifest: &Manifest| {
         let mut here = ended.iter().filter(|it| it.destination == destination);
         here.all(|it| !manifest.archived.contains_key(&it.id))
     };
 
-    let mut warnings = Vec::from_iter(lack);
     for destination in wait_until_written(member, ended, is_recorded).await {
         warnings.push(format!(
             "{destination} cannot be told that the archive is off, so a restore from there may \

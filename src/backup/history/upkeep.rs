@@ -57,6 +57,7 @@ fn idle_pause(keep: Duration, files: usize) -> Duration {
 }
 
 /// One archive, with all that is needed to look after its files. The archiver uses it too.
+#[derive(Clone)]
 pub(super) struct Upkeep {
     pub member: Arc<Member>,
     pub archive: Archive,
@@ -90,7 +91,7 @@ impl Upkeep {
     /// Returns the database as it is now. Fails once a later leader's entries are applied.
     pub(super) async fn moment(&self) -> Result<DatabaseMoment> {
         let moment = DatabaseMoment::now(&self.member, self.archive.id).await?;
-        ensure!(moment.term <= self.tenure.term, "this node no longer leads");
+        ensure!(moment.end.term <= self.tenure.term, "this node no longer leads");
         Ok(moment)
     }
 
@@ -262,7 +263,7 @@ impl Upkeep {
             // Of two backups of a version, a restore takes that with the later time. After the
             // clock was set back, that must still be the new one.
             let earliest_ms = if replaces_backup { backup_ms + 1 } else { 0 };
-            self.back_up(run, snapshot, &name, moment.time_ms.max(earliest_ms)).await?;
+            self.back_up(run, snapshot, &name, moment.end.time_ms.max(earliest_ms)).await?;
         }
 
         // The next leader goes on from the newest segment, and a restore to a time needs it too.

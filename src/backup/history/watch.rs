@@ -13,7 +13,7 @@ use futures::future::RemoteHandle;
 use tokio::sync::watch;
 
 use super::archiver::Archiver;
-use super::mentions::Mentions;
+use super::cursor::applied_end;
 use super::storage::SharedDestination;
 use super::tenure::LeaderTenure;
 use super::upkeep::Upkeep;
@@ -21,9 +21,9 @@ use super::waiting::SharedArchiveState;
 use super::{manifest, status};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, ArchiveRules, Intervals};
-use crate::member::{Alarm, AppliedEnd, ArchiveKey, ArchiveState, Member, ParkedArchiver};
+use crate::member::{Alarm, ArchiveKey, ArchiveState, Member, ParkedArchiver};
 use crate::raft::messages::PeerQuestion;
-use quire_base::{DatabaseId, DatabaseName, millis};
+use quire_base::{DatabaseId, DatabaseName};
 
 /// Time between two rounds of the task. It grows with their work.
 const POLL_EVERY: Duration = Duration::from_millis(250);
@@ -40,28 +40,20 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// An archiver, with the settings that it was started with. It ends when this is dropped.
 struct ArchiverTask {
-    tenure: LeaderTenure,
-    keep_ms: u64,
-    since: u64,
-    storage: Arc<SharedDestination>,
-    mentions: Arc<Mentions>,
+    upkeep: Upkeep,
     _task: RemoteHandle<()>,
 }
 
 impl ArchiverTask {
     fn start(upkeep: Upkeep) -> ArchiverTask {
-        let tenure = upkeep.tenure;
-        let Archive { keep_ms, since, .. } = upkeep.archive;
-        let storage = upkeep.storage.clone();
-        let mentions = upkeep.mentions.clone();
-
-        let (task, handle) = Archiver { upkeep }.run().remote_handle();
+        let (task, handle) = Archiver { upkeep: upkeep.clone() }.run().remote_handle();
         tokio::spawn(task);
-        ArchiverTask { tenure, keep_ms, since, storage, mentions, _task: handle }
+        ArchiverTask { upkeep, _task: handle }
     }
 
     fn has_settings_of(&self, archive: &Archive) -> bool {
-        self.keep_ms == archive.keep_ms && self.since == archive.since
+        let own = &self.upkeep.archive;
+        own.keep_ms == archive.keep_ms && own.since == archive.since
     }
 }
 
@@ -154,17 +146,17 @@ fn run_archivers(
 
     // An archiver of an earlier tenure, or with old settings, is stopped and started again.
     running.retain(|key, archiver| {
-        Some(archiver.tenure) == tenure
+        Some(archiver.upkeep.tenure) == tenure
             && wanted.get(key).is_some_and(|archive| archiver.has_settings_of(archive))
     });
     let mut states = member.archiving().states.lock();
     states.retain(|key, _| running.contains_key(key));
     let Some(tenure) = tenure else { return };
 
-    let mentions = running.values().next().map(|it| it.mentions.clone()).unwrap_or_default();
+    let mentions = running.values().next().map(|it| it.upkeep.mentions.clone()).unwrap_or_default();
     let mut storages = BTreeMap::new();
     for ((_, destination), archiver) in running.iter() {
-        storages.insert(destination.clone(), archiver.storage.clone());
+        storages.insert(destination.clone(), archiver.upkeep.storage.clone());
     }
 
     for (key, archive) in wanted {
@@ -256,8 +248,7 @@ fn end_waits(member: &Member, archives: &[(DatabaseId, SharedArchiveState)]) {
 fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, SharedArchiveState)]) {
     // This guard stops the state machine. Otherwise a commit could come before `end` unnoticed.
     let applied = member.catalog().applied();
-    let (index, term) = applied.last.map_or((0, 0), |last| (last.index + 1, last.term));
-    let end = AppliedEnd { index, term, time_ms: millis(member.env().clock.unix()) };
+    let end = applied_end(member, applied.last);
     let now = member.env().clock.monotonic();
 
     for (id, state) in archives {

@@ -276,7 +276,5 @@ pub(crate) async fn turn_off(
     drop(settings);
 
     let lack = flushed.err().map(|why| format!("an archive may lack the last commits: {why}"));
-    let warnings: Vec<String> =
-        also.into_iter().chain(finish_ending(member, &ended, lack).await).collect();
-    Ok((!warnings.is_empty()).then(|| warnings.join("; ")))
+    Ok(finish_ending(member, &ended, also.into_iter().chain(lack).collect()).await)
 }
