@@ -57,7 +57,7 @@ pub(super) enum BackupJob {
     },
 }
 
-/// Answers [`Question::Backup`](crate::raft::messages::Question::Backup).
+/// Answers [`PeerQuestion::Backup`](crate::raft::messages::PeerQuestion::Backup).
 pub(crate) async fn answer(member: &Arc<Member>, body: &[u8]) -> Result<Bytes, PeerRefusal> {
     let job = serde_json::from_slice(body).map_err(PeerRefusal::new)?;
     run(member, job).await.map(|()| Bytes::new()).map_err(PeerRefusal::new)

@@ -240,8 +240,8 @@ impl CommitCursor {
             };
 
             self.next = entry.id.index + 1;
-            if let Some(pause) = self.take_entry(&entry, batch, scan)? {
-                return Ok(pause);
+            if let Some(stop) = self.take_entry(&entry, batch, scan)? {
+                return Ok(stop);
             }
         }
         Ok(CursorStop::End)
@@ -263,7 +263,7 @@ impl CommitCursor {
         };
     }
 
-    /// Adds the commits of one entry to `batch`. Returns a pause if the caller must act.
+    /// Adds the commits of one entry to `batch`. Returns a stop if the caller must act.
     fn take_entry(
         &mut self,
         entry: &Entry,
@@ -354,7 +354,7 @@ impl CommitCursor {
         Ok(())
     }
 
-    /// Returns a pause if a change of the catalog renames or removes our database.
+    /// Returns a stop if a change of the catalog renames or removes our database.
     fn take_change(
         &mut self,
         change: CatalogChange,

@@ -248,7 +248,7 @@ async fn forgotten_directories(
     newest.map(|id| directory_of(&destination, cluster, *id)).collect()
 }
 
-/// Adds the details.
+/// Adds the SQL and the tables of the commits to `report`, as far as there is time.
 async fn replay(
     member: &Member,
     mut report: HistoryReport,

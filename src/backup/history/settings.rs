@@ -51,7 +51,7 @@ fn unchanged(kept_ms: u64) -> ArchiveChange {
     ArchiveChange { warning: None, kept_seconds: Some(kept_ms.div_ceil(1000)) }
 }
 
-/// A [`ArchiveRequest`] that is valid.
+/// An [`ArchiveRequest`] that is valid.
 struct CheckedRequest {
     /// In the spelling that the cluster knows already, if it does.
     destination: String,

@@ -139,7 +139,7 @@ pub struct LeaderRecord {
 }
 
 impl LeaderRecord {
-    /// Returns the token of the runs that [`Run::begin`](crate::history::Run::begin) makes with `random`.
+    /// Returns the token of the runs that `ArchiveRun::begin` makes with `random`.
     pub fn token_for(random: u64) -> u64 {
         random >> (64 - RANDOM_BITS)
     }

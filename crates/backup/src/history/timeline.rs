@@ -90,7 +90,7 @@ impl Timeline {
         self.pieces.first().map_or(0, |it| it.file.name.from)
     }
 
-    /// True when the database has several histories, of which none has replaced the others.
+    /// True when this timeline is one side of a fork.
     pub fn is_fork(&self) -> bool {
         self.is_forked && self.replaced_by.is_none()
     }

@@ -259,7 +259,7 @@ impl Timeline {
         self.succession.as_ref().map_or(0, |it| it.clusters.len())
     }
 
-    /// Like `Survey::yields_to`, for two timelines with one name. A version may be of either.
+    /// Like `ArchiveSurvey::yields_to`, for two timelines with one name. A version may be of either.
     pub(super) fn yields_to(&self, other: &Timeline, as_of: AsOf) -> bool {
         match (as_of, self.succeeded_ms(other.cluster()), other.succeeded_ms(self.cluster())) {
             // If the restore has failed for this database, a client may have created it empty.

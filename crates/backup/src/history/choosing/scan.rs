@@ -1,4 +1,4 @@
-//! Lists a destination, and reads what a [`ArchiveSurvey`] needs of its files.
+//! Lists a destination, and reads what an [`ArchiveSurvey`] needs of its files.
 //!
 //! *Invariant*: a part that cannot be read is recorded, and does not hide the others.
 

@@ -87,16 +87,16 @@ struct ArchiveSource {
 }
 
 /// The archives that a running cluster has of one name.
-struct State {
+struct ArchiveProgress {
     destinations: Vec<String>,
     /// True when they have all commits.
     is_current: bool,
     error: Option<String>,
 }
 
-impl State {
+impl ArchiveProgress {
     /// Returns `None` if the cluster has no such archive, or does not tell this caller.
-    async fn get(api: &Api, database: &DatabaseName) -> Option<State> {
+    async fn get(api: &Api, database: &DatabaseName) -> Option<ArchiveProgress> {
         let mut own = ArchiveList::get(api, Some(database.as_str())).await.ok()?.archives;
         own.retain(|it| it.database == database.as_str());
 
@@ -104,15 +104,15 @@ impl State {
         destinations.dedup();
         let is_current = own.iter().all(|it| it.lag_seconds == 0.0);
         let error = own.iter().find_map(|it| it.error.clone());
-        (!own.is_empty()).then_some(State { destinations, is_current, error })
+        (!own.is_empty()).then_some(ArchiveProgress { destinations, is_current, error })
     }
 
     /// Waits until the archive fails, or for [`PATIENCE`]. Returns `None` at once if its state is
     /// unknown.
-    async fn when_stuck(api: &Api, database: &DatabaseName) -> Option<State> {
+    async fn when_stuck(api: &Api, database: &DatabaseName) -> Option<ArchiveProgress> {
         let deadline = tokio::time::Instant::now() + PATIENCE;
         loop {
-            let state = State::get(api, database).await?;
+            let state = ArchiveProgress::get(api, database).await?;
             if state.error.is_some() || tokio::time::Instant::now() >= deadline {
                 return Some(state);
             }
@@ -160,14 +160,14 @@ impl ArchiveSource {
         api: &Api,
         database: &DatabaseName,
         destination: Option<&str>,
-    ) -> Result<(ArchiveSource, Option<State>)> {
+    ) -> Result<(ArchiveSource, Option<ArchiveProgress>)> {
         let state = tokio::select! {
             biased;
             found = ArchiveSource::find(api, database, destination) => match found {
                 Ok(source) => return Ok((source, None)),
-                Err(error) => State::get(api, database).await.ok_or(error)?,
+                Err(error) => ArchiveProgress::get(api, database).await.ok_or(error)?,
             },
-            Some(state) = State::when_stuck(api, database) => state,
+            Some(state) = ArchiveProgress::when_stuck(api, database) => state,
         };
 
         let texts =
@@ -293,7 +293,7 @@ async fn timelines_if_readable(destination: &str, database: &DatabaseName) -> Ve
 /// cluster: names those of other clusters, such as the one that it was recovered from.
 pub(crate) async fn print_other_clusters(api: &Api, database: &DatabaseName) {
     let Ok(own) = ClusterIdentity::read(api).await else { return };
-    let Some(state) = State::get(api, database).await else { return };
+    let Some(state) = ArchiveProgress::get(api, database).await else { return };
     for destination in &state.destinations {
         let mut others = timelines_if_readable(destination, database).await;
         others.retain(|timeline| own.cluster != timeline.cluster());
