@@ -77,7 +77,9 @@ use startup::founding::Founding;
 use startup::identity::StoredIdentity;
 use startup::registration::MembershipTask;
 use startup::unverified_copy::CopyVerification;
-use startup::{founding, log_repair, moves, other_clusters, registration, unverified_copy};
+use startup::{
+    Startup, founding, log_repair, moves, other_clusters, registration, unverified_copy,
+};
 
 pub use error::NodeError;
 pub use quire_config::{Config, ConfigError};
@@ -284,25 +286,23 @@ impl Node {
             asked.extend(before.clone().filter(|before| *before != config.address));
             names.wait_for(&asked).await;
         }
-        let mut stored = identify(&config, known, &dialer, &env).await?;
+        let start = Startup {
+            config: &config,
+            disk: &disk,
+            dialer: &dialer,
+            tls: tls.as_deref(),
+            env: &env,
+        };
+        let mut stored = identify(start, known).await?;
         moves::check_not_running(before, &stored, &dialer).await?;
         if let Some(names) = names.as_ref().filter(|_| has_directory) {
             moves::check_no_twin(&*disk, &stored, &listener, names, tls.as_ref()).await?;
             moves::check_copy_has_address(&disk, &config, &stored, &listener, names).await?;
         }
-        other_clusters::check(&disk, &config, &stored, &dialer).await?;
-        outdated::check(&disk, &stored, &dialer).await?;
+        other_clusters::check(start, &stored).await?;
+        outdated::check(start, &stored).await?;
 
-        let log = log_repair::open_log(
-            &mut listener,
-            tls.as_deref(),
-            &disk,
-            &config,
-            &mut stored,
-            &dialer,
-            &env,
-        )
-        .await?;
+        let log = log_repair::open_log(start, &mut listener, &mut stored).await?;
         if is_new && !log.state().is_empty() {
             return Err(NodeError::Configuration(NO_IDENTITY.to_owned()));
         }

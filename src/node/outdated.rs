@@ -21,6 +21,7 @@ use quire_disk::Disk;
 
 use super::error::{NodeError, failed};
 use super::offline::OfflineNode;
+use super::startup::Startup;
 use super::startup::identity::StoredIdentity;
 
 /// File with the release that has last started in the directory.
@@ -40,11 +41,8 @@ fn is_first_start(disk: &dyn Disk) -> bool {
 }
 
 /// Fails at a directory's first start with this release, if an outdated member answers.
-pub(super) async fn check(
-    disk: &Arc<dyn Disk>,
-    stored: &StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-) -> Result<(), NodeError> {
+pub(super) async fn check(start: Startup<'_>, stored: &StoredIdentity) -> Result<(), NodeError> {
+    let Startup { disk, dialer, .. } = start;
     if !is_first_start(&**disk) {
         return Ok(());
     }

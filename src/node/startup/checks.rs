@@ -15,15 +15,14 @@ use crate::raft::machine::purge as purge_log;
 use crate::raft::names::{HostNames, LOOKUP_MAX};
 use crate::server::Listener;
 use quire_base::address::{has_host_name, is_local};
-use quire_base::{Env, limits, threads};
-use quire_client::Dial;
+use quire_base::{limits, threads};
 use quire_config::local::last_address;
 use quire_disk::{Disk, RealDisk};
 use quire_store::log::{Log, LogId};
 use quire_store::pages::Catalog;
 
 use super::identity::StoredIdentity;
-use super::{founding, search};
+use super::{Startup, founding, search};
 use crate::node::error::{NodeError, failed};
 use crate::node::recovery::ended;
 use crate::node::security::widened_address;
@@ -215,11 +214,10 @@ pub(crate) fn check_id(config: &Config, known: &StoredIdentity) -> Result<(), No
 
 /// Finds this node's identity, from its directory and its configuration.
 pub(crate) async fn identify(
-    config: &Config,
+    start: Startup<'_>,
     known: Option<StoredIdentity>,
-    dialer: &Arc<dyn Dial>,
-    env: &Env,
 ) -> Result<StoredIdentity, NodeError> {
+    let Startup { config, dialer, env, .. } = start;
     let wrong = |what: String| Err(NodeError::Configuration(what));
     let Some(known) = known.filter(|known| binds(known, config)) else {
         if !has_purpose(config) {

@@ -12,7 +12,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -22,20 +21,17 @@ use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::LocalIdentity;
 use crate::raft::messages::{PeerQuestion, PeerRequest, decode_entries, encode_entries_wanted};
 use crate::server::{Callers, Listener};
-use crate::tls::Tls;
-use quire_base::{Env, NodeId, limits};
-use quire_disk::Disk;
+use quire_base::{NodeId, limits};
 use quire_store::log::repair::{self, Gap, RepairReport, RepairVerdict};
 use quire_store::log::{self, Entry, Log, LogError, LogOptions};
 use quire_store::pages::Catalog;
 
+use super::Startup;
 use super::identity::StoredIdentity;
 use crate::node::calls::{self, JoinResponse};
 use crate::node::recovery::offline::failed;
 use crate::node::recovery::recovering;
 use crate::node::{NodeError, REJOIN_ADVICE, memory_limit};
-use quire_client::Dial;
-use quire_config::Config;
 
 /// Largest number of repairs of the log during one start.
 const DAMAGES_MAX: usize = 100;
@@ -46,14 +42,11 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// Opens the log, and repairs it if necessary.
 pub(crate) async fn open_log(
+    start: Startup<'_>,
     listener: &mut Listener,
-    tls: Option<&Tls>,
-    disk: &Arc<dyn Disk>,
-    config: &Config,
     stored: &mut StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-    env: &Env,
 ) -> Result<Log, NodeError> {
+    let Startup { config, disk, env, .. } = start;
     // Ignores an unreadable checkpoint record. A later step of the start reports that error.
     let covered = Catalog::recorded_on(&**disk).ok().and_then(|(applied, _)| applied.last);
     recovering::accept_loss(&**disk, stored, config)?;
@@ -100,18 +93,9 @@ pub(crate) async fn open_log(
         let repaired = match repair::examine(&**disk, segment, offset).map_err(failed)? {
             RepairVerdict::Done(repaired) => Ok(repaired),
             RepairVerdict::Needs(gap) => {
-                let peers = peers(&**disk, config, stored)?;
-                let repair = LogRepair { disk, gap: &gap, damage, peers };
-                while_serving_entries(
-                    listener,
-                    tls,
-                    disk,
-                    config,
-                    stored,
-                    env,
-                    repair.run(stored, dialer),
-                )
-                .await?
+                let peers = peers(start, stored)?;
+                let repair = LogRepair { start, stored: &*stored, gap: &gap, damage, peers };
+                while_serving_entries(start, listener, stored, repair.run()).await?
             }
             RepairVerdict::Unprovable => {
                 Err(format!("{damage}, and the lost entries cannot be reconstructed"))
@@ -125,11 +109,10 @@ pub(crate) async fn open_log(
                 // The damaged log may have an acknowledged entry that other members still need. So
                 // the node keeps the log, and sends its entries to peers that ask, until a leader
                 // has removed this node's vote.
-                let giving_up = give_vote_up(&**disk, config, stored, dialer);
-                while_serving_entries(listener, tls, disk, config, stored, env, giving_up).await?;
+                while_serving_entries(start, listener, stored, give_vote_up(start, stored)).await?;
                 // `set_aside` moves the log away, and the members' addresses may be stored only in
                 // the log. So the addresses are saved in `node.toml` first.
-                stored.others = peers(&**disk, config, stored)?.into_keys().collect();
+                stored.others = peers(start, stored)?.into_keys().collect();
                 stored.store(&**disk).map_err(crate::node::failed("node.toml"))?;
                 repair::set_aside(&**disk).map_err(crate::node::failed("the Raft log"))?;
                 stored.recovering = false;
@@ -147,14 +130,12 @@ pub(crate) async fn open_log(
 
 /// Runs `work`. Meanwhile sends log entries to peers that ask.
 async fn while_serving_entries<T>(
+    start: Startup<'_>,
     listener: &mut Listener,
-    tls: Option<&Tls>,
-    disk: &Arc<dyn Disk>,
-    config: &Config,
     stored: &StoredIdentity,
-    env: &Env,
     work: impl Future<Output = T>,
 ) -> T {
+    let Startup { config, disk, tls, env, .. } = start;
     let identity = LocalIdentity::new(stored.id, stored.cluster_id());
     let (disk, executor) = (disk.clone(), env.executor);
     let lend = move |body| -> BoxFuture<'static, _> {
@@ -171,14 +152,10 @@ async fn while_serving_entries<T>(
 
 /// Asks the other members to remove this node's vote, and retries until a leader has done so. After
 /// that, every acknowledged write is also on other members.
-async fn give_vote_up(
-    disk: &dyn Disk,
-    config: &Config,
-    stored: &StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-) -> Result<(), NodeError> {
+async fn give_vote_up(start: Startup<'_>, stored: &StoredIdentity) -> Result<(), NodeError> {
+    let Startup { config, dialer, .. } = start;
     let identity = LocalIdentity::new(stored.id, stored.cluster_id());
-    let peers = peers(disk, config, stored)?;
+    let peers = peers(start, stored)?;
     let mut said = String::new();
     loop {
         let mut what = "this node knows no other member: name one with --join".to_owned();
@@ -211,12 +188,11 @@ async fn give_vote_up(
 /// Returns the other members' ids by address, from the data directory and the configuration. An
 /// unknown id is 0.
 fn peers(
-    disk: &dyn Disk,
-    config: &Config,
+    start: Startup<'_>,
     stored: &StoredIdentity,
 ) -> Result<BTreeMap<String, NodeId>, NodeError> {
-    let members = recovering::members(disk)?;
-    let known = [config.known_addresses(), stored.others.clone()].concat();
+    let members = recovering::members(&**start.disk)?;
+    let known = [start.config.known_addresses(), stored.others.clone()].concat();
     let mut peers: BTreeMap<String, NodeId> = known.into_iter().map(|at| (at, 0)).collect();
     peers.extend(members.addresses.into_iter().map(|(id, address)| (address, id)));
     peers.retain(|address, id| *id != stored.id && *address != stored.address);
@@ -231,7 +207,8 @@ enum RepairAttempt {
 }
 
 struct LogRepair<'a> {
-    disk: &'a Arc<dyn Disk>,
+    start: Startup<'a>,
+    stored: &'a StoredIdentity,
     gap: &'a Gap,
     damage: String,
     /// Ids by address; 0 for an unknown id.
@@ -241,12 +218,9 @@ struct LogRepair<'a> {
 impl LogRepair<'_> {
     /// Asks the peers for the lost entries until the log is repaired. If all peers answer but none
     /// can help, returns `Ok(Err(..))` with a message that names the lost entries.
-    async fn run(
-        &self,
-        stored: &StoredIdentity,
-        dialer: &Arc<dyn Dial>,
-    ) -> Result<Result<RepairReport, String>, NodeError> {
-        let identity = LocalIdentity::new(stored.id, stored.cluster_id());
+    async fn run(&self) -> Result<Result<RepairReport, String>, NodeError> {
+        let dialer = self.start.dialer;
+        let identity = LocalIdentity::new(self.stored.id, self.stored.cluster_id());
         let mut clients = Vec::new();
         for (address, id) in &self.peers {
             let client = CallClient::new(dialer.clone(), identity.clone(), *id, address.clone());
@@ -312,7 +286,7 @@ impl LogRepair<'_> {
             bytes += some.iter().map(|entry| entry.payload.len()).sum::<usize>();
             entries.extend(some);
         }
-        let repaired = self.gap.repair(&**self.disk, &entries);
+        let repaired = self.gap.repair(&**self.start.disk, &entries);
         match repaired.map_err(|error| NodeError::Failed(format!("the Raft log: {error}")))? {
             Some(repaired) => Ok(RepairAttempt::Repaired(repaired)),
             None => Ok(RepairAttempt::CannotHelp),

@@ -11,3 +11,21 @@ pub(super) mod registration;
 pub(super) mod search;
 pub(super) mod stamp;
 pub(super) mod unverified_copy;
+
+use std::sync::Arc;
+
+use crate::tls::Tls;
+use quire_base::Env;
+use quire_client::Dial;
+use quire_config::Config;
+use quire_disk::Disk;
+
+/// What the steps that ask other nodes have to work with, before consensus runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Startup<'a> {
+    pub config: &'a Config,
+    pub disk: &'a Arc<dyn Disk>,
+    pub dialer: &'a Arc<dyn Dial>,
+    pub tls: Option<&'a Tls>,
+    pub env: &'a Env,
+}

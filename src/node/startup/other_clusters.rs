@@ -13,9 +13,8 @@ use crate::raft::frames::Channel;
 use quire_base::address::for_members;
 use quire_base::limits;
 use quire_client::Dial;
-use quire_config::Config;
-use quire_disk::Disk;
 
+use super::Startup;
 use super::checks::check_not_ended;
 use super::identity::StoredIdentity;
 use crate::node::NodeError;
@@ -30,12 +29,8 @@ struct ClusterProbe {
     asker: Arc<LocalIdentity>,
 }
 
-pub(crate) async fn check(
-    disk: &Arc<dyn Disk>,
-    config: &Config,
-    stored: &StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-) -> Result<(), NodeError> {
+pub(crate) async fn check(start: Startup<'_>, stored: &StoredIdentity) -> Result<(), NodeError> {
+    let Startup { config, disk, dialer, .. } = start;
     let mut known = config.known_addresses();
     // A recovered node must start although old members run, because it tells them to stop.
     let old = || stored.old_members.iter().filter_map(|member| Some(member.split_once(' ')?.1));
@@ -58,7 +53,7 @@ pub(crate) async fn check(
             successor.address
         )));
     }
-    if foreign.len() == answers.len() && is_misplaced(disk, &known, stored, dialer).await {
+    if foreign.len() == answers.len() && is_misplaced(start, &known, stored).await {
         return Err(NodeError::Configuration(format!(
             "the data directory belongs to another cluster than {}, which is none of its members: \
              correct --dir, --join or --cluster",
@@ -72,12 +67,8 @@ pub(crate) async fn check(
 }
 
 /// True if `known` has no member of the directory's cluster, and none of those answers.
-async fn is_misplaced(
-    disk: &Arc<dyn Disk>,
-    known: &[String],
-    stored: &StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-) -> bool {
+async fn is_misplaced(start: Startup<'_>, known: &[String], stored: &StoredIdentity) -> bool {
+    let Startup { disk, dialer, .. } = start;
     // A damaged log is repaired later, from the members.
     let Ok(OfflineNode { listed, .. }) = OfflineNode::look_at(disk.clone()) else { return false };
     let others = listed.iter().filter(|member| member.id != stored.id);
