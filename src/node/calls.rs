@@ -5,7 +5,7 @@
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::BoxFuture;
@@ -117,44 +117,41 @@ pub(crate) struct Hooks {
     /// Value of `cluster` in the configuration: the addresses of the *founders*, the nodes that
     /// create the cluster together.
     list: Vec<String>,
-    parts: OnceLock<AttachedParts>,
+    member: Weak<Member>,
+    gate: Weak<NodeGate>,
+    founding: Weak<Founding>,
     /// Time when another founder last sent [`PeerQuestion::Found`] while this node had no cluster.
     asked_at: Mutex<Option<Instant>>,
     /// In libdqlite: the address with which a leader has last called this node.
     inviter: Mutex<Option<String>>,
 }
 
-/// The parts of the node that answer calls.
-struct AttachedParts {
-    member: Weak<Member>,
-    gate: Weak<NodeGate>,
-    founding: Weak<Founding>,
-}
-
 impl Hooks {
     pub(crate) fn new(
+        member: &Arc<Member>,
+        gate: Option<&Arc<NodeGate>>,
+        founding: Weak<Founding>,
         disk: Arc<dyn Disk>,
-        log: Log,
-        executor: Executor,
         stored: StoredIdentity,
-        list: Vec<String>,
     ) -> Arc<Hooks> {
         Arc::new_cyclic(|own| Hooks {
             own: own.clone(),
             disk,
-            log,
-            executor,
+            log: member.log().clone(),
+            executor: member.env().executor,
             stored: Mutex::new(stored),
-            list,
-            parts: OnceLock::new(),
+            list: member.config().cluster.clone(),
+            member: Arc::downgrade(member),
+            gate: gate.map(Arc::downgrade).unwrap_or_default(),
+            founding,
             asked_at: Mutex::default(),
             inviter: Mutex::default(),
         })
     }
 
-    /// Returns `None` while the node starts or stops.
+    /// Returns `None` after the node has stopped.
     fn member(&self) -> Option<Arc<Member>> {
-        self.parts.get()?.member.upgrade()
+        self.member.upgrade()
     }
 
     /// Returns this node's founding status, as it is sent to the node at address `to`.
@@ -183,7 +180,7 @@ impl Hooks {
             *self.inviter.lock() = Some(asked.address.clone());
         }
         let own = self.status_for(&asked.address);
-        let founding = self.parts.get().and_then(|parts| parts.founding.upgrade());
+        let founding = self.founding.upgrade();
         let agrees = !self.list.is_empty() && own.list == asked.list;
         if agrees && own.state == FoundingState::Empty {
             *self.asked_at.lock() = Some(Instant::now());
@@ -380,22 +377,6 @@ impl Hooks {
         *stored = changed;
         Ok(())
     }
-
-    /// Connects the hooks to the parts of the node that answer calls. Until then, all calls are
-    /// refused.
-    pub(crate) fn attach(
-        &self,
-        member: &Arc<Member>,
-        gate: Option<&Arc<NodeGate>>,
-        founding: &Arc<Founding>,
-    ) {
-        let first = self.parts.set(AttachedParts {
-            member: Arc::downgrade(member),
-            gate: gate.map(Arc::downgrade).unwrap_or_default(),
-            founding: Arc::downgrade(founding),
-        });
-        debug_assert!(first.is_ok());
-    }
 }
 
 impl PeerHooks for Hooks {
@@ -406,7 +387,7 @@ impl PeerHooks for Hooks {
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, PeerRefusal>> {
         let member = self.member();
-        let gate = self.parts.get().and_then(|parts| parts.gate.upgrade());
+        let gate = self.gate.upgrade();
         let (log, executor, own) = (self.log.clone(), self.executor, self.own.clone());
         Box::pin(async move {
             let Some(member) = member else {

@@ -432,10 +432,17 @@ impl Node {
         let members = Arc::new(MemberDial { dialer: dialer.clone(), identity: identity.clone() });
         let gate = program.map(|program| NodeGate::new(program, &member, members.clone(), &disk));
         let gate = gate.transpose()?;
-        let list = config.cluster.clone();
-        let hooks = Hooks::new(disk.clone(), log.clone(), env.executor, stored.clone(), list);
-        let founding = Arc::new(Founding { member: member.clone(), hooks: hooks.clone() });
-        hooks.attach(&member, gate.as_ref(), &founding);
+        let founding = Arc::new_cyclic(|founding| Founding {
+            member: member.clone(),
+            hooks: Hooks::new(
+                &member,
+                gate.as_ref(),
+                founding.clone(),
+                disk.clone(),
+                stored.clone(),
+            ),
+        });
+        let hooks = founding.hooks.clone();
         core.set_entries_needed(stored.entries_needed);
         core.set_unverified(unverified.is_some());
         let peers = Arc::new(PeerHandler {
@@ -522,14 +529,10 @@ impl Node {
         };
         tasks.push(tokio::spawn(verification.keep(stopping.subscribe())));
         tasks.push(tokio::spawn(ended::listen(hooks.clone(), member.clone())));
-        let telling = ended::notify_old_members(
-            hooks.clone(),
-            stored.id,
-            dialer.clone(),
-            stopping.subscribe(),
-        );
+        let telling =
+            ended::notify_old_members(hooks.clone(), member.clone(), stopping.subscribe());
         tasks.push(tokio::spawn(telling));
-        tasks.push(tokio::spawn(outdated::keep(member.clone(), identity.clone(), dialer.clone())));
+        tasks.push(tokio::spawn(outdated::keep(member.clone())));
         let address = config.address.clone();
         // These are recorded so that members who join later can tell an old member that its cluster
         // has ended. In libdqlite, an old member has no list that could lead it to them.

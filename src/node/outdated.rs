@@ -53,9 +53,9 @@ pub(super) async fn check(start: Startup<'_>, stored: &StoredIdentity) -> Result
     listed.retain(|member| member.id != stored.id);
 
     let asker = LocalIdentity::new(stored.id, stored.cluster_id());
-    let outdated = ask_all(&listed, &asker, dialer).await.outdated;
+    let answers = ask_all(&listed, &asker, dialer).await;
     let remedy = format!("upgrade all members to {} first", Release::OLDEST);
-    complaint(&outdated, &remedy).map_or(Ok(()), |text| Err(NodeError::Configuration(text)))
+    complaint(&answers, &remedy).map_or(Ok(()), |text| Err(NodeError::Configuration(text)))
 }
 
 /// Records that this release has started in the directory.
@@ -67,7 +67,8 @@ pub(super) fn record_start(disk: &dyn Disk) -> Result<(), NodeError> {
 }
 
 /// Keeps [`Alarm::Release`] up to date. A member is asked until it has shown a current release.
-pub(super) async fn keep(member: Arc<Member>, identity: Arc<LocalIdentity>, dialer: Arc<dyn Dial>) {
+pub(super) async fn keep(member: Arc<Member>) {
+    let identity = member.network().identity();
     let mut current = BTreeSet::from([identity.node()]);
     loop {
         sleep(ASK_EVERY).await;
@@ -75,9 +76,9 @@ pub(super) async fn keep(member: Arc<Member>, identity: Arc<LocalIdentity>, dial
         current.retain(|id| *id == identity.node() || members.iter().any(|it| it.id == *id));
         members.retain(|it| !current.contains(&it.id));
 
-        let answers = ask_all(&members, &identity, &dialer).await;
-        current.extend(answers.current);
-        let text = complaint(&answers.outdated, "upgrade or stop it");
+        let answers = ask_all(&members, identity, member.network().dialer()).await;
+        current.extend(answers.iter().filter(|(_, is_outdated)| !is_outdated).map(|(id, _)| *id));
+        let text = complaint(&answers, "upgrade or stop it");
         if let Some(text) = text.as_ref().filter(|_| !member.alarms().has(Alarm::Release)) {
             tracing::warn!("{text}");
         }
@@ -85,36 +86,23 @@ pub(super) async fn keep(member: Arc<Member>, identity: Arc<LocalIdentity>, dial
     }
 }
 
-fn complaint(outdated: &[NodeId], remedy: &str) -> Option<String> {
-    let id = outdated.first()?;
+fn complaint(answers: &[(NodeId, bool)], remedy: &str) -> Option<String> {
+    let (id, _) = answers.iter().find(|(_, is_outdated)| *is_outdated)?;
     Some(format!("node {id} runs a release before {}: {remedy}", Release::OLDEST))
 }
 
-/// The members that have answered.
-#[derive(Default)]
-struct ReleaseSurvey {
-    current: Vec<NodeId>,
-    outdated: Vec<NodeId>,
-}
-
+/// Returns each member that has answered, and whether it is outdated.
 async fn ask_all(
     members: &[MemberInfo],
     asker: &Arc<LocalIdentity>,
     dialer: &Arc<dyn Dial>,
-) -> ReleaseSurvey {
+) -> Vec<(NodeId, bool)> {
     let ask = async |MemberInfo { id, address, .. }: &MemberInfo| {
         let calls = CallClient::new(dialer.clone(), asker.clone(), *id, address.clone());
-        (*id, timeout(ANSWERS_MAX, is_outdated(&calls)).await)
+        let answer = timeout(ANSWERS_MAX, is_outdated(&calls)).await.ok().flatten();
+        answer.map(|is_outdated| (*id, is_outdated))
     };
-    let mut answers = ReleaseSurvey::default();
-    for (id, answer) in join_all(members.iter().map(ask)).await {
-        match answer {
-            Ok(Some(true)) => answers.outdated.push(id),
-            Ok(Some(false)) => answers.current.push(id),
-            Ok(None) | Err(_) => {}
-        }
-    }
-    answers
+    join_all(members.iter().map(ask)).await.into_iter().flatten().collect()
 }
 
 /// Returns `None` if the member does not answer.

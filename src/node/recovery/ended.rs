@@ -20,7 +20,7 @@ use crate::raft::connection::{ConnectError, LocalIdentity, connect};
 use crate::raft::frames::Channel;
 use crate::raft::messages::{PeerQuestion, PeerRequest};
 use quire_base::codec::{Malformed, Reader};
-use quire_base::{NodeId, limits};
+use quire_base::limits;
 
 use crate::node::calls::Hooks;
 use quire_client::Dial;
@@ -93,12 +93,11 @@ pub(crate) async fn listen(hooks: Arc<Hooks>, member: Arc<Member>) {
     }
 }
 
-/// Sends [`ClusterEndNotice`] to each member of the old cluster. Retries until the member answers, or until the
-/// node at its address belongs to another cluster.
+/// Sends [`ClusterEndNotice`] to each member of the old cluster. Retries until the member answers,
+/// or until the node at its address belongs to another cluster.
 pub(crate) async fn notify_old_members(
     hooks: Arc<Hooks>,
-    id: NodeId,
-    dialer: Arc<dyn Dial>,
+    member: Arc<Member>,
     mut stopping: watch::Receiver<bool>,
 ) {
     loop {
@@ -106,9 +105,9 @@ pub(crate) async fn notify_old_members(
         if left.is_empty() {
             return;
         }
-        for member in left {
-            if notify_old_member(&hooks, id, &dialer, &member).await
-                && let Err(error) = hooks.forget_old_member(&member).await
+        for old_member in left {
+            if notify_old_member(&hooks, &member, &old_member).await
+                && let Err(error) = hooks.forget_old_member(&old_member).await
             {
                 tracing::warn!(%error, "cannot store in node.toml that a member of the old cluster \
                                         was notified");
@@ -120,18 +119,14 @@ pub(crate) async fn notify_old_members(
     }
 }
 
-/// Sends [`ClusterEndNotice`] to `member`, an entry of `old_members`. Returns true when no retry is needed.
-async fn notify_old_member(
-    hooks: &Hooks,
-    id: NodeId,
-    dialer: &Arc<dyn Dial>,
-    member: &str,
-) -> bool {
-    let Some((cluster, address)) = member.split_once(' ') else { return true };
+/// `old_member` is an entry of `old_members` in `node.toml`. Returns true when no retry is needed.
+async fn notify_old_member(hooks: &Hooks, member: &Member, old_member: &str) -> bool {
+    let Some((cluster, address)) = old_member.split_once(' ') else { return true };
     let Ok(old) = u64::from_str_radix(cluster, 16) else { return true };
     let (new, own) = hooks.cluster_and_address();
+    let dialer = member.network().dialer().clone();
     let client =
-        CallClient::new(dialer.clone(), LocalIdentity::new(id, old), 0, address.to_owned());
+        CallClient::new(dialer, LocalIdentity::new(member.id(), old), 0, address.to_owned());
     let end = ClusterEndNotice { old, new, address: own };
     match client.ask(PeerRequest::of(PeerQuestion::Ended, end.encode()), ANSWER_MAX).await {
         Ok(_) => {
