@@ -157,7 +157,7 @@ impl Hooks {
     /// Returns this node's founding status, as it is sent to the node at address `to`.
     pub(crate) fn status_for(&self, to: &str) -> FoundingStatus {
         let stored = self.stored.lock().clone();
-        let standing = match stored.cluster_id() {
+        let state = match stored.cluster_id() {
             0 => FoundingState::Empty,
             _ if stored.founding => FoundingState::Founds,
             _ => FoundingState::Belongs,
@@ -168,7 +168,7 @@ impl Hooks {
             .find(|member| address::for_members(&member.address) == to)
             .map_or(0, |of| of.id);
         let (cluster, address) = (stored.cluster_id(), stored.address);
-        FoundingStatus { state: standing, cluster, id, address, list: self.list.clone() }
+        FoundingStatus { state, cluster, id, address, list: self.list.clone() }
     }
 
     /// Answers [`PeerQuestion::Found`] with this node's status. If the caller is founding a cluster

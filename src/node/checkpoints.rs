@@ -131,7 +131,12 @@ pub(crate) async fn keep(
         // Runs on a blocking thread, because the check takes the catalog's locks. The apply thread
         // may hold these locks while it reads pages.
         let of = member.clone();
-        let look = member.env().executor.blocking(move || CheckpointNeed::at(&of, tried, overlay));
+        let look = member.env().executor.blocking(move || CheckpointNeed {
+            applied: of.catalog().applied().last,
+            due: is_due(&of, tried, overlay),
+            has_dropped: of.catalog().has_files_to_remove(),
+            databases: of.catalog().count(),
+        });
         let Some(CheckpointNeed { applied, due, has_dropped, databases }) = look.await else {
             let why = "the system starts no more threads, or one of them panicked";
             return member.catalog().node_end().fail(why);
@@ -205,19 +210,6 @@ struct CheckpointNeed {
     /// True if a dropped database still has files.
     has_dropped: bool,
     databases: usize,
-}
-
-impl CheckpointNeed {
-    fn at(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> CheckpointNeed {
-        let catalog = member.catalog();
-        let applied = catalog.applied().last;
-        CheckpointNeed {
-            applied,
-            due: is_due(member, tried, overlay),
-            has_dropped: catalog.has_files_to_remove(),
-            databases: catalog.count(),
-        }
-    }
 }
 
 /// Returns the least time from one checkpoint to the next, unless the next is urgent.

@@ -11,10 +11,9 @@ use quire_schema::Gate;
 /// Start of the text of every failure.
 const NOT_READY: &str = "Database is not ready yet";
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RehearsalState {
     /// It begins when the gate waits.
-    #[default]
     Unfinished,
     /// It has passed, or it is turned off.
     Passed,

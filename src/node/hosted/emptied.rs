@@ -27,10 +27,9 @@ pub(crate) async fn invite(member: Arc<Member>) {
             continue;
         };
 
-        let standing = FoundingState::Belongs;
+        let state = FoundingState::Belongs;
         let status =
-            FoundingStatus { state: standing, cluster: 0, id: 0, address, list: Vec::new() }
-                .encode();
+            FoundingStatus { state, cluster: 0, id: 0, address, list: Vec::new() }.encode();
         let refusing =
             leadership.members.iter().filter(|it| network.identity().is_refused_by(it.id));
         // An emptied voter refuses each call that has its id, so these have none.

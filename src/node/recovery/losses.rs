@@ -17,6 +17,7 @@ use quire_base::{DatabaseName, Executor, NodeId};
 use quire_disk::{self, Disk};
 use quire_store::log::{Log, LogId};
 
+use super::{checked_content, with_checksum};
 use crate::node::error::{NodeError, failed};
 
 /// File with the log's *spans*: the range of entries of each term.
@@ -76,8 +77,7 @@ pub(crate) fn load_history(
     executor: Executor,
 ) -> io::Result<Arc<TermHistory>> {
     let content = if disk.exists(TERMS)? { quire_disk::read_all(disk, TERMS)? } else { Vec::new() };
-    let (spans, sum) = content.split_at(content.len().saturating_sub(4));
-    let spans = if sum == crc32c::crc32c(spans).to_le_bytes() { spans } else { &[] };
+    let spans = checked_content(&content).unwrap_or_default();
     let history = TermHistory::open(log.clone(), executor, spans);
     // Spans that the log has lost must not return at a later start.
     if history.encode() != spans && store(disk, &history).is_err() {
@@ -87,9 +87,7 @@ pub(crate) fn load_history(
 }
 
 fn store(disk: &dyn Disk, history: &TermHistory) -> io::Result<()> {
-    let mut content = history.encode();
-    content.extend(crc32c::crc32c(&content).to_le_bytes());
-    quire_disk::replace(disk, TERMS, &content)
+    quire_disk::replace(disk, TERMS, &with_checksum(&history.encode()))
 }
 
 pub(crate) struct LossWatch {

@@ -19,8 +19,8 @@ use quire_config::Config;
 use quire_disk::Disk;
 use quire_store::log::{Entry, EntryKind, LogId, LogState, Vote};
 
-use super::losses;
 use super::offline::{OfflineNode, durable, failed};
+use super::{checked_content, losses, with_checksum};
 use crate::node::NodeError;
 use crate::node::startup::stamp;
 
@@ -48,13 +48,12 @@ impl PendingRecovery {
         let PendingRecovery { cluster, term, membership } = self;
         let body =
             [&[FORMAT][..], &cluster.to_le_bytes(), &term.to_le_bytes(), membership].concat();
-        [&body[..], &crc32c::crc32c(&body).to_le_bytes()].concat()
+        with_checksum(&body)
     }
 
     fn decode(bytes: &[u8]) -> Option<PendingRecovery> {
-        let (body, sum) = bytes.split_last_chunk()?;
-        let mut reader = Reader::new(body);
-        (crc32c::crc32c(body).to_le_bytes() == *sum && reader.u8().ok()? == FORMAT).then_some(())?;
+        let mut reader = Reader::new(checked_content(bytes)?);
+        (reader.u8().ok()? == FORMAT).then_some(())?;
         let (cluster, term) = (reader.u64().ok()?, reader.u64().ok()?);
         Some(PendingRecovery { cluster, term, membership: Bytes::copy_from_slice(reader.rest()) })
     }

@@ -21,6 +21,7 @@ use quire_store::log::repair;
 use quire_store::pages::Catalog;
 
 use super::offline::failed;
+use super::{checked_content, with_checksum};
 use crate::node::startup::identity::StoredIdentity;
 use crate::node::{NodeError, REJOIN_ADVICE, cannot_open};
 use quire_config::Config;
@@ -106,11 +107,9 @@ pub(crate) fn load_high_water_marks(disk: &dyn Disk, identity: &LocalIdentity) -
     if !disk.exists(PATH)? {
         return Ok(());
     }
-    let content = quire_disk::read_all(disk, PATH)?;
-    let (marks, sum) = content.split_at(content.len().saturating_sub(4));
-    match sum == crc32c::crc32c(marks).to_le_bytes() {
-        true => identity.high_water_marks().merge_encoded(identity.node(), marks),
-        false => tracing::warn!("the file {PATH:?} is damaged and ignored"),
+    match checked_content(&quire_disk::read_all(disk, PATH)?) {
+        Some(marks) => identity.high_water_marks().merge_encoded(identity.node(), marks),
+        None => tracing::warn!("the file {PATH:?} is damaged and ignored"),
     }
     Ok(())
 }
@@ -131,8 +130,7 @@ pub(crate) async fn keep_high_water_marks(
         if marks.is_empty() || written.as_ref() == Some(&marks) {
             continue;
         }
-        let sum = crc32c::crc32c(&marks).to_le_bytes();
-        let (content, on) = ([&marks[..], &sum].concat(), disk.clone());
+        let (content, on) = (with_checksum(&marks), disk.clone());
         // `blocking` returns `None` if the node is stopping. Then no retry is needed.
         match executor.blocking(move || quire_disk::replace(&*on, PATH, &content)).await {
             Some(Err(error)) => tracing::warn!(%error, "cannot store the voters' high-water marks"),

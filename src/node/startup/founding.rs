@@ -90,7 +90,7 @@ impl FoundingStatus {
     pub(crate) fn decode(bytes: &[u8]) -> Result<FoundingStatus, Malformed> {
         let malformed = Malformed::expected("a founder's status");
         let mut reader = Reader::new(bytes);
-        let standing = match reader.u8()? {
+        let state = match reader.u8()? {
             0 => FoundingState::Empty,
             1 => FoundingState::Founds,
             2 => FoundingState::Belongs,
@@ -100,7 +100,7 @@ impl FoundingStatus {
         let text = std::str::from_utf8(reader.rest()).map_err(|_| malformed)?;
         let mut lines = text.split('\n').map(ToOwned::to_owned);
         let address = lines.next().unwrap_or_default();
-        Ok(FoundingStatus { state: standing, cluster, id, address, list: lines.collect() })
+        Ok(FoundingStatus { state, cluster, id, address, list: lines.collect() })
     }
 }
 

@@ -17,7 +17,7 @@ use quire_base::NodeId;
 use quire_config::local::IDENTITY_FILE as PATH;
 use quire_disk::{self, Disk};
 
-use crate::node::NodeError;
+use crate::node::error::{NodeError, failed};
 
 /// Format number in `node.toml`, unless the node's state needs [`FORMAT_MORE`].
 const FORMAT: u32 = 1;
@@ -80,11 +80,8 @@ impl StoredIdentity {
 
     /// Reads `node.toml`; `None` in a new data directory.
     pub fn load(disk: &dyn Disk) -> Result<Option<StoredIdentity>, NodeError> {
-        let bytes = match quire_disk::read_all(disk, PATH) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(NodeError::Failed(format!("node.toml: {error}"))),
-        };
+        let read = quire_disk::if_found(quire_disk::read_all(disk, PATH));
+        let Some(bytes) = read.map_err(failed("node.toml"))? else { return Ok(None) };
         #[derive(Deserialize)]
         struct Format {
             format: u32,

@@ -69,12 +69,12 @@ pub(crate) struct MembershipTask {
 impl MembershipTask {
     pub(crate) async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
         let network = self.member.network().clone();
-        let promises = network.high_water_marks();
+        let high_water_marks = network.high_water_marks();
         let mut said = String::new();
         let mut listed = self.past().await == JoinerHistory::Member;
         let mut leadership = self.member.watch_leadership();
         loop {
-            let is_recovering = promises.is_recovering();
+            let is_recovering = high_water_marks.is_recovering();
             leadership.mark_unchanged();
             if is_recovering && let Err(error) = self.hooks.record_recovering(true).await {
                 tracing::warn!(%error, "cannot store in node.toml that this node is recovering");
@@ -103,7 +103,7 @@ impl MembershipTask {
             tokio::select! {
                 biased;
                 _ = stopping.wait_for(|stopping| *stopping) => return,
-                () = promises.wait_until_recovering(), if !is_recovering => {}
+                () = high_water_marks.wait_until_recovering(), if !is_recovering => {}
                 () = self.catch_up(), if self.hooks.entries_needed().is_some() => {}
                 // A node that was just added may get a vote at once, and cannot campaign with it
                 // before the leader has answered.

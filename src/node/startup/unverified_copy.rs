@@ -58,10 +58,10 @@ pub(crate) fn examine(
     disk: &dyn Disk,
     config: &Config,
     log: &Log,
-    promises: &HighWaterMarks,
+    marks: &HighWaterMarks,
 ) -> io::Result<Option<&'static str>> {
     let is_copy = stamp::is_copy(disk)?;
-    promises.trust().set_settled(!is_copy || stamp::is_recovered(disk) || log.state().is_empty());
+    marks.trust().set_settled(!is_copy || stamp::is_recovered(disk) || log.state().is_empty());
     let cause = match is_copy {
         true if stamp::is_recovered(disk) => Some(RECOVERED),
         true if config.member.trust_copy => {
@@ -82,7 +82,7 @@ pub(crate) fn examine(
             COPY => tracing::warn!("this node waits, because {waits}"),
             _ => tracing::info!("this node waits, because {waits}"),
         }
-        promises.trust().set(Certainty::Unsure, Some(waits));
+        marks.trust().set(Certainty::Unsure, Some(waits));
     }
     Ok(cause)
 }
