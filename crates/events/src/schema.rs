@@ -76,12 +76,6 @@ pub async fn create_schema(db: &dyn Database) -> Result<(), DbError> {
     }
 }
 
-/// Returns the statements that create the tables.
-#[cfg(feature = "http")]
-pub(crate) fn creation(dialect: Dialect) -> Vec<Statement> {
-    updates_after(dialect, 0)
-}
-
 /// Returns the INSERT that adds the log with the kind `?1` and the name `?2`.
 pub(crate) fn add_log(dialect: Dialect) -> &'static str {
     match dialect {
@@ -95,7 +89,8 @@ pub(crate) fn add_log(dialect: Dialect) -> &'static str {
     }
 }
 
-fn updates_after(dialect: Dialect, version: u64) -> Vec<Statement> {
+/// Returns the statements that tables of this version lack. Version 0 has no tables.
+pub(crate) fn updates_after(dialect: Dialect, version: u64) -> Vec<Statement> {
     let missing = updates(dialect).into_iter().skip(version.min(VERSION) as usize);
     missing.flat_map(statements).map(Statement::new).collect()
 }

@@ -10,7 +10,7 @@ use super::dialect::Dialect;
 use super::error::DbError;
 use super::statement::{Batch, Done, Statement};
 use super::tx::{Access, Tx};
-use super::value::Row;
+use super::value::{FromValue, Row};
 use super::watch::Watch;
 
 /// A database with its pool of connections. Calls retry by themselves until their time limit.
@@ -44,6 +44,14 @@ impl dyn Database {
     /// Runs a query on the newest data, and returns its first row.
     pub async fn read_one(&self, query: Statement) -> Result<Option<Row>, DbError> {
         Ok(self.read_all(query).await?.into_iter().next())
+    }
+
+    /// Runs a query on the newest data, and returns the first value of its first row.
+    pub(crate) async fn read_value<T: FromValue>(
+        &self,
+        query: Statement,
+    ) -> Result<Option<T>, DbError> {
+        self.read_one(query).await?.map(|mut row| row.take(0)).transpose()
     }
 
     /// Runs a query on the newest data.

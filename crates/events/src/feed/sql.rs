@@ -121,7 +121,7 @@ impl SqlFeed {
             }
             return Ok(SqlFeed::of(db, log.in_table(table)));
         }
-        let other = db.read_one(other).await?.map(|mut row| row.take::<String>(0)).transpose()?;
+        let other = db.read_value::<String>(other).await?;
         Err(match other.as_deref().and_then(Kind::from_stored) {
             Some(other) => Error::Invalid(format!("{name} has the kind {other}, not {kind}")),
             None => Error::Gone(name.to_owned()),

@@ -26,7 +26,9 @@ pub(super) async fn find_quickly(
         Err(DbError::Refused(why)) if why.contains("no such table") => None,
         rows => rows?.pop(),
     };
-    Ok(row.and_then(|row| row.first_integer()).map(|id| LogTable::new(db.dialect(), id, name)))
+    Ok(row
+        .and_then(|row| row.first_integer())
+        .map(|id| LogTable::new(db.dialect(), "log", id, name)))
 }
 
 pub(super) async fn find(db: &dyn Database, name: &str) -> Result<LogTable, Refusal> {
@@ -80,7 +82,7 @@ pub(super) async fn list(db: &dyn Database) -> Result<String, Refusal> {
 /// Creates a log, and the tables if they are missing. Returns true if the log is new.
 pub(super) async fn create(db: &dyn Database, name: &str) -> Result<bool, Refusal> {
     let is_empty = schema::version(db).await? == 0;
-    let mut statements = if is_empty { schema::creation(db.dialect()) } else { Vec::new() };
+    let mut statements = if is_empty { schema::updates_after(db.dialect(), 0) } else { Vec::new() };
     let create = db.dialect().unless_present(schema::add_log(db.dialect()), "id");
     statements.push(Statement::new(create).bind("log").bind(name));
     let done = db.write_new(statements).await?;

@@ -35,8 +35,7 @@ pub(crate) fn former_name(id: i64, stored: &str) -> String {
 #[cfg(feature = "http")]
 pub(crate) async fn last_number(db: &dyn Database, name: &str) -> Result<u64, DbError> {
     let query = Statement::new("SELECT head FROM ev_log WHERE kind = ?1 AND name = ?2");
-    let row = db.read_one(query.bind(NUMBERS).bind(name)).await?;
-    row.map_or(Ok(0), |mut row| row.take(0))
+    Ok(db.read_value::<u64>(query.bind(NUMBERS).bind(name)).await?.unwrap_or(0))
 }
 
 /// Returns true if this very log was dropped, whether or not another one has its name now.

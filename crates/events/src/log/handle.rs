@@ -112,16 +112,12 @@ impl Log {
 
     /// Reads the matching events after a position. 0 reads from the beginning.
     pub async fn read_after(&self, after: u64, filter: Filter) -> Result<Cursor, Error> {
-        let mut cursor = self.cursor(filter);
-        cursor.select(after.saturating_add(1), u64::MAX, false).await?;
-        Ok(cursor)
+        Cursor::open(&self.db, &self.table, filter, after.saturating_add(1)..=u64::MAX, false).await
     }
 
     /// Reads the matching events from position `from` backward. `u64::MAX` begins at the newest.
     pub async fn read_backward(&self, from: u64, filter: Filter) -> Result<Cursor, Error> {
-        let mut cursor = self.cursor(filter);
-        cursor.select(1, from, true).await?;
-        Ok(cursor)
+        Cursor::open(&self.db, &self.table, filter, 1..=from, true).await
     }
 
     /// Follows the matching events after a position.
@@ -133,10 +129,6 @@ impl Log {
     /// Returns the log as a feed, for readers of any store.
     pub fn feed(&self) -> SqlFeed {
         SqlFeed::of(self.db.clone(), self.table.clone())
-    }
-
-    fn cursor(&self, filter: Filter) -> Cursor {
-        Cursor::new(self.db.clone(), self.table.clone(), filter)
     }
 }
 

@@ -29,26 +29,27 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    /// Makes a reader without rows.
+    /// Makes a reader of up to `count` rows of a window. The first read begins with the first call.
     pub(crate) fn new(
         db: Arc<dyn Database>,
+        window: Window,
+        count: usize,
         select: impl Fn(&Window) -> Statement + Send + Sync + 'static,
     ) -> Pages {
-        let (select, window) = (Box::new(select), Window::new(0..=0, false));
         Pages {
             db,
-            select,
+            select: Box::new(select),
             window,
-            left: 0,
+            left: count,
             page: VecDeque::new(),
             found_nothing: false,
             ahead: None,
         }
     }
 
-    /// Forgets all rows, and goes on with up to `count` rows of this window.
-    pub(crate) fn begin(&mut self, window: Window, count: usize) {
-        (self.window, self.left, self.page, self.ahead) = (window, count, VecDeque::new(), None);
+    /// Forgets all rows, and reads no more.
+    pub(crate) fn close(&mut self) {
+        (self.left, self.page, self.ahead) = (0, VecDeque::new(), None);
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<Row>, DbError> {

@@ -3,6 +3,7 @@
 //! *Invariant*: a reader moves only past events that it has fetched, up to a head that it has read
 //! before them. A call that fails or is given up loses no event, and can be repeated.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::dropped;
@@ -17,7 +18,6 @@ use crate::feed::Subscription;
 pub struct Cursor {
     db: Arc<dyn Database>,
     log: LogTable,
-    filter: Filter,
     pages: Pages,
     head: u64,
     /// Error of a damaged row. It stays, so that a caller cannot skip the event by accident.
@@ -25,27 +25,31 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// Makes a cursor without events.
-    pub(super) fn new(db: Arc<dyn Database>, log: LogTable, filter: Filter) -> Cursor {
-        let (of, matching) = (log.clone(), filter.clone());
-        let pages = Pages::new(db.clone(), move |it| of.select(Event::COLUMNS, &matching, it));
-        Cursor { db, log, filter, pages, head: 0, damage: None }
-    }
-
-    /// Reads the head, and selects the events up to it from `first` to `last`.
-    pub(super) async fn select(&mut self, first: u64, last: u64, back: bool) -> Result<(), Error> {
-        self.filter.check().map_err(Error::Invalid)?;
-        let ends = self.db.read_one(self.log.select_ends()).await?;
-        let mut ends = ends.ok_or_else(|| Error::Gone(self.log.name.clone()))?;
-        self.head = ends.take(0)?;
+    /// Reads the head, and selects the events up to it that have these numbers.
+    pub(super) async fn open(
+        db: &Arc<dyn Database>,
+        log: &LogTable,
+        filter: Filter,
+        numbers: RangeInclusive<u64>,
+        is_backward: bool,
+    ) -> Result<Cursor, Error> {
+        filter.check().map_err(Error::Invalid)?;
+        let ends = db.read_one(log.select_ends()).await?;
+        let mut ends = ends.ok_or_else(|| Error::Gone(log.name.clone()))?;
+        let head: u64 = ends.take(0)?;
 
         let last_dropped: u64 = ends.take(1)?;
-        let position = if back { last } else { first - 1 };
+        let (first, last) = numbers.into_inner();
+        let position = if is_backward { last } else { first - 1 };
         if (1..=last_dropped).contains(&position) {
-            return Err(Error::BeyondHead { position, head: self.head });
+            return Err(Error::BeyondHead { position, head });
         }
-        self.pages.begin(Window::new(first..=last.min(self.head), back), usize::MAX);
-        Ok(())
+
+        let table = log.clone();
+        let select = move |window: &Window| table.select(Event::COLUMNS, &filter, window);
+        let window = Window::new(first..=last.min(head), is_backward);
+        let pages = Pages::new(db.clone(), window, usize::MAX, select);
+        Ok(Cursor { db: db.clone(), log: log.clone(), pages, head, damage: None })
     }
 
     /// Returns the log's head when the cursor was made. A writer that has decided on the cursor's

@@ -32,16 +32,10 @@ pub struct LogTable {
 }
 
 impl LogTable {
-    /// Describes a log of the kind `log`.
-    pub(crate) fn new(dialect: Dialect, id: i64, name: &str) -> LogTable {
+    /// Describes a log. One that has not been looked up has the id 0.
+    pub(crate) fn new(dialect: Dialect, kind: &'static str, id: i64, name: &str) -> LogTable {
         let (name, events) = (name.to_owned(), "ev_event".to_owned());
-        LogTable { dialect, id, kind: "log", name, events, payload_bytes_max: PAYLOAD_BYTES_MAX }
-    }
-
-    /// Describes a log that has not been looked up.
-    #[cfg(feature = "projections")]
-    pub(crate) fn unknown(dialect: Dialect, kind: &'static str, name: &str) -> LogTable {
-        LogTable { kind, ..LogTable::new(dialect, 0, name) }
+        LogTable { dialect, id, kind, name, events, payload_bytes_max: PAYLOAD_BYTES_MAX }
     }
 
     pub(crate) fn in_table(self, events: String) -> LogTable {
@@ -70,8 +64,8 @@ impl LogTable {
         name: &str,
     ) -> Result<Option<LogTable>, DbError> {
         let find = Statement::new("SELECT id FROM ev_log WHERE kind = ?1 AND name = ?2");
-        let Some(mut row) = db.read_one(find.bind(kind).bind(name)).await? else { return Ok(None) };
-        Ok(Some(LogTable { kind, ..LogTable::new(db.dialect(), row.take(0)?, name) }))
+        let id = db.read_value::<i64>(find.bind(kind).bind(name)).await?;
+        Ok(id.map(|id| LogTable::new(db.dialect(), kind, id, name)))
     }
 
     /// Returns the log's id in `ev_log` and `ev_event`.

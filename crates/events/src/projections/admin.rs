@@ -384,6 +384,5 @@ async fn count_poison(db: &dyn Database, poisons: &Poisons) -> Result<u64, DbErr
          c.name = ?2 AND c.part = p.part AND c.failed IS NOT NULL))"
     );
     let query = Statement::new(sql).bind(poisons.name(State::Stopped)).bind(&poisons.copy);
-    let row = db.read_one(query.bind(poisons.name(State::Parked))).await?;
-    row.map_or(Ok(0), |mut row| row.take(0))
+    Ok(db.read_value::<u64>(query.bind(poisons.name(State::Parked))).await?.unwrap_or(0))
 }

@@ -161,8 +161,8 @@ impl ProjectionRow {
         let sql = "SELECT scanned_to FROM ev_checkpoint WHERE name IN (?1, ?3) AND part = ?2 \
                    ORDER BY scanned_to DESC";
         let query = self.checkpoint(generation, "").bind(sql.to_owned());
-        let row = db.read_one(query.bind(self.settled_past_stops(generation).name)).await?;
-        row.map_or(Ok(0), |mut row| row.take(0))
+        let query = query.bind(self.settled_past_stops(generation).name);
+        Ok(db.read_value::<u64>(query).await?.unwrap_or(0))
     }
 
     /// Returns the checkpoint that goes on past stopped aggregates. The one of the whole stream

@@ -8,7 +8,7 @@ use tokio::sync::RwLock;
 use super::plan::Planner;
 use super::writer::Writer;
 use crate::combine::Combiner;
-use crate::db::{self, Database, DbError};
+use crate::db::Database;
 use crate::lease::{Lease, Loss};
 use crate::log::{Filter, Pages, Window};
 use crate::payload::Packet;
@@ -73,14 +73,9 @@ impl Store {
         let end = if filter == Filter::default() { 0 } else { self.next_event_offset().await? };
         let sql = self.sql.clone();
         let select = move |window: &Window| sql.driver.select_events(&sql.log, &filter, window);
-        let mut pages = Pages::new(self.db.clone(), select);
-        pages.begin(Window::new(from.saturating_add(1)..=end, false), usize::MAX);
+        let window = Window::new(from.saturating_add(1)..=end, false);
+        let pages = Pages::new(self.db.clone(), window, usize::MAX, select);
         Ok(Box::new(Events { sql: self.sql.clone(), pages, damage: None }))
-    }
-
-    /// Returns the first value of a query's first row.
-    async fn number(&self, query: db::Statement) -> Result<Option<u64>, DbError> {
-        self.db.read_one(query).await?.map(|mut row| row.take(0)).transpose()
     }
 }
 
@@ -119,7 +114,7 @@ impl ProcessRepository for Store {
 impl OffsetRepository for Store {
     async fn load_offset(&self, application_key: &str) -> Result<u64, Error> {
         let query = self.sql.driver.load_offset(&self.sql.app, application_key);
-        Ok(self.number(query).await?.unwrap_or(0))
+        Ok(self.db.read_value::<u64>(query).await?.unwrap_or(0))
     }
 }
 
@@ -156,7 +151,8 @@ impl EventRepository for Store {
         let mut from = 0;
         if let Some(id) = barrier {
             let query = self.sql.driver.select_offset_by_message_id(&self.sql.log, id);
-            from = self.number(query).await?.ok_or_else(|| Error::UnknownMessage(id.to_owned()))?;
+            let offset = self.db.read_value::<u64>(query).await?;
+            from = offset.ok_or_else(|| Error::UnknownMessage(id.to_owned()))?;
         }
         self.events(Filter::source(handler_key, instance_id), from).await
     }
@@ -178,6 +174,6 @@ impl EventResult for Events {
     }
 
     fn close(&mut self) {
-        self.pages.begin(Window::new(0..=0, false), 0);
+        self.pages.close();
     }
 }

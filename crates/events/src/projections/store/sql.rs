@@ -68,7 +68,7 @@ impl SqlEventStore {
 
     /// Like [`SqlEventStore::feed`], but does not look the stream up.
     pub(in crate::projections) fn feed_unchecked(&self, stream: &str) -> Result<SqlFeed, Error> {
-        let log = LogTable::unknown(self.db.dialect(), self.kind(), stream);
+        let log = LogTable::new(self.db.dialect(), self.kind(), 0, stream);
         Ok(SqlFeed::of(self.db.clone(), self.in_its_table(log)?))
     }
 
@@ -83,8 +83,9 @@ impl SqlEventStore {
         matcher.check()?;
         let last = self.last_number(name).await?.min(*numbers.end());
         let (store, stream, matcher) = (self.clone(), self.stream(name).await?, matcher.clone());
-        let mut pages = Pages::new(self.db.clone(), move |it| store.select(&stream, &matcher, it));
-        pages.begin(Window::new(*numbers.start()..=last, false), count);
+        let select = move |window: &Window| store.select(&stream, &matcher, window);
+        let pages =
+            Pages::new(self.db.clone(), Window::new(*numbers.start()..=last, false), count, select);
         let next = |(store, mut pages): (SqlEventStore, Pages)| async move {
             let Some(row) = pages.next().await? else { return Ok(None) };
             Ok(Some((store.decode(row)?, (store, pages))))
