@@ -12,7 +12,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::checkpoint::Checkpoint;
-use crate::db::{Database, DbError, Fate, Row, Statement};
+use crate::db::{Database, DbError, Row, Statement};
 use crate::limits::PARKED_MAX;
 use crate::{BoxError, log, payload, persistence};
 
@@ -245,7 +245,7 @@ fn unwrap<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
 /// True for an error that is not the event's fault: an outage, or a program that is too old.
 fn will_pass(error: &(dyn Error + 'static)) -> bool {
     causes(error).map(unwrap).any(|cause| {
-        cause.downcast_ref::<DbError>().is_some_and(|it| it.fate() != Fate::Reject)
+        cause.downcast_ref::<DbError>().is_some_and(DbError::is_temporary)
             || matches!(cause.downcast_ref(), Some(payload::Error::TooNew { .. }))
     })
 }

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use super::error::Error;
 use super::tx::{Tables, TxReadOnly, TxRw};
 use crate::db::transaction::{RETRY_FOR, resolve};
-use crate::db::{Database, DbError, Fate, Retries, WriteId};
+use crate::db::{Database, DbError, Retries, WriteId};
 use crate::feed::SqlFeed;
 use crate::log::LogTable;
 
@@ -43,7 +43,7 @@ impl Db {
         loop {
             let mut tx = TxReadOnly::new(&self.0);
             let result = work(&mut tx).await;
-            match tx.end().await.filter(is_temporary) {
+            match tx.end().await.filter(DbError::is_temporary) {
                 Some(failure) => retries.after(failure).await.map_err(Error::from)?,
                 None => return result,
             }
@@ -78,15 +78,11 @@ impl Db {
                     let Some(failure) = failure.map_err(Error::from)? else { return Ok(value) };
                     failure
                 }
-                Err(error) => tx.rollback().await.filter(is_temporary).ok_or(error)?,
+                Err(error) => tx.rollback().await.filter(DbError::is_temporary).ok_or(error)?,
             };
             retries.after(failure).await.map_err(Error::from)?;
         }
     }
-}
-
-fn is_temporary(error: &DbError) -> bool {
-    error.fate() != Fate::Reject
 }
 
 /// Reports new events.

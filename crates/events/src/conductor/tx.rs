@@ -11,7 +11,8 @@ use async_trait::async_trait;
 
 use super::error::Error;
 use crate::checkpoint::{Checkpoint, Progress};
-use crate::db::{Access, Batch, Begun, Database, DbError, Done, Row, Statement, Tx, WriteId};
+use crate::db::transaction::begin_attempt;
+use crate::db::{Access, Batch, Database, DbError, Done, Row, Statement, Tx, WriteId};
 use crate::log::{self, Append, Condition, Filter, LogTable, NewEvent, Plan, Window};
 
 /// A stored event.
@@ -296,11 +297,7 @@ impl<'a> TxRw<'a> {
     }
 
     async fn begin(&mut self) -> Result<State, DbError> {
-        let Begun::Open(mut open) = self.tables.db.begin_once(&self.id).await? else {
-            return Err(DbError::OutcomeUnknown(
-                "an earlier attempt was committed late".to_owned(),
-            ));
-        };
+        let mut open = begin_attempt(&*self.tables.db, &self.id).await?;
         let log = &self.tables.log;
         let mut lock = vec![log.raise_head(0)];
         lock.extend(self.assumed.map(|version| log.check_head(version)));

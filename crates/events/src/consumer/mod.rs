@@ -17,7 +17,7 @@ pub use tokio_util::sync::CancellationToken;
 
 use crate::backoff::Backoff;
 use crate::checkpoint::{Checkpoint, Progress};
-use crate::db::{Database, DbError, Fate, Statement};
+use crate::db::{Database, DbError, Statement};
 use crate::feed::{Feed, Position};
 use crate::lease::{Lease, LeaseOptions};
 use crate::limits::{self, KEY_BYTES_MAX, PAGE_EVENTS_MAX};
@@ -198,7 +198,7 @@ impl Consumer {
             failures = match attempt.await {
                 Ok(true) => 0,
                 Ok(false) | Err(Error::Stopped(..)) => failures.saturating_add(1),
-                Err(Error::Log(log::Error::Db(error))) if error.fate() != Fate::Reject => {
+                Err(Error::Log(log::Error::Db(error))) if error.is_temporary() => {
                     tracing::warn!(%error, consumer = self.name, "a consumer tries again");
                     failures.saturating_add(1)
                 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{CancellationToken, Consumer, Error, Handler};
 use crate::BoxError;
-use crate::db::{DbError, Fate, Statement, Value};
+use crate::db::{DbError, Statement, Value};
 use crate::feed::{PageSize, Position};
 use crate::lease::Lease;
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
@@ -154,9 +154,7 @@ impl ConsumerTurn<'_> {
         match db.write_new(statements).await {
             Ok(_) => Ok(Ok(())),
             Err(DbError::Unmet { statement }) if statement < count => Err(TurnEnd::Replaced),
-            Err(error) if has_effects && error.fate() == Fate::Reject => {
-                Ok(Err(poison::refusal(error)))
-            }
+            Err(error) if has_effects && !error.is_temporary() => Ok(Err(poison::refusal(error))),
             Err(error) => Err(error.into()),
         }
     }

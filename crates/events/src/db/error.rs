@@ -42,6 +42,11 @@ impl DbError {
         }
     }
 
+    /// Returns true if another attempt may end differently.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.fate() != Fate::Reject
+    }
+
     /// Returns the index of the statement that found its condition unmet, or a duplicate.
     pub fn statement(&self) -> Option<usize> {
         match self {

@@ -33,7 +33,7 @@ impl Retries {
         // A statement has run, so the database did not know the id.
         self.may_have_committed &= error.statement().is_none();
         let pause = Backoff::SHORT.pause(self.failures);
-        if error.fate() != Fate::Reject && self.begun.elapsed() + pause < self.timeout {
+        if error.is_temporary() && self.begun.elapsed() + pause < self.timeout {
             tracing::debug!(%error, "a call is repeated");
             sleep(pause).await;
             return Ok(());

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use quire_base::Fate;
-
 use super::database::{Begun, Database, WriteId};
 use super::error::DbError;
 use super::retry::Retries;
@@ -23,22 +21,24 @@ where
 {
     let (id, mut retries) = (WriteId::random(), Retries::new(RETRY_FOR));
     loop {
-        let Begun::Open(tx) = db.begin_once(&id).await? else {
-            return Err(
-                DbError::OutcomeUnknown("an earlier attempt was committed late".into()).into()
-            );
-        };
+        let tx = begin_attempt(db, &id).await?;
         let failure = match work(tx).await {
             (Ok(value), tx) => match resolve(db, &id, tx.commit(Vec::new()).await).await? {
                 None => return Ok(value),
                 Some(failure) => failure,
             },
-            (Err(error), tx) => {
-                tx.abort().await.filter(|it| it.fate() != Fate::Reject).ok_or(error)?
-            }
+            (Err(error), tx) => tx.abort().await.filter(DbError::is_temporary).ok_or(error)?,
         };
         retries.after(failure).await?;
     }
+}
+
+/// Begins an attempt of a transaction, whose earlier attempts are all taken for failed.
+pub(crate) async fn begin_attempt(db: &dyn Database, id: &WriteId) -> Result<Tx, DbError> {
+    let Begun::Open(tx) = db.begin_once(id).await? else {
+        return Err(DbError::OutcomeUnknown("an earlier attempt was committed late".to_owned()));
+    };
+    Ok(tx)
 }
 
 /// Returns `None` if a transaction was committed, and else its error. Asks the database if the

@@ -8,7 +8,7 @@ use super::plan::{Append, Plan};
 use super::read::{Cursor, Follower};
 use super::table::LogTable;
 use crate::combine::{Combiner, GroupCommitter};
-use crate::db::{Database, Fate, WriteId};
+use crate::db::{Database, WriteId};
 use crate::feed::{Position, SqlFeed, follow};
 use crate::lease::Fence;
 use crate::limits::APPEND_EVENTS_MAX;
@@ -151,7 +151,7 @@ impl GroupCommitter for Appender {
     }
 
     fn is_refusal(error: &Error) -> bool {
-        !matches!(error, Error::Db(error) if error.fate() != Fate::Reject)
+        !matches!(error, Error::Db(error) if error.is_temporary())
     }
 
     async fn commit(&self, appends: &[Vec<Self::Item>]) -> Result<Vec<u64>, Error> {

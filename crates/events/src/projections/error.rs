@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use crate::backoff::Backoff;
-use crate::db::{DbError, Fate};
+use crate::db::DbError;
 use crate::{BoxError, log, payload, persistence};
 
 /// An error. An append has kept nothing, except after [`DbError::OutcomeUnknown`].
@@ -109,9 +109,7 @@ impl Error {
     pub fn is_temporary(&self) -> bool {
         match self {
             Error::ProjectionFailedToLock | Error::ConnFailedToAcquire(_) => true,
-            Error::Db(error) | Error::Queue(persistence::Error::Db(error)) => {
-                error.fate() != Fate::Reject
-            }
+            Error::Db(error) | Error::Queue(persistence::Error::Db(error)) => error.is_temporary(),
             _ => false,
         }
     }

@@ -140,13 +140,9 @@ fn parameter(value: &Value) -> Box<dyn ToSql + '_> {
     }
 }
 
-fn code_of(error: &ffi::Error) -> i32 {
-    error.extended_code.into()
-}
-
 impl From<rusqlite::Error> for DbError {
     fn from(error: rusqlite::Error) -> DbError {
-        match error.sqlite_error().map(|error| (error.code, code_of(error))) {
+        match error.sqlite_error().map(|error| (error.code, i32::from(error.extended_code))) {
             Some((_, ffi::SQLITE_CONSTRAINT_UNIQUE | ffi::SQLITE_CONSTRAINT_PRIMARYKEY)) => {
                 DbError::Duplicate { statement: 0 }
             }

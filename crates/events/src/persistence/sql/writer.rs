@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::plan::Planner;
 use crate::combine::GroupCommitter;
-use crate::db::{Batch, Database, DbError, Done, Fate};
+use crate::db::{Batch, Database, DbError, Done};
 use crate::feed::Position;
 use crate::lease::Fence;
 use crate::limits::BATCH_OPERATIONS_MAX;
@@ -36,7 +36,7 @@ impl GroupCommitter for Writer {
 
     fn is_refusal(error: &Error) -> bool {
         match error {
-            Error::Db(error) => error.fate() == Fate::Reject,
+            Error::Db(error) => !error.is_temporary(),
             other => !matches!(other, Error::LockExpired | Error::LockNotRenewed(_)),
         }
     }

@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::options::ProjectorOptions;
 use crate::checkpoint::Checkpoint;
-use crate::db::{Database, DbError, Fate, Statement};
+use crate::db::{Database, DbError, Statement};
 use crate::feed::SqlFeed;
 use crate::lease::Lease;
 use crate::limits::{KEY_BYTES_MAX, NAME_BYTES_MAX, check_name};
@@ -458,7 +458,7 @@ impl ProjectorTransaction<'_> {
         };
         Err(match error {
             DbError::Unmet { statement } if statement < own => Error::ProjectionFailedToLock,
-            error if has_effects && error.fate() == Fate::Reject => {
+            error if has_effects && !error.is_temporary() => {
                 Error::ProjectionHandler(poison::refusal(error))
             }
             error => error.into(),
