@@ -133,7 +133,7 @@ impl Presence {
             statements.extend(same.iter().take(SAME_ROWS_MAX).map(|other| self.remove(other)));
         }
         statements.extend(self.beat());
-        self.write(statements).await
+        self.db.write_new(statements).await.map(drop)
     }
 
     /// Keeps the own row, and removes those of dead projectors.
@@ -173,7 +173,7 @@ impl Presence {
             }
             heartbeats.insert(other.id.clone(), LastHeartbeat { beats: other.beats, length });
         }
-        self.write(statements).await
+        self.db.write_new(statements).await.map(drop)
     }
 
     /// Removes the own row, so that an older build goes on at once.
@@ -204,9 +204,5 @@ impl Presence {
 
     fn row(&self, id: &str) -> Checkpoint {
         Checkpoint::new(rows_name(&self.projection), id)
-    }
-
-    async fn write(&self, statements: Vec<Statement>) -> Result<(), DbError> {
-        self.db.write_new(statements).await.map(drop)
     }
 }

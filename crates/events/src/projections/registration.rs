@@ -74,10 +74,6 @@ impl ProjectionRow {
         db.read_one(query).await?.map(ProjectionRow::from_row).transpose()
     }
 
-    pub(super) async fn load(db: &dyn Database, name: &str) -> Result<ProjectionRow, Error> {
-        ProjectionRow::find(db, name).await?.ok_or_else(|| unknown(name))
-    }
-
     fn from_row(mut row: Row) -> Result<ProjectionRow, Error> {
         Ok(ProjectionRow {
             name: row.take(0)?,

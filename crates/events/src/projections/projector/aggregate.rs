@@ -60,13 +60,8 @@ impl<P: Projection> AggregateProjector<P> {
         projection: P,
         options: ProjectorOptions,
     ) -> Result<AggregateProjector<P>, Error> {
-        AggregateProjector::with(Core::on(
-            feed,
-            registry,
-            projection,
-            Some(aggregate_type),
-            options,
-        )?)
+        let core = Core::on(feed, registry, projection, Some(aggregate_type), options)?;
+        AggregateProjector::with(core)
     }
 
     fn with(core: Arc<Core<P>>) -> Result<AggregateProjector<P>, Error> {

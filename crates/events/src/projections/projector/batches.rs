@@ -7,32 +7,25 @@
 //! committed.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::load::{EventOrigin, EventRange, LoadedEvent};
-use super::options::ProjectorOptions;
+use super::core::Core;
+use super::load::{EventRange, LoadedEvent};
 use super::storage::{ProjectionRawState, ProjectorTransaction};
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
 use crate::log::dropped;
-use crate::payload::Registry;
 use crate::poison::{OperatorRequests, Poison};
 use crate::projections::error::Error;
-use crate::projections::instances::Presence;
 use crate::projections::message::Message;
 use crate::projections::query::{Effects, Projection, ProjectionStateSerialization, handle};
 
 /// The handling of one notification.
 pub(super) struct Job<'a, P> {
-    pub(super) projection: &'a P,
-    pub(super) registry: &'a Arc<Registry>,
-    pub(super) source: &'a EventOrigin,
-    pub(super) options: &'a ProjectorOptions,
+    pub(super) core: &'a Core<P>,
     pub(super) wanted: EventRange<'a>,
-    pub(super) presence: &'a Presence,
     pub(super) stop: &'a CancellationToken,
 }
 
@@ -87,7 +80,7 @@ impl<P: Projection> Job<'_, P> {
         let (poisons, no) = (tx.poisons(), poison.position);
         let after = dropped::number_before(no, tx.projection.last_dropped);
         let wanted = EventRange { after, last: no, ..self.wanted };
-        let item = self.source.load(self.registry, wanted).await?.try_next().await?;
+        let item = self.core.source.load(&self.core.registry, wanted).await?.try_next().await?;
         let mut pending = UncommittedWork::<P::State>::after(tx)?;
         pending.effects.push(poisons.delete(poison).expect(1));
         let error = match item.filter(|item| item.no == no).and_then(|it| it.message).transpose() {
@@ -119,7 +112,7 @@ impl<P: Projection> Job<'_, P> {
     ) -> Result<bool, Error> {
         let mut pending = UncommittedWork::<P::State>::after(tx)?;
         let wanted = EventRange { after: pending.scanned_to, ..self.wanted };
-        let mut events = self.source.load(self.registry, wanted).await?;
+        let mut events = self.core.source.load(&self.core.registry, wanted).await?;
         let ended = loop {
             let LoadedEvent { no, kind, message } = match events.try_next().await {
                 Ok(Some(next)) => next,
@@ -167,13 +160,14 @@ impl<P: Projection> Job<'_, P> {
         message: Option<&Message>,
         no: u64,
     ) -> Result<(), Error> {
-        if tx.is_lost() || self.presence.stands_back() {
+        if tx.is_lost() || self.core.presence.stands_back() {
             return Err(Error::ProjectionFailedToLock);
         }
         tx.acquire_state().await?;
+        let Core { projection, registry, .. } = self.core;
         let UncommittedWork { state, effects, .. } = pending;
         if let Some(message) = message
-            && handle(self.projection, self.registry, state, (message, no), effects).await?
+            && handle(projection, registry, state, (message, no), effects).await?
         {
             (pending.position, pending.calls) = (no, pending.calls + 1);
             tx.is_uncommitted = true;
@@ -183,8 +177,8 @@ impl<P: Projection> Job<'_, P> {
     }
 
     fn is_full(&self, pending: &UncommittedWork<P::State>) -> bool {
-        pending.events >= self.options.events_per_commit
-            || self.options.lock_field && pending.calls > 0
+        pending.events >= self.core.options.events_per_commit
+            || self.core.options.lock_field && pending.calls > 0
             || pending.effects.statements.len() >= BATCH_OPERATIONS_MAX
             || pending.effects.bytes >= PAGE_BYTES_MAX
             || pending.begun.elapsed() >= BATCH_TIME_MAX
@@ -226,13 +220,11 @@ impl<P: Projection> Job<'_, P> {
 
 impl<S: ProjectionStateSerialization> UncommittedWork<S> {
     fn after(tx: &ProjectorTransaction<'_>) -> Result<UncommittedWork<S>, Error> {
-        let ProjectionRawState { position, scanned_to, state } = &tx.stored;
-        let state = state.as_deref().map(S::decode_state).transpose().map_err(Error::State)?;
         Ok(UncommittedWork {
-            state: state.unwrap_or_else(S::init),
+            state: tx.stored.decode()?,
             effects: Effects::new(tx.generation),
-            position: *position,
-            scanned_to: *scanned_to,
+            position: tx.stored.position,
+            scanned_to: tx.stored.scanned_to,
             kind: String::new(),
             events: 0,
             calls: 0,

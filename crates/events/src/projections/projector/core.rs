@@ -23,9 +23,7 @@ use crate::projections::error::{Error, outlast};
 use crate::projections::instances::{Presence, Types};
 use crate::projections::message::ProjectionNotification;
 use crate::projections::notify::delay_or_default;
-use crate::projections::query::{
-    Effects, Projection, ProjectionStateSerialization, check_handlers,
-};
+use crate::projections::query::{Effects, Projection, check_handlers};
 use crate::projections::registration::ProjectionRow;
 use crate::projections::store::SqlEventStore;
 
@@ -49,12 +47,12 @@ pub(super) enum ProjectorOutcome {
 }
 
 pub(super) struct Core<P> {
-    projection: P,
+    pub(super) projection: P,
     pub(super) storage: ProjectorStorage,
     pub(super) options: ProjectorOptions,
-    registry: Arc<Registry>,
-    source: EventOrigin,
-    presence: Presence,
+    pub(super) registry: Arc<Registry>,
+    pub(super) source: EventOrigin,
+    pub(super) presence: Presence,
     /// Attempts after which an event is parked, or 0.
     pub(super) park_after: AtomicU32,
     /// Held during a run.
@@ -161,8 +159,7 @@ impl<P: Projection> Core<P> {
     /// Returns the committed state of the active generation, and its position.
     pub(super) async fn state(&self, aggregate_id: &str) -> Result<(P::State, u64), Error> {
         let stored = self.storage.load_state(aggregate_id).await?;
-        let state = stored.state.as_deref().map(P::State::decode_state).transpose();
-        Ok((state.map_err(Error::State)?.unwrap_or_else(P::State::init), stored.position))
+        Ok((stored.decode()?, stored.position))
     }
 
     /// Reads the lag of the active generation, and reports it to the metrics.
@@ -237,17 +234,14 @@ impl<P: Projection> Core<P> {
         foreign: &Types,
         stop: &CancellationToken,
     ) -> Result<ProjectorOutcome, Error> {
-        let Core { projection, registry, source, options, storage, presence, .. } = self;
-        let aggregate_type = storage.aggregate_type.as_deref();
+        let aggregate_type = self.storage.aggregate_type.as_deref();
         let wanted =
             EventRange { notification, aggregate_type, after: 0, last: tx.projection.head };
-        let mut orders = tx.poisons().orders(&**storage.db()).await?;
+        let mut orders = tx.poisons().orders(&**self.storage.db()).await?;
         // A parked event stays parked until a build that handles it comes back.
         orders.due.retain(|parked| !foreign.contains(&parked.kind));
-        match (Job { projection, registry, source, options, wanted, presence, stop })
-            .run(tx, &orders)
-            .await?
-        {
+        let job = Job { core: self, wanted, stop };
+        match job.run(tx, &orders).await? {
             None => Ok(ProjectorOutcome::Done),
             Some(failure) => self.resolve(tx, failure, notification).await,
         }

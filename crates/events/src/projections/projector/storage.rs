@@ -23,8 +23,8 @@ use crate::projections::error::Error;
 use crate::projections::instances::Types;
 use crate::projections::message::ProjectionNotification;
 use crate::projections::passed::CommitRange;
-use crate::projections::query::Projection;
-use crate::projections::registration::ProjectionRow;
+use crate::projections::query::{Projection, ProjectionStateSerialization};
+use crate::projections::registration::{ProjectionRow, unknown};
 use crate::projections::store::SqlEventStore;
 
 /// Number of leases of an aggregate projection. All processes must use the same.
@@ -44,6 +44,13 @@ pub struct ProjectionRawState {
     pub scanned_to: u64,
     /// The encoded state. `None` before the first handled event.
     pub state: Option<Bytes>,
+}
+
+impl ProjectionRawState {
+    pub(super) fn decode<S: ProjectionStateSerialization>(&self) -> Result<S, Error> {
+        let Some(state) = &self.state else { return Ok(S::init()) };
+        S::decode_state(state).map_err(Error::State)
+    }
 }
 
 /// The stored state of one projection.
@@ -185,7 +192,7 @@ impl ProjectorStorage {
     }
 
     pub(super) async fn registration(&self) -> Result<ProjectionRow, Error> {
-        ProjectionRow::load(&**self.db(), &self.name).await
+        ProjectionRow::find(&**self.db(), &self.name).await?.ok_or_else(|| unknown(&self.name))
     }
 
     /// Like [`ProjectorStorage::registration`], but registers again after a restore has lost the
