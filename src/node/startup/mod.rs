@@ -20,7 +20,7 @@ use quire_client::Dial;
 use quire_config::Config;
 use quire_disk::Disk;
 
-/// What the steps that ask other nodes have to work with, before consensus runs.
+/// What the steps of a start share, until the log is open.
 #[derive(Clone, Copy)]
 pub(crate) struct Startup<'a> {
     pub config: &'a Config,

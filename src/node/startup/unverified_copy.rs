@@ -58,10 +58,11 @@ pub(crate) fn examine(
     disk: &dyn Disk,
     config: &Config,
     log: &Log,
-    marks: &HighWaterMarks,
+    high_water_marks: &HighWaterMarks,
 ) -> io::Result<Option<&'static str>> {
     let is_copy = stamp::is_copy(disk)?;
-    marks.trust().set_settled(!is_copy || stamp::is_recovered(disk) || log.state().is_empty());
+    let trust = high_water_marks.trust();
+    trust.set_settled(!is_copy || stamp::is_recovered(disk) || log.state().is_empty());
     let cause = match is_copy {
         true if stamp::is_recovered(disk) => Some(RECOVERED),
         true if config.member.trust_copy => {
@@ -82,7 +83,7 @@ pub(crate) fn examine(
             COPY => tracing::warn!("this node waits, because {waits}"),
             _ => tracing::info!("this node waits, because {waits}"),
         }
-        marks.trust().set(Certainty::Unsure, Some(waits));
+        trust.set(Certainty::Unsure, Some(waits));
     }
     Ok(cause)
 }

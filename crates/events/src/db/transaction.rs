@@ -33,7 +33,7 @@ where
     }
 }
 
-/// Begins an attempt of a transaction, whose earlier attempts are all taken for failed.
+/// Begins an attempt of a transaction. Fails if an earlier attempt was committed after all.
 pub(crate) async fn begin_attempt(db: &dyn Database, id: &WriteId) -> Result<Tx, DbError> {
     let Begun::Open(tx) = db.begin_once(id).await? else {
         return Err(DbError::OutcomeUnknown("an earlier attempt was committed late".to_owned()));

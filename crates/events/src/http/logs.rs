@@ -26,9 +26,8 @@ pub(super) async fn find_quickly(
         Err(DbError::Refused(why)) if why.contains("no such table") => None,
         rows => rows?.pop(),
     };
-    Ok(row
-        .and_then(|row| row.first_integer())
-        .map(|id| LogTable::new(db.dialect(), "log", id, name)))
+    let id = row.and_then(|row| row.first_integer());
+    Ok(id.map(|id| LogTable::new(db.dialect(), "log", id, name)))
 }
 
 pub(super) async fn find(db: &dyn Database, name: &str) -> Result<LogTable, Refusal> {

@@ -29,7 +29,7 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    /// Makes a reader of up to `count` rows of a window. The first read begins with the first call.
+    /// Makes a reader of up to `count` rows of a window. Nothing is read yet.
     pub(crate) fn new(
         db: Arc<dyn Database>,
         window: Window,

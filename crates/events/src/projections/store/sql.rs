@@ -84,8 +84,8 @@ impl SqlEventStore {
         let last = self.last_number(name).await?.min(*numbers.end());
         let (store, stream, matcher) = (self.clone(), self.stream(name).await?, matcher.clone());
         let select = move |window: &Window| store.select(&stream, &matcher, window);
-        let pages =
-            Pages::new(self.db.clone(), Window::new(*numbers.start()..=last, false), count, select);
+        let window = Window::new(*numbers.start()..=last, false);
+        let pages = Pages::new(self.db.clone(), window, count, select);
         let next = |(store, mut pages): (SqlEventStore, Pages)| async move {
             let Some(row) = pages.next().await? else { return Ok(None) };
             Ok(Some((store.decode(row)?, (store, pages))))
