@@ -82,17 +82,15 @@ impl SqlShape {
 }
 
 impl Database {
-    pub(super) fn new(client: Client, name: &str, timeout: Duration) -> Database {
-        let from = client.inner.options.read_from;
-        let name = name.into();
+    pub(super) fn new(client: Client, name: &str) -> Database {
         Database {
-            client,
-            name,
+            name: name.into(),
             level: None,
             staleness_max: None,
-            from,
-            timeout,
+            from: client.inner.options.read_from,
+            timeout: client.inner.options.call_timeout,
             last_writes: None,
+            client,
         }
     }
 
@@ -140,13 +138,10 @@ impl Database {
         Call {
             database: Some(&self.name),
             level: self.level.map(|level| Freshness { level, staleness_max: self.staleness_max }),
-            effect,
             from: self.from,
             opens_transaction,
-            once: None,
             last_writes: self.last_writes.as_deref(),
-            version_min: 0,
-            deadline: Instant::now() + self.timeout,
+            ..self.client.call(effect, Instant::now() + self.timeout)
         }
     }
 

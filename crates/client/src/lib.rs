@@ -301,7 +301,7 @@ impl Client {
 
     /// Makes a handle on a database. The first call opens the database.
     pub fn database(&self, name: &str) -> Database {
-        Database::new(self.clone(), name, self.inner.options.call_timeout)
+        Database::new(self.clone(), name)
     }
 
     /// Returns the id and the address of the leader, according to the answering node.
@@ -480,6 +480,7 @@ impl Client {
             effect,
             from: ReadFrom::Leader,
             opens_transaction: false,
+            collects_rows: false,
             once: None,
             last_writes: None,
             version_min: 0,

@@ -134,12 +134,7 @@ debug_fields!(Session { database, begun, certain });
 impl Database {
     /// Makes a session: it runs statements in order, BEGIN and COMMIT among them.
     pub fn session(&self) -> Session {
-        Session::new(self.clone())
-    }
-}
-
-impl Session {
-    pub(super) fn new(mut database: Database) -> Session {
+        let mut database = self.clone();
         database.last_writes = Some(Arc::default());
         Session {
             database,
@@ -151,7 +146,9 @@ impl Session {
             cause: String::new(),
         }
     }
+}
 
+impl Session {
     /// Returns the session's handle, unless a transaction or state pins it to one connection.
     pub(super) fn unpinned(&self) -> Option<&Database> {
         (!self.in_transaction() && !self.has_state).then_some(&self.database)
@@ -164,7 +161,7 @@ impl Session {
 
     /// Returns this session with its transaction, and replaces `self` with a new session.
     pub(super) fn take(&mut self) -> Session {
-        let new = Session::new(self.database.clone());
+        let new = self.database.session();
         std::mem::replace(self, new)
     }
 

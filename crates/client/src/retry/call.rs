@@ -51,7 +51,7 @@ impl CallTarget {
         }
     }
 
-    /// Returns the address for the next attempt of a download.
+    /// Returns the address for the next attempt.
     pub(crate) async fn address(&self, deadline: Instant) -> Result<Arc<str>, DriverError> {
         match self {
             CallTarget::Leader(leaders) => leaders.find(deadline).await,
@@ -85,6 +85,8 @@ pub(crate) struct Call<'a> {
     /// True when the call may leave a transaction open. Then its connection does not return to the
     /// pool until the transaction is known to have ended.
     pub(crate) opens_transaction: bool,
+    /// True when the call reads all rows of its answer, and not only the first message.
+    pub(crate) collects_rows: bool,
     /// Id of a call that must be executed only once.
     pub(crate) once: Option<&'a RequestId>,
     /// Set when the call belongs to a [`Session`](crate::Session).
@@ -152,7 +154,7 @@ impl Inner {
         call: Call<'_>,
         op: &Op,
     ) -> Result<(LentConnection, Response), DriverError> {
-        match self.run_until(call, op, None).await? {
+        match self.run_until(call, op).await? {
             CallAnswer::First(lent, response) => Ok((lent, response)),
             CallAnswer::Rows(_) => Err(unexpected("rows")),
         }
@@ -160,26 +162,21 @@ impl Inner {
 
     /// Runs a call and collects its rows, up to [`Options::result_bytes_max`](crate::Options).
     pub(crate) async fn collect(&self, call: Call<'_>, op: &Op) -> Result<Rows, DriverError> {
-        match self.run_until(call, op, Some(self.options.result_bytes_max)).await? {
+        match self.run_until(Call { collects_rows: true, ..call }, op).await? {
             CallAnswer::Rows(rows) => Ok(rows),
             CallAnswer::First(..) => Err(unexpected("an answer without rows")),
         }
     }
 
-    async fn run_until(
-        &self,
-        call: Call<'_>,
-        op: &Op,
-        collect: Option<usize>,
-    ) -> Result<CallAnswer, DriverError> {
+    async fn run_until(&self, call: Call<'_>, op: &Op) -> Result<CallAnswer, DriverError> {
         callers_runtime()?;
         op.check()?;
         self.counters.calls.add();
-        let attempts = std::pin::pin!(self.repeat(call, op, collect));
+        let attempts = std::pin::pin!(self.repeat(call, op));
         let answer = match attempts.instrument(op.span(call.database, call.effect)).await {
             // Only the last attempt has failed. An earlier one may still reach the server.
             Err(error @ DriverError::Sqlite { .. }) if call.is_write_in_doubt() => {
-                Box::pin(self.settle(call, op, collect, error)).await
+                Box::pin(self.settle(call, op, error)).await
             }
             answer => answer,
         };
@@ -199,29 +196,20 @@ impl Inner {
         answer
     }
 
-    pub(super) async fn repeat(
-        &self,
-        call: Call<'_>,
-        op: &Op,
-        collect: Option<usize>,
-    ) -> Result<CallAnswer, DriverError> {
-        if let Some(answer) = self.read_from_any(call, op, collect).await? {
+    pub(super) async fn repeat(&self, call: Call<'_>, op: &Op) -> Result<CallAnswer, DriverError> {
+        if let Some(answer) = self.read_from_any(call, op).await? {
             return Ok(answer);
         }
         let mut backoff = Backoff::new(&self.options);
         let mut broken = false;
         // The leader's error message, if the last attempt found the schema gate closed.
         let mut refusal = None;
+        let follower = self.target.leaders().is_none();
         loop {
-            let (address, follower) = match &self.target {
-                CallTarget::Leader(leaders) => {
-                    let found = leaders.find(call.deadline).await;
-                    (found.map_err(|error| error.with_refusal(refusal.take()))?, false)
-                }
-                CallTarget::Member(address) => (address.clone(), true),
-            };
+            let found = self.target.address(call.deadline).await;
+            let address = found.map_err(|error| error.with_refusal(refusal.take()))?;
 
-            let outcome = match self.attempt(&address, follower, call, op, collect).await {
+            let outcome = match self.attempt(&address, follower, call, op).await {
                 Ok(answer) => return Ok(answer),
                 Err(AttemptError::Fail(error)) => {
                     self.forget_leader_if_unknown(&address, &error);
@@ -280,7 +268,6 @@ impl Inner {
         follower: bool,
         call: Call<'_>,
         op: &Op,
-        collect: Option<usize>,
     ) -> Result<CallAnswer, AttemptError> {
         let connected = self.connect(address, follower, call).await;
         let mut lent = connected.map_err(|failure| call.classify_unsent(failure))?;
@@ -288,7 +275,7 @@ impl Inner {
             let admitted = last_writes.admit(op, connection);
             admitted.map_err(|error| call.classify_unsent(AttemptError::Fail(error)))?;
         }
-        let result = self.exchange(&mut lent, call, op, collect).await;
+        let result = self.exchange(&mut lent, call, op).await;
         match result {
             Ok(ExchangeResult::First(response)) => Ok(CallAnswer::First(lent, response)),
             Ok(ExchangeResult::Rows(rows)) => Ok(CallAnswer::Rows(rows)),
@@ -312,7 +299,6 @@ impl Inner {
         lent: &mut LentConnection,
         call: Call<'_>,
         op: &Op,
-        collect: Option<usize>,
     ) -> Result<ExchangeResult, AttemptError> {
         let sending = call.once.map(OnceAttempt::new);
         let once = sending.as_ref();
@@ -327,8 +313,8 @@ impl Inner {
         }
         match op.perform(connection, once, call.deadline).await.map_err(faulty)? {
             Response::Failure { code, message } => Err(failed(code, &message)),
-            Response::Rows(body) if let Some(bytes_max) = collect => {
-                let mut collector = RowCollector::new(bytes_max);
+            Response::Rows(body) if call.collects_rows => {
+                let mut collector = RowCollector::new(self.options.result_bytes_max);
                 let mut next = Response::Rows(body);
                 loop {
                     let done = match next {

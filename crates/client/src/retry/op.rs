@@ -76,25 +76,23 @@ impl Op {
 
     /// Refuses a request that cannot be sent: its SQL has a NUL, or it is too large for a message.
     pub(crate) fn check(&self) -> Result<(), DriverError> {
+        let sql = self.sql().unwrap_or_default();
         // A NUL ends a text on the wire, so the server would run only a part of the statement.
-        if self.sql().is_some_and(|sql| sql.contains('\0')) {
+        if sql.contains('\0') {
             return Err(DriverError::Invalid("a statement cannot hold a NUL".to_owned()));
         }
-        let (sql, params) = match self {
-            Op::Connect => (0, 0),
+        let rest = match self {
+            Op::Connect | Op::Prepare(_) => 0,
             Op::Plain(request) | Op::Batch(request) | Op::BatchRows(request) => {
-                (request.encoded_bytes_max(), 0)
+                request.encoded_bytes_max()
             }
-            Op::Exec(sql, params) | Op::Query(sql, params) => {
-                (len_u64(sql.as_bytes().len()), params.encoded_bytes_max())
-            }
-            Op::Prepare(sql) => (len_u64(sql.len()), 0),
-            Op::ExecPrepared(sql, params) | Op::QueryPrepared(sql, params) => {
-                (len_u64(sql.len()), params.encoded_bytes_max())
-            }
+            Op::Exec(_, params)
+            | Op::Query(_, params)
+            | Op::ExecPrepared(_, params)
+            | Op::QueryPrepared(_, params) => params.encoded_bytes_max(),
         };
         const AROUND: u64 = 64;
-        let bytes = sql.saturating_add(params).saturating_add(AROUND);
+        let bytes = len_u64(sql.len()).saturating_add(rest).saturating_add(AROUND);
         if bytes > len_u64(quire_base::limits::FRAME_BYTES_MAX) {
             let text = format!("a statement of {bytes} bytes is too large for one message");
             return Err(DriverError::Invalid(text));

@@ -21,18 +21,22 @@ impl Inner {
         &self,
         call: Call<'_>,
         op: &Op,
-        collect: Option<usize>,
         error: DriverError,
     ) -> Result<CallAnswer, DriverError> {
         let begin = Op::Exec("BEGIN IMMEDIATE".into(), Params::default());
-        let check = Call { effect: CallEffect::Read, opens_transaction: true, ..call };
+        let check = Call {
+            effect: CallEffect::Read,
+            opens_transaction: true,
+            collects_rows: false,
+            ..call
+        };
         let unknown = |why: &str| DriverError::OutcomeUnknown {
             cause: format!("an attempt had no answer, and its repeat failed ({error}); {why}"),
         };
 
         let mut backoff = Backoff::new(&self.options);
         loop {
-            match self.repeat(check, &begin, None).await {
+            match self.repeat(check, &begin).await {
                 // An earlier round has committed the tombstone, and lost that answer.
                 Ok(CallAnswer::First(_, Response::AlreadyExecuted { .. })) => return Err(error),
                 Ok(CallAnswer::First(lent, _)) => {
@@ -45,7 +49,7 @@ impl Inner {
                 Err(DriverError::Sqlite { message, .. })
                     if message.starts_with(phrases::ID_USED_BY_STATEMENT) =>
                 {
-                    return match self.repeat(call, op, collect).await {
+                    return match self.repeat(call, op).await {
                         // With OR FAIL, the stored answer is a broken constraint.
                         Err(stored) if stored == error || stored.is_constraint() => Err(stored),
                         Err(other) => Err(unknown(&other.to_string())),

@@ -291,10 +291,7 @@ impl Transaction {
     }
 
     fn record_error<T>(&mut self, result: Result<T, DriverError>) -> Result<T, DriverError> {
-        if let Err(error) = &result {
-            self.worth_repeating = is_worth_repeating(error);
-        }
-        result
+        result.inspect_err(|error| self.worth_repeating = is_worth_repeating(error))
     }
 
     fn check_alive(&self) -> Result<(), DriverError> {

@@ -34,7 +34,6 @@ impl Inner {
         &self,
         call: Call<'_>,
         op: &Op,
-        collect: Option<usize>,
     ) -> Result<Option<CallAnswer>, DriverError> {
         let CallTarget::Leader(leaders) = &self.target else { return Ok(None) };
         let spares = match call.level.unwrap_or_default().level {
@@ -55,7 +54,7 @@ impl Inner {
             self.counters.spread_reads.add();
             let deadline = call.deadline.min(Instant::now() + MEMBER_TIMEOUT);
             let call = Call { deadline, ..call };
-            let failure = match self.attempt(&member, true, call, op, collect).await {
+            let failure = match self.attempt(&member, true, call, op).await {
                 Ok(answer) => return Ok(Some(answer)),
                 Err(AttemptError::Fail(error)) if !is_local(&error) => return Err(error),
                 Err(failure) => failure,
