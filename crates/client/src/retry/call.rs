@@ -383,15 +383,13 @@ impl Inner {
     ) -> Result<LentConnection, AttemptError> {
         let Call { database, level, deadline, .. } = call;
         let wanted = ConnectionSpec { address, database, level, follower };
-        let slot = self.pool.slot(wanted, deadline).await;
-        let mut slot = slot.map_err(AttemptError::Fail)?;
+        let mut lent = self.pool.lend(wanted, deadline).await.map_err(AttemptError::Fail)?;
         // If the database was renamed after an earlier attempt, a new one would not know the id.
         let create = self.options.create && !call.once.is_some_and(RequestId::may_be_executed);
-        let connection = match slot.take_idle() {
-            Some(connection) => connection,
-            None => Box::pin(self.open(address, follower, create, deadline)).await?,
-        };
-        let mut lent = slot.lend(connection);
+        if lent.is_empty() {
+            let opened = Box::pin(self.open(address, follower, create, deadline)).await?;
+            lent.fill(opened);
+        }
         let faulty = |fault: SendFault| classify_fault(CallEffect::Read, &fault);
         let connection = lent.get().map_err(faulty)?;
         let answer = connection.prepare_for(database, level, create, deadline).await;

@@ -40,14 +40,6 @@ use crate::wire::{
 use crate::{Options, Outcome};
 use quire_base::{Freshness, limits, millis, phrases};
 
-/// A server's answer to the Hello request, which asks for Quire's extension of the dqlite protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Extension {
-    Absent,
-    /// The server knows this version of Quire's own requests.
-    Present(u64),
-}
-
 /// What a server says about itself in its answer to Hello. A dqlite server says nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ServerIdentity {
@@ -79,7 +71,7 @@ pub(crate) struct Connection {
     /// True when an answer missed its deadline. The answer may still come.
     answer_overdue: bool,
     in_transaction: bool,
-    /// Generation of the client's `Settings` that this connection has.
+    /// Generation of the pool's `PoolPragmas` that this connection has.
     pub(crate) settings: u64,
     /// True when this connection may read from a server that is not the leader. The Hello request
     /// sends this as a flag.
@@ -87,7 +79,8 @@ pub(crate) struct Connection {
     /// True when Open may create a database. The Hello request sends this as a flag.
     create: bool,
     database: Option<(String, u32)>,
-    extension: Extension,
+    /// Version of Quire's extension of the protocol, from the answer to Hello. `None` for dqlite.
+    extension_version: Option<u64>,
     identity: ServerIdentity,
     has_shown_token: bool,
     level: Option<Freshness>,
@@ -185,7 +178,7 @@ impl Connection {
             follower,
             create: true,
             database: None,
-            extension: Extension::Absent,
+            extension_version: None,
             identity: ServerIdentity::default(),
             has_shown_token: false,
             level: None,
@@ -237,7 +230,7 @@ impl Connection {
     }
 
     pub(crate) fn is_quire(&self) -> bool {
-        self.extension != Extension::Absent
+        self.extension_version.is_some()
     }
 
     pub(crate) fn database_id(&self) -> u32 {
@@ -358,11 +351,12 @@ impl Connection {
     /// Returns true when the server supports `version` of Quire's protocol extension. Version 0 is
     /// the plain dqlite protocol, which every server supports.
     pub(crate) fn supports_version(&self, version: u64) -> bool {
-        version == 0 || matches!(self.extension, Extension::Present(known) if known >= version)
+        version == 0 || self.extension_version.is_some_and(|known| known >= version)
     }
 
-    fn hello(&self) -> Request {
-        let flags = if self.follower { HELLO_FOLLOWER_READS } else { 0 };
+    /// Makes a Hello with `flags` and the connection's own flags.
+    fn hello(&self, flags: u64) -> Request {
+        let flags = if self.follower { flags | HELLO_FOLLOWER_READS } else { flags };
         let flags = if self.create { flags } else { flags | HELLO_NO_CREATE };
         Request::Hello { version: EXTENSION_VERSION, flags }
     }
@@ -370,12 +364,7 @@ impl Connection {
     /// Makes the request that exempts the open transaction from the server's time limits. Returns
     /// `None` if the server does not know Hello.
     pub(crate) fn exemption(&self) -> Option<Request> {
-        match (&self.extension, self.hello()) {
-            (Extension::Present(_), Request::Hello { version, flags }) => {
-                Some(Request::Hello { version, flags: flags | HELLO_NO_TIME_LIMIT })
-            }
-            _ => None,
-        }
+        self.is_quire().then(|| self.hello(HELLO_NO_TIME_LIMIT))
     }
 
     /// Reads the next message of the pending answers. Dropping this future loses no message.
@@ -468,9 +457,9 @@ impl Connection {
         deadline: Instant,
     ) -> Result<Option<Response>, SendFault> {
         self.create = create;
-        match self.request(&self.hello(), deadline).await? {
+        match self.request(&self.hello(0), deadline).await? {
             Response::HelloOk { version, node, cluster } => {
-                self.extension = Extension::Present(version);
+                self.extension_version = Some(version);
                 self.identity = ServerIdentity { node: Some(node), cluster };
             }
             Response::Failure { code: code::PARSE, .. } => {}
@@ -526,7 +515,7 @@ impl Connection {
         let level = level.or(self.level.map(|_| Freshness::default()));
         if let Some(level) = level
             && Some(level) != self.level
-            && matches!(self.extension, Extension::Present(_))
+            && self.is_quire()
         {
             // The server reads `max_staleness_ms` = 0 as "no limit", so a limit is at least 1 ms.
             let max_staleness_ms = level.staleness_max.map_or(0, |max| millis(max).max(1));

@@ -189,7 +189,7 @@ impl Leaders {
                 Ok(None) => self.forget(&search),
                 Err(_) => return Err(self.no_leader()),
             }
-            let is_tied = self.state.lock().members.is_tied();
+            let is_tied = self.state.lock().members.tie.is_some();
             if is_tied || !backoff.wait(deadline).await {
                 return Err(self.no_leader());
             }
@@ -250,7 +250,6 @@ impl Leaders {
         (current.as_deref() != Some(&*picked)).then(|| picked.into())
     }
 
-    /// Sends no reads to a member for a while, after a read failed there.
     pub(super) fn avoid(&self, address: &str) {
         self.state.lock().members.avoid(address, Instant::now());
     }
@@ -293,7 +292,7 @@ impl Leaders {
             self.load(deadline).await;
             let (given, [known, first]) = {
                 let mut state = self.state.lock();
-                state.members.set_tie(None);
+                state.members.tie = None;
                 (state.members.given(), state.members.candidates())
             };
             let mut found = self.ask(&known, &given, without, deadline, &mut non_leaders).await;
@@ -306,7 +305,7 @@ impl Leaders {
                 Ok(None) => self.ask_why(non_leaders, deadline).await,
                 Ok(found) => return found,
                 Err(tie) => {
-                    self.state.lock().members.set_tie(Some(tie));
+                    self.state.lock().members.tie = Some(tie);
                     return None;
                 }
             }
@@ -586,7 +585,7 @@ impl Leaders {
     async fn save_members(&self, store: &dyn ServerStore, servers: Vec<Server>) {
         let deadline = Instant::now() + self.options.call_timeout;
         match timeout_at(deadline, store.set(servers.clone())).await {
-            Ok(Ok(())) => self.state.lock().members.set_stored(servers),
+            Ok(Ok(())) => self.state.lock().members.stored = servers,
             Ok(Err(error)) => tracing::warn!(%error, "the list of servers cannot be written"),
             Err(_) => tracing::warn!("the list of servers was not written in time"),
         }

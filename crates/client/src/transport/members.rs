@@ -30,7 +30,7 @@ const AVOIDED_FOR: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(crate) struct Members {
     /// The given addresses: the program's, or the store's when it was last read or written.
-    stored: Vec<Server>,
+    pub(super) stored: Vec<Server>,
     /// The current members: voters first, then stand-bys, then spares.
     known: Vec<Server>,
     /// True once a list of members came from a leader, or from a store with an id for each server.
@@ -44,7 +44,7 @@ pub(crate) struct Members {
     /// The node that last answered a search at each address.
     nodes: HashMap<String, u64>,
     /// The message for the user, while the given addresses disagree on the cluster.
-    tie: Option<String>,
+    pub(super) tie: Option<String>,
     /// Reports of nodes that know no leader, by address.
     status_reports: Vec<(String, Status)>,
     /// Members on which a read failed, each with the time until which it gets no reads.
@@ -96,10 +96,6 @@ impl Members {
         (self.stored != servers).then_some(servers)
     }
 
-    pub(super) fn set_stored(&mut self, servers: Vec<Server>) {
-        self.stored = servers;
-    }
-
     pub(super) fn given(&self) -> Vec<String> {
         self.stored.iter().map(|server| server.address.clone()).collect()
     }
@@ -128,15 +124,6 @@ impl Members {
 
     pub(super) fn node_at(&self, address: &str) -> Option<u64> {
         self.nodes.get(address).copied()
-    }
-
-    /// Records why a round of the search could choose no cluster, or that it could.
-    pub(super) fn set_tie(&mut self, tie: Option<String>) {
-        self.tie = tie;
-    }
-
-    pub(super) fn is_tied(&self) -> bool {
-        self.tie.is_some()
     }
 
     pub(crate) fn record_outcome(&mut self, address: &str, outcome: Outcome) {

@@ -56,13 +56,6 @@ pub(crate) struct ConnectionSpec<'a> {
     pub(crate) follower: bool,
 }
 
-/// A permit for one connection, with an idle connection if one fits.
-pub(crate) struct PoolSlot {
-    pool: Arc<Pool>,
-    permit: OwnedSemaphorePermit,
-    idle: Option<Box<Connection>>,
-}
-
 /// Guard that counts one waiting caller.
 struct Waiter<'a>(&'a AtomicUsize);
 
@@ -97,18 +90,22 @@ impl Pool {
         self.background.clone()
     }
 
-    /// Waits for a slot and takes the idle connection that fits best.
-    pub(crate) async fn slot(
+    /// Waits for a permit, and lends the idle connection that fits best. If none fits, the caller
+    /// opens one, and passes it to [`LentConnection::fill`].
+    pub(crate) async fn lend(
         self: &Arc<Self>,
         wanted: ConnectionSpec<'_>,
         deadline: Instant,
-    ) -> Result<PoolSlot, DriverError> {
+    ) -> Result<LentConnection, DriverError> {
         let permit = self.permit(deadline).await?;
         if self.is_closed() {
             return Err(DriverError::Closed);
         }
-        let idle = self.take(wanted);
-        Ok(PoolSlot { pool: self.clone(), permit, idle })
+        Ok(LentConnection {
+            connection: self.take(wanted),
+            pool: self.clone(),
+            permit: Some(permit),
+        })
     }
 
     async fn permit(&self, deadline: Instant) -> Result<OwnedSemaphorePermit, DriverError> {
@@ -202,26 +199,23 @@ impl Pool {
     }
 }
 
-impl PoolSlot {
-    pub(crate) fn take_idle(&mut self) -> Option<Box<Connection>> {
-        self.idle.take()
-    }
-
-    /// Puts a connection into this slot and lends it.
-    pub(crate) fn lend(self, connection: Box<Connection>) -> LentConnection {
-        LentConnection { connection: Some(connection), pool: self.pool, permit: Some(self.permit) }
-    }
-}
-
 /// A lent connection. Dropping it returns the connection to the pool, if it is reusable.
 pub(crate) struct LentConnection {
-    /// `None` only after [`LentConnection::discard`] or [`LentConnection::give_up`].
+    /// `None` until a new connection is opened, and after `discard` or `give_up`.
     connection: Option<Box<Connection>>,
     pool: Arc<Pool>,
     permit: Option<OwnedSemaphorePermit>,
 }
 
 impl LentConnection {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.connection.is_none()
+    }
+
+    pub(crate) fn fill(&mut self, connection: Box<Connection>) {
+        self.connection = Some(connection);
+    }
+
     pub(crate) fn get(&mut self) -> Result<&mut Connection, SendFault> {
         self.connection
             .as_deref_mut()

@@ -14,7 +14,6 @@ use crate::error::DriverError;
 use crate::retry::attempt::{
     AttemptError, CallEffect, SendFault, classify_failure, classify_fault, unexpected,
 };
-use crate::transport::connection::Connection;
 use crate::transport::pool::LentConnection;
 use crate::wire::{Response, RowStep, RowsDecoder, RowsEnd, Text};
 
@@ -100,19 +99,11 @@ pub(crate) enum RowOrigin<'a> {
 }
 
 impl RowOrigin<'_> {
-    fn get(&mut self) -> Result<&mut Connection, SendFault> {
+    fn lent(&mut self) -> Result<&mut LentConnection, SendFault> {
         match self {
-            RowOrigin::Owned(lent) => lent.get(),
-            RowOrigin::Pinned(lent) => lent.get(),
+            RowOrigin::Owned(lent) => Ok(lent),
+            RowOrigin::Pinned(lent) => Ok(lent),
             RowOrigin::Nowhere => Err(SendFault::NotSent("no connection".to_owned())),
-        }
-    }
-
-    fn discard(&mut self) {
-        match self {
-            RowOrigin::Owned(lent) => lent.discard(),
-            RowOrigin::Pinned(lent) => lent.discard(),
-            RowOrigin::Nowhere => {}
         }
     }
 }
@@ -216,7 +207,7 @@ impl<'a> RowStream<'a> {
                 DriverError::StreamBroken { cause: outcome.to_string() }
             }
         };
-        let answer = match self.source.get() {
+        let answer = match self.source.lent().and_then(LentConnection::get) {
             Ok(connection) => connection.response(deadline).await,
             Err(fault) => Err(fault),
         };
@@ -243,12 +234,14 @@ impl<'a> RowStream<'a> {
         }
         let deadline = Instant::now() + self.timeout;
         self.done = true;
-        let result = match self.source.get() {
+        let result = match self.source.lent().and_then(LentConnection::get) {
             Ok(connection) => connection.interrupt(deadline).await,
             Err(fault) => Err(fault),
         };
         result.map_err(|fault| {
-            self.source.discard();
+            if let Ok(lent) = self.source.lent() {
+                lent.discard();
+            }
             DriverError::TimedOut(format!("interrupting the stream: {}", fault.cause()))
         })
     }
