@@ -24,10 +24,8 @@ use super::errors::for_diesel;
 use super::row::QuireRow;
 use super::statements::{BoundSql, statements};
 use super::transaction::Transactions;
+use crate::wire::code;
 use crate::{Database, DriverError, Options, Row, Session, sql};
-
-/// SQLITE_TOOBIG.
-const TOO_BIG: u64 = 18;
 
 /// How often a query of several statements is run again after its transaction was lost.
 const REPEATS_MAX: u32 = 3;
@@ -93,7 +91,7 @@ impl QuireConnection {
             match self.run(statement) {
                 // Outside of a transaction, the server stores the returned rows with the request
                 // id, and they may be too large for that. The write has then changed nothing.
-                Err(DriverError::Sqlite { code: TOO_BIG, .. })
+                Err(DriverError::Sqlite { code: code::TOOBIG, .. })
                     if !self.session.in_transaction() && !sql::is_read_only(&statement.sql) => {}
                 answer => return answer.map_err(for_diesel),
             }

@@ -127,10 +127,6 @@ pub enum ScheduleAction {
     Remove(Text, Text),
 }
 
-fn text(reader: &mut Fields<'_>, field: &'static str) -> Result<Text, WireError> {
-    reader.text(field).map(Text::from)
-}
-
 fn put_action(out: &mut BytesMut, action: u64, texts: &[&Text]) {
     out.put_u64_le(action);
     texts.iter().for_each(|text| put_text(out, text.as_bytes()));
@@ -146,11 +142,11 @@ impl CatalogAction {
     }
 
     pub(super) fn read(reader: &mut Fields<'_>) -> Result<CatalogAction, WireError> {
-        let (action, name) = (reader.u64("an action")?, text(reader, "a database name")?);
+        let (action, name) = (reader.u64("an action")?, reader.text("a database name")?.into());
         match action {
             1 => Ok(CatalogAction::Create(name)),
             2 => Ok(CatalogAction::Drop(name)),
-            3 => Ok(CatalogAction::Rename(name, text(reader, "a database name")?)),
+            3 => Ok(CatalogAction::Rename(name, reader.text("a database name")?.into())),
             _ => Err(UNKNOWN_ACTION),
         }
     }
@@ -165,7 +161,7 @@ impl ImportTarget {
     }
 
     fn read(reader: &mut Fields<'_>) -> Result<ImportTarget, WireError> {
-        let name = text(reader, "a database name")?;
+        let name = reader.text("a database name")?.into();
         let (page_size, pages) = (reader.u32("a page size")?, reader.u32("a count of pages")?);
         let flags = reader.u64("flags")?;
         let (replace, check) = (flags & REPLACE != 0, flags & UNCHECKED == 0);
@@ -226,8 +222,8 @@ impl Schedule {
 
     fn read(reader: &mut Fields<'_>) -> Result<Schedule, WireError> {
         Ok(Schedule {
-            database: text(reader, "a database name")?,
-            destination: text(reader, "a destination")?,
+            database: reader.text("a database name")?.into(),
+            destination: reader.text("a destination")?.into(),
             every_ms: reader.u64("a time")?,
             keep: reader.u64("a count of backups")?,
         })
@@ -251,8 +247,8 @@ impl ScheduleAction {
             1 => Ok(ScheduleAction::List),
             2 => Schedule::read(reader).map(ScheduleAction::Add),
             3 => {
-                let database = text(reader, "a database name")?;
-                Ok(ScheduleAction::Remove(database, text(reader, "a destination")?))
+                let database = reader.text("a database name")?.into();
+                Ok(ScheduleAction::Remove(database, reader.text("a destination")?.into()))
             }
             _ => Err(UNKNOWN_ACTION),
         }
@@ -275,7 +271,7 @@ pub(super) fn read_schedules(reader: &mut Fields<'_>) -> Result<Vec<ScheduleStat
             schedule: Schedule::read(reader)?,
             succeeded_ms: reader.u64("a time")?,
             member: reader.u64("a node id")?,
-            error: text(reader, "a text")?,
+            error: reader.text("a text")?.into(),
         })
     })
 }

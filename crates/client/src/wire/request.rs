@@ -21,85 +21,46 @@ use crate::types::value::Text;
 
 pub use quire_base::{ReadLevel, Role};
 
-/// Request types.
+/// Request types. Each is named after its variant of [`Request`].
 pub mod kind {
-    /// Type of [`super::Request::Leader`].
     pub const LEADER: u8 = 0;
-    /// Type of [`super::Request::Client`].
     pub const CLIENT: u8 = 1;
-    /// Type of [`super::Request::Open`].
     pub const OPEN: u8 = 3;
-    /// Type of [`super::Request::Prepare`].
     pub const PREPARE: u8 = 4;
-    /// Type of [`super::Request::Exec`].
     pub const EXEC: u8 = 5;
-    /// Type of [`super::Request::Query`].
     pub const QUERY: u8 = 6;
-    /// Type of [`super::Request::Finalize`].
     pub const FINALIZE: u8 = 7;
-    /// Type of [`super::Request::ExecSql`].
     pub const EXEC_SQL: u8 = 8;
-    /// Type of [`super::Request::QuerySql`].
     pub const QUERY_SQL: u8 = 9;
-    /// Type of [`super::Request::Interrupt`].
     pub const INTERRUPT: u8 = 10;
-    /// Type of [`super::Request::Connect`].
     pub const CONNECT: u8 = 11;
-    /// Type of [`super::Request::Add`].
     pub const ADD: u8 = 12;
-    /// Type of [`super::Request::Assign`].
     pub const ASSIGN: u8 = 13;
-    /// Type of [`super::Request::Remove`].
     pub const REMOVE: u8 = 14;
-    /// Type of [`super::Request::Dump`].
     pub const DUMP: u8 = 15;
-    /// Type of [`super::Request::Cluster`].
     pub const CLUSTER: u8 = 16;
-    /// Type of [`super::Request::Transfer`].
     pub const TRANSFER: u8 = 17;
-    /// Type of [`super::Request::Describe`].
     pub const DESCRIBE: u8 = 18;
-    /// Type of [`super::Request::Weight`].
     pub const WEIGHT: u8 = 19;
-    /// Type of [`super::Request::Hello`].
     pub const HELLO: u8 = 128;
-    /// Type of [`super::Request::ReadLevel`].
     pub const READ_LEVEL: u8 = 129;
-    /// Type of [`super::Request::Digest`].
     pub const DIGEST: u8 = 130;
-    /// Type of [`super::Request::Databases`].
     pub const DATABASES: u8 = 131;
-    /// Type of [`super::Request::Checkpoint`].
     pub const CHECKPOINT: u8 = 132;
-    /// Type of [`super::Request::Status`].
     pub const STATUS: u8 = 134;
-    /// Type of [`super::Request::RequestId`].
     pub const REQUEST_ID: u8 = 133;
-    /// Type of [`super::Request::Outcome`].
     pub const OUTCOME: u8 = 135;
-    /// Type of [`super::Request::Schema`].
     pub const SCHEMA: u8 = 136;
-    /// Type of [`super::Request::Sessions`].
     pub const SESSIONS: u8 = 137;
-    /// Type of [`super::Request::EndSession`].
     pub const END_SESSION: u8 = 138;
-    /// Type of [`super::Request::Batch`].
     pub const BATCH: u8 = 139;
-    /// Type of [`super::Request::Replace`].
     pub const REPLACE: u8 = 140;
-    /// Type of [`super::Request::Catalog`].
     pub const CATALOG: u8 = 141;
-    /// Type of [`super::Request::Import`].
     pub const IMPORT: u8 = 142;
-    /// Type of [`super::Request::Backup`].
     pub const BACKUP: u8 = 143;
-    /// Type of [`super::Request::Schedule`].
     pub const SCHEDULE: u8 = 144;
-    /// Type of [`super::Request::Watch`].
     pub const WATCH: u8 = 145;
-    /// Type of [`super::Request::Auth`].
     pub const AUTH: u8 = 146;
-    /// Type of [`super::Request::Supervise`].
     pub const SUPERVISE: u8 = 147;
     /// Highest type of our own requests.
     pub const LAST: u8 = SUPERVISE;
@@ -580,10 +541,6 @@ impl Request {
                 out.put_u64_le(*flags);
                 put_text(out, vfs.as_bytes());
             }
-            Request::Prepare { database, sql, .. } => {
-                out.put_u64_le(*database);
-                put_text(out, sql.as_bytes());
-            }
             Request::Exec { database, statement, params }
             | Request::Query { database, statement, params } => {
                 out.put_u32_le(*database);
@@ -600,9 +557,11 @@ impl Request {
                 put_text(out, sql.as_bytes());
                 params.put(out)?;
             }
-            Request::Connect { id, address } | Request::Add { id, address } => {
+            Request::Prepare { database: id, sql: text, .. }
+            | Request::Connect { id, address: text }
+            | Request::Add { id, address: text } => {
                 out.put_u64_le(*id);
-                put_text(out, address.as_bytes());
+                put_text(out, text.as_bytes());
             }
             Request::Assign { id, role } => {
                 out.put_u64_le(*id);

@@ -20,55 +20,32 @@ use super::sessions::{self, Sessions};
 use super::supervisor::SupervisorResponse;
 use crate::types::value::Text;
 
-/// Response types.
+/// Response types. Each is named after its variant of [`Response`].
 pub mod kind {
-    /// Type of [`super::Response::Failure`].
     pub const FAILURE: u8 = 0;
-    /// Type of [`super::Response::Node`].
     pub const NODE: u8 = 1;
-    /// Type of [`super::Response::Welcome`].
     pub const WELCOME: u8 = 2;
-    /// Type of [`super::Response::Nodes`].
     pub const NODES: u8 = 3;
-    /// Type of [`super::Response::Db`].
     pub const DB: u8 = 4;
-    /// Type of [`super::Response::Stmt`].
     pub const STMT: u8 = 5;
-    /// Type of [`super::Response::Result`].
     pub const RESULT: u8 = 6;
-    /// Type of [`super::Response::Rows`].
     pub const ROWS: u8 = 7;
-    /// Type of [`super::Response::Empty`].
     pub const EMPTY: u8 = 8;
-    /// Type of [`super::Response::Files`].
     pub const FILES: u8 = 9;
-    /// Type of [`super::Response::Metadata`].
     pub const METADATA: u8 = 10;
     /// Type of a message that replaces a [`super::Response::Rows`]. This client never asks for it.
     pub const COLUMNS: u8 = 147;
-    /// Type of [`super::Response::HelloOk`].
     pub const HELLO_OK: u8 = 128;
-    /// Type of [`super::Response::DigestOk`].
     pub const DIGEST_OK: u8 = 130;
-    /// Type of [`super::Response::DatabasesOk`].
     pub const DATABASES_OK: u8 = 131;
-    /// Type of [`super::Response::StatusOk`].
     pub const STATUS_OK: u8 = 134;
-    /// Type of [`super::Response::SchemaOk`].
     pub const SCHEMA_OK: u8 = 136;
-    /// Type of [`super::Response::SessionsOk`].
     pub const SESSIONS_OK: u8 = 137;
-    /// Type of [`super::Response::SessionEnded`].
     pub const SESSION_ENDED: u8 = 138;
-    /// Type of [`super::Response::AlreadyExecuted`].
     pub const ALREADY_EXECUTED: u8 = 133;
-    /// Type of [`super::Response::ImportOk`].
     pub const IMPORT_OK: u8 = 142;
-    /// Type of [`super::Response::SchedulesOk`].
     pub const SCHEDULES_OK: u8 = 144;
-    /// Type of [`super::Response::WatchOk`].
     pub const WATCH_OK: u8 = 145;
-    /// Type of [`super::Response::SuperviseOk`].
     pub const SUPERVISE_OK: u8 = 148;
 }
 
@@ -539,21 +516,20 @@ fn read_status(reader: &mut Fields<'_>) -> Result<Status, WireError> {
         term: reader.u64("a term")?,
         leader: reader.u64("a node id")?,
         heard_ms: reader.u64("a time")?,
-        ..Status::default()
+        members: reader.list("a count of members", |reader| {
+            Ok(StatusMember {
+                id: reader.u64("a node id")?,
+                address: reader.text("an address")?.into(),
+                role: reader.u64("a role")?,
+                answered_ms: reader.u64("a time")?,
+                last_error: reader.text("a text")?.into(),
+                missing_entries: UNKNOWN,
+                room_bytes: UNKNOWN,
+            })
+        })?,
+        why: reader.text("a text")?.into(),
+        wrong: reader.text("a text")?.into(),
     };
-    for _ in 0..reader.u64("a count of members")? {
-        status.members.push(StatusMember {
-            id: reader.u64("a node id")?,
-            address: reader.text("an address")?.into(),
-            role: reader.u64("a role")?,
-            answered_ms: reader.u64("a time")?,
-            last_error: reader.text("a text")?.into(),
-            missing_entries: UNKNOWN,
-            room_bytes: UNKNOWN,
-        });
-    }
-    status.why = reader.text("a text")?.into();
-    status.wrong = reader.text("a text")?.into();
     for member in &mut status.members {
         member.missing_entries = reader.u64("a count of entries")?;
         member.room_bytes = reader.u64("a count of bytes")?;

@@ -57,7 +57,7 @@ impl RowsEnd {
 pub enum MessageFill {
     /// The message takes more rows.
     More,
-    /// The message is full: finish it with [`End::Part`] and begin the next one.
+    /// The message is full: finish it with [`RowsEnd::Part`] and begin the next one.
     Full,
 }
 
@@ -190,7 +190,7 @@ impl RowsEncoder {
         if bytes >= self.batch_bytes { MessageFill::Full } else { MessageFill::More }
     }
 
-    /// Ends the message. [`End::Part`] needs at least one row in the message.
+    /// Ends the message. [`RowsEnd::Part`] needs at least one row in the message.
     pub fn finish(&mut self, out: &mut BytesMut, end: RowsEnd) -> Result<(), WireError> {
         if end == RowsEnd::Part && self.rows == 0 {
             return Err(WireError::Malformed("part without rows"));

@@ -69,26 +69,24 @@ pub(super) fn put(out: &mut BytesMut, status: &SchemaStatus) {
 }
 
 pub(super) fn read(reader: &mut Fields<'_>) -> Result<SchemaStatus, WireError> {
-    let mut status = SchemaStatus {
+    Ok(SchemaStatus {
         node: reader.u64("a node id")?,
         database: reader.text("a database name")?.into(),
         schema: reader.u64("a count of updates")?,
         api_extensions: reader.u64("a count of extensions")?,
         gate: reader.text("a text")?.into(),
         open: reader.u64("a flag")?,
-        ..SchemaStatus::default()
-    };
-    for _ in 0..reader.u64("a count of nodes")? {
-        status.nodes.push(SchemaNode {
-            id: reader.u64("a node id")?,
-            name: reader.text("a name")?.into(),
-            address: reader.text("an address")?.into(),
-            schema: reader.u64("a count of updates")?,
-            api_extensions: reader.u64("a count of extensions")?,
-            status: reader.text("a text")?.into(),
-            message: reader.text("a text")?.into(),
-        });
-    }
-    status.trouble = reader.text("a text")?.into();
-    Ok(status)
+        nodes: reader.list("a count of nodes", |reader| {
+            Ok(SchemaNode {
+                id: reader.u64("a node id")?,
+                name: reader.text("a name")?.into(),
+                address: reader.text("an address")?.into(),
+                schema: reader.u64("a count of updates")?,
+                api_extensions: reader.u64("a count of extensions")?,
+                status: reader.text("a text")?.into(),
+                message: reader.text("a text")?.into(),
+            })
+        })?,
+        trouble: reader.text("a text")?.into(),
+    })
 }
