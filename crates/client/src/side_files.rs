@@ -5,12 +5,19 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const SUFFIXES: [&str; 3] = ["-wal", "-journal", SHARED_MEMORY];
 
 /// An index of the log. It holds no pages, and SQLite rebuilds it.
 const SHARED_MEMORY: &str = "-shm";
+
+/// Returns `path` with `suffix` at the end of its name.
+pub fn beside(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
 
 /// Checks that SQLite would read a database at `path` by itself. Call it before writing one.
 ///
@@ -25,9 +32,8 @@ pub fn check_none_beside(path: &Path) -> io::Result<()> {
 
     let mut found = Vec::new();
     for suffix in SUFFIXES.into_iter().filter(|suffix| *suffix != SHARED_MEMORY) {
-        let mut side = path.as_os_str().to_owned();
-        side.push(suffix);
-        if has_content(side.as_ref()) {
+        let side = beside(path, suffix);
+        if has_content(side.as_path()) {
             found.push(side.display().to_string());
         }
     }

@@ -14,6 +14,7 @@ use tokio::sync::OwnedMutexGuard;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use crate::DriverError;
+use crate::side_files::{beside, check_none_beside};
 use crate::wire::pull::{PulledPage, Revision};
 
 /// Bytes of SQLite's header: the page size, and two bytes that are 1 without a write-ahead log.
@@ -48,12 +49,6 @@ pub(super) enum DownloadResult {
     Done,
     /// The changed pages do not fit the file, so the next download must bring all pages.
     Forgotten(SyncGuard),
-}
-
-fn beside(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
 }
 
 fn open_or_create(path: &Path) -> io::Result<File> {
@@ -107,7 +102,7 @@ impl LocalFile {
         if !named.exists() && fs::metadata(&path).is_ok_and(|file| file.len() > 0) {
             return Err(refuse("exists, and is no replica: name another file"));
         }
-        crate::side_files::check_none_beside(&path)?;
+        check_none_beside(&path)?;
         let mut revision_file = open_or_create(&named)?;
         revision_file.try_lock().map_err(|_| refuse("is in use by another replica"))?;
         revision_file.read_to_end(&mut text)?;

@@ -66,9 +66,7 @@ fn read(path: &Path) -> io::Result<Vec<Server>> {
 
 fn write(path: &Path, servers: &[Server]) -> io::Result<()> {
     let text = serde_saphyr::to_string(&servers).map_err(|error| named(path, error))?;
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
-    let temporary = PathBuf::from(temporary);
+    let temporary = crate::side_files::beside(path, ".tmp");
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true);
     #[cfg(unix)]

@@ -117,9 +117,7 @@ impl Database for Local {
 /// Returns the committed state of the database at `path`, read through a separate connection.
 fn copy(path: &Path) -> Result<Bytes, DatabaseError> {
     let from = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".copy");
-    let temporary = PathBuf::from(temporary);
+    let temporary = quire_client::side_files::beside(path, ".copy");
     let failed =
         |error: std::io::Error| DatabaseError::refused(format!("{}: {error}", temporary.display()));
     {
