@@ -40,7 +40,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::alter_column::transaction::WithAlterColumn;
 use crate::as_written;
 use crate::database::retry::{Deadline, RealSleeper, Retries};
 use crate::database::{Database, Tx, end};
@@ -254,8 +253,7 @@ impl Migration<'_> {
             MigrationBody::of_file(name, text, file.down, file.is_as_written).within(name)?;
         let unfilled = self.check_placeholders(file, &sql).within(name)?;
 
-        let mut tx = WithAlterColumn(tx);
-        let script = Script::new(&mut tx, name, true).released(file.is_as_written);
+        let script = Script::new(tx, name, true).released(file.is_as_written);
         let ran =
             script.run_migration(&self.folder.fill(file, &sql), self.has_foreign_keys).await?;
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 use super::rebuild::Rebuilds;
 use super::refill::{Refill, SparedChild};
 use super::temporary::TempObjects;
+use crate::alter_column::{ColumnAlteration, transaction::alter};
 use crate::database::{Answer, Tx};
 use crate::error::{Context, DatabaseError, DatabaseErrorKind, Error};
 use crate::foreign_keys::{self, ForeignKeys, foreign_keys_switch};
@@ -344,6 +345,11 @@ impl<'a> Script<'a> {
     ) -> Result<u64, DatabaseError> {
         let Some(pragma) = Pragma::parse_exact(text) else {
             self.keys.admit(self.tx, text).await?;
+            if self.is_migration
+                && let Some(change) = ColumnAlteration::parse(text)
+            {
+                return alter(self.tx, change).await;
+            }
             return self.tx.execute(text, params).await;
         };
         if self.switch(text).await? {
