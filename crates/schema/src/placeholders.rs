@@ -10,8 +10,6 @@ use quire_client::sql::{self, lexer};
 /// A longer text between the braces is not a name.
 const NAME_BYTES_MAX: usize = 128;
 
-pub(crate) type Values = BTreeMap<String, String>;
-
 pub(crate) struct Placeholder<'a> {
     /// As it is written, such as `${owner}`.
     pub(crate) text: &'a str,
@@ -97,7 +95,7 @@ fn read_goose(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Replaces each placeholder that has a value.
-pub(crate) fn fill(text: &str, values: &Values) -> String {
+pub(crate) fn fill(text: &str, values: &BTreeMap<String, String>) -> String {
     let mut filled = String::with_capacity(text.len());
     let mut copied = 0;
     for placeholder in find(text) {

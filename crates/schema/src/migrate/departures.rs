@@ -55,8 +55,7 @@ fn unread_file(folder: &Folder, done: Option<&File>) -> Option<String> {
         // Files before the folder's first one were merged into it, and put aside.
         let first = folder.files.iter().find(|file| file.number.is_some());
         let is_later = number > done.or(first).and_then(|file| file.number.clone());
-        let is_repeatable = number::file_name(path).starts_with("R__");
-        (is_later && is_own || is_repeatable) && !is_for_others
+        (is_later && is_own || entries::is_repeatable(path)) && !is_for_others
     };
     let is_of_flyway = folder.files.iter().any(|file| number::is_flyway(&file.name));
     let path = folder.unread.iter().find(is_due).filter(|_| is_of_flyway)?;

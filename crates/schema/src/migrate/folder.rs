@@ -13,12 +13,12 @@ use super::versions::VersionIndex;
 use crate::as_written;
 use crate::error::Error;
 use crate::location::SourcePath;
-use crate::placeholders::{self, Values};
+use crate::placeholders;
 use crate::schema::Update;
 use crate::sections::{DownSection, overrides};
 
 /// Which entries of a folder count, in which order, and with which values.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct FolderOptions {
     /// Patterns of the entries to leave out.
     pub skip: Vec<String>,
@@ -32,6 +32,12 @@ pub struct FolderOptions {
     pub allows_newer: bool,
     /// Value of each placeholder `${NAME}`.
     pub placeholders: BTreeMap<String, String>,
+}
+
+impl FolderOptions {
+    pub(super) fn skips(&self, path: &str) -> bool {
+        self.skip.iter().any(|pattern| entries::matches(pattern, path))
+    }
 }
 
 pub(super) struct File {
@@ -50,6 +56,7 @@ pub(super) struct File {
 
 #[derive(Default)]
 pub struct Folder {
+    pub(super) options: FolderOptions,
     /// Numbered files, in the order in which they run.
     pub(super) files: Vec<File>,
     /// Files that run after the numbered ones, whenever they have changed.
@@ -59,12 +66,9 @@ pub struct Folder {
     pub(super) lacking: Vec<String>,
     /// SQL files in the directories that are not read.
     pub(super) unread: Vec<String>,
-    pub(super) placeholders: Values,
     /// True when the order by date differs from that by number.
     pub(super) is_reordered: bool,
     pub(super) is_prisma: bool,
-    pub(super) allows_out_of_order: bool,
-    pub(super) allows_newer: bool,
     /// True for a part of a program.
     pub(crate) is_embedded: bool,
     pub down_files: Vec<String>,
@@ -74,21 +78,19 @@ pub struct Folder {
 }
 
 impl Folder {
-    pub fn read(dir: &Path, selection: &FolderOptions) -> Result<Folder, Error> {
-        Folder::read_at(&SourcePath::on_disk(dir), selection)
+    pub fn read(dir: &Path, options: &FolderOptions) -> Result<Folder, Error> {
+        Folder::read_at(&SourcePath::on_disk(dir), options)
     }
 
-    pub(crate) fn read_at(dir: &SourcePath, selection: &FolderOptions) -> Result<Folder, Error> {
+    pub(crate) fn read_at(dir: &SourcePath, options: &FolderOptions) -> Result<Folder, Error> {
         let mut folder = Folder {
             journal: Journal::read(dir)?,
-            placeholders: selection.placeholders.clone(),
+            options: options.clone(),
             is_prisma: dir.join("migration_lock.toml").exists(),
-            allows_out_of_order: selection.allows_out_of_order,
-            allows_newer: selection.allows_newer,
             ..Folder::default()
         };
-        folder.check_skipped(dir, selection)?;
-        let paths = folder.select(dir, selection)?;
+        folder.check_skipped(dir)?;
+        let paths = folder.select(dir)?;
         let (beside, paths): (Vec<_>, Vec<_>) =
             paths.into_iter().partition(|path| settings::is_settings(path));
         folder.skipped.extend(beside);
@@ -137,8 +139,8 @@ impl Folder {
         for file in folder.files.iter_mut().chain(&mut folder.repeatables) {
             file.is_as_written = as_written.contains(&file.name);
         }
-        folder.lacking = order::lacking(&folder, selection);
-        order::sort(&mut folder, selection);
+        folder.lacking = order::lacking(&folder);
+        order::sort(&mut folder);
         folder.warn_of_placeholders();
         Ok(folder)
     }
@@ -164,19 +166,20 @@ impl Folder {
         if file.is_as_written {
             return text.to_owned();
         }
-        placeholders::fill(text, &self.placeholders)
+        placeholders::fill(text, &self.options.placeholders)
     }
 
     fn warn_of_placeholders(&mut self) {
         let mut warnings = Vec::new();
-        let mut unused: BTreeSet<&str> = self.placeholders.keys().map(String::as_str).collect();
+        let mut unused: BTreeSet<&str> =
+            self.options.placeholders.keys().map(String::as_str).collect();
         for file in self.all() {
             for found in placeholders::find(file.text.as_deref().unwrap_or_default()) {
                 unused.remove(found.name);
 
                 // Projects put this into a comment, so that Flyway runs the file each time.
                 let is_clock = file.number.is_none() && found.name == "flyway:timestamp";
-                if is_clock && !self.placeholders.contains_key(found.name) {
+                if is_clock && !self.options.placeholders.contains_key(found.name) {
                     warnings.push(format!(
                         "{} runs each time, as with Flyway, only if you pass a new value in \
                          --placeholder flyway:timestamp=VALUE",
@@ -217,8 +220,8 @@ impl Folder {
 
     /// Refuses a pattern that leaves out nothing, because the file that it means would run. Also
     /// refuses one that may leave out too much.
-    fn check_skipped(&self, dir: &SourcePath, selection: &FolderOptions) -> Result<(), Error> {
-        if selection.skip.is_empty() {
+    fn check_skipped(&self, dir: &SourcePath) -> Result<(), Error> {
+        if self.options.skip.is_empty() {
             return Ok(());
         }
         let mut paths: Vec<String> = self.journal.files().map(str::to_owned).collect();
@@ -228,7 +231,7 @@ impl Folder {
             paths.push(path);
         }
 
-        for pattern in &selection.skip {
+        for pattern in &self.options.skip {
             let is_namesake =
                 |path: &&String| *path != pattern && number::file_name(path) == pattern;
             if let Some(namesake) =
@@ -258,19 +261,14 @@ impl Folder {
         Ok(())
     }
 
-    /// Returns the paths that `selection` includes, and records the others as skipped.
-    fn select(
-        &mut self,
-        dir: &SourcePath,
-        selection: &FolderOptions,
-    ) -> Result<Vec<String>, Error> {
-        let is_left_out = |path: &str| selection.skip.iter().any(|it| entries::matches(it, path));
+    /// Returns the paths that the options include, and records the others as skipped.
+    fn select(&mut self, dir: &SourcePath) -> Result<Vec<String>, Error> {
         let mut paths = Vec::new();
         for path in entries::list(dir)? {
             if path == overrides::FILE || path == as_written::FILE {
                 continue;
             }
-            if is_left_out(&path) {
+            if self.options.skips(&path) {
                 self.skipped.push(path);
                 continue;
             }
@@ -281,12 +279,12 @@ impl Folder {
 
             // A directory such as `meta` need not be readable, unless its files are wanted.
             let below = match entries::sql_files_below(dir, &path) {
-                Err(_) if !selection.is_recursive => Vec::new(),
+                Err(_) if !self.options.is_recursive => Vec::new(),
                 below => below?,
             };
             let (left_out, below): (Vec<_>, Vec<_>) =
-                below.into_iter().partition(|path| is_left_out(path));
-            if selection.is_recursive && !below.is_empty() {
+                below.into_iter().partition(|path| self.options.skips(path));
+            if self.options.is_recursive && !below.is_empty() {
                 self.skipped.extend(left_out);
                 paths.extend(below);
             } else {

@@ -79,7 +79,7 @@ impl FileStatus {
         let name = self.file.escape_debug();
         let cause = match self.state {
             State::Applied | State::Pending => return Ok(()),
-            State::OutOfOrder if folder.allows_out_of_order => return Ok(()),
+            State::OutOfOrder if folder.options.allows_out_of_order => return Ok(()),
             State::Changed => {
                 "has changed after it was applied: if the database needs the change, \
                  put it into a new file, and restore this one; otherwise accept the \

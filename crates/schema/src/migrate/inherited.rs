@@ -24,7 +24,7 @@ const TABLE: &str = "CREATE TABLE IF NOT EXISTS quire_inherited(\
 type VersionSet = BTreeSet<String>;
 
 #[derive(Default)]
-pub(super) struct Inheritance {
+pub(crate) struct Inheritance {
     stored: BTreeMap<String, VersionSet>,
     /// What each history holds now.
     present: BTreeMap<String, VersionSet>,
@@ -87,8 +87,8 @@ impl Inheritance {
         gained
     }
 
-    /// Stores each history that has no row yet. With `replaces`, stores all.
-    pub(super) async fn write(&self, tx: &mut dyn Tx, replaces: bool) -> Result<(), Error> {
+    /// Stores, for the next run, each history that has no row yet. With `replaces`, stores all.
+    pub(crate) async fn write(&self, tx: &mut dyn Tx, replaces: bool) -> Result<(), Error> {
         for (history, versions) in &self.present {
             if self.stored.get(history).is_some_and(|stored| !replaces || stored == versions) {
                 continue;

@@ -149,7 +149,7 @@ async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<MigrationStatus
     let comparison = FolderComparison::of(folder, applied);
     let others = OtherTools::read(tx, folder, &comparison).await?;
     let warning = others.judge(None, is_first_run).unwrap_or_else(|error| Some(error.to_string()));
-    let is_newer = folder.allows_newer && comparison.is_ahead_of(folder);
+    let is_newer = folder.options.allows_newer && comparison.is_ahead_of(folder);
     Ok(MigrationStatus { entries: comparison.into_entries(), warning, is_newer })
 }
 
@@ -272,9 +272,10 @@ impl Migration<'_> {
     /// Refuses a placeholder without a value, unless it may be meant as text. Returns a warning
     /// of a value that is not used.
     fn check_placeholders(&self, file: &File, sql: &str) -> Result<Option<String>, Error> {
+        let values = &self.folder.options.placeholders;
         if file.is_as_written {
             let mut all = placeholders::find(sql).into_iter();
-            let unfilled = all.find(|found| self.folder.placeholders.contains_key(found.name));
+            let unfilled = all.find(|found| values.contains_key(found.name));
             return Ok(unfilled.map(|found| {
                 format!(
                     "the placeholder {} stays text in spite of its value, because the file is \
@@ -287,7 +288,6 @@ impl Migration<'_> {
 
         // A user who gives values has files with placeholders, and may have misspelled a name. In a
         // file of Flyway, each is one.
-        let values = &self.folder.placeholders;
         let expects_values =
             !values.is_empty() || file.number.is_none() || number::is_flyway(&file.name);
 

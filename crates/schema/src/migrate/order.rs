@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use super::entries;
-use super::folder::{File, Folder, FolderOptions};
+use super::folder::{File, Folder};
 use super::number::{self, Date, FileNumber};
 use crate::as_written;
 use crate::error::Error;
@@ -85,12 +84,12 @@ impl Journal {
     }
 }
 
-pub(super) fn sort(folder: &mut Folder, selection: &FolderOptions) {
+pub(super) fn sort(folder: &mut Folder) {
     let Folder { files, repeatables, journal, .. } = folder;
     // Files with one number keep the order of their names, but `9/V1__a` precedes `10/V1__a`.
     let directory = |file: &File| file.name.split('/').next().and_then(FileNumber::of);
     files.sort_by_cached_key(|file| (file.number.clone(), directory(file)));
-    if !selection.is_numeric {
+    if !folder.options.is_numeric {
         folder.is_reordered = sort_some(files, |file| Date::of(&file.name));
         sort_some(files, |file| journal.position(&file.name));
     }
@@ -102,12 +101,10 @@ pub(super) fn sort(folder: &mut Folder, selection: &FolderOptions) {
 }
 
 /// Returns the files that drizzle's journal lists, and that the folder lacks.
-pub(super) fn lacking(folder: &Folder, selection: &FolderOptions) -> Vec<String> {
+pub(super) fn lacking(folder: &Folder) -> Vec<String> {
     let present: BTreeSet<&str> = folder.files.iter().map(|file| file.name.as_str()).collect();
-    let is_left_out = |name: &str| selection.skip.iter().any(|it| entries::matches(it, name));
-    let lacking =
-        folder.journal.files().filter(|name| !present.contains(name) && !is_left_out(name));
-    lacking.map(str::to_owned).collect()
+    let is_lacking = |name: &&str| !present.contains(*name) && !folder.options.skips(name);
+    folder.journal.files().filter(is_lacking).map(str::to_owned).collect()
 }
 
 /// Refuses a pending file that may be no migration of its own, but belongs to one with its number.

@@ -103,7 +103,7 @@ impl<'a> RunPlan<'a> {
             }
         }
 
-        others.takeover.remember(tx, run.ignores_history).await?;
+        others.takeover.inherited.write(tx, run.ignores_history).await?;
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));
         warnings.extend(warn_of_directories(&pending));
         Ok(RunPlan { pending, lacks_history, warnings })
@@ -114,7 +114,7 @@ impl<'a> RunPlan<'a> {
         folder: &Folder,
         comparison: &FolderComparison,
     ) -> Result<RunPlan<'a>, Error> {
-        if !folder.allows_newer {
+        if !folder.options.allows_newer {
             comparison.missing.iter().try_for_each(|entry| entry.check(folder)).map_err(
                 |error| {
                     Error::other(format!(

@@ -67,7 +67,7 @@ pub(crate) struct Takeover {
     unknown: Option<String>,
     /// Flyway's checksum of each applied repeatable file.
     repeated: BTreeMap<String, String>,
-    inherited: Inheritance,
+    pub(crate) inherited: Inheritance,
     /// Positions of the files whose numbers a history has gained since Quire's first run.
     pub(super) gained: BTreeSet<usize>,
 }
@@ -175,15 +175,6 @@ impl Takeover {
         if !applied.is_empty() || history.rows.is_empty() {
             self.applied_by_table.push((history.table.clone(), applied));
         }
-    }
-
-    /// Stores what the histories hold, for the next run. `ignores_history`: forgets what they held.
-    pub(crate) async fn remember(
-        &self,
-        tx: &mut dyn Tx,
-        ignores_history: bool,
-    ) -> Result<(), Error> {
-        self.inherited.write(tx, ignores_history).await
     }
 
     /// True when another tool has applied or begun any migration.

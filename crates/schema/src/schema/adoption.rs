@@ -68,7 +68,7 @@ impl Schema {
             return Ok(BaselineScope::Unused);
         }
         let ignores_history = self.modules.iter().any(|module| module.ignores_history);
-        takeover.remember(tx, ignores_history).await?;
+        takeover.inherited.write(tx, ignores_history).await?;
         if ignores_history {
             return Ok(BaselineScope::AlsoLater(module.name()));
         }
