@@ -132,8 +132,7 @@ impl Database for Replicated {
 
     fn begin(&self) -> Answer<'_, Box<dyn Tx>> {
         Box::pin(async {
-            let database = self.client.database(&self.name);
-            let transaction = database.begin_with(Begin::Immediate).await?;
+            let transaction = self.driver().begin_with(Begin::Immediate).await?;
             Ok(Box::new(transaction) as Box<dyn Tx>)
         })
     }

@@ -5,8 +5,6 @@
 
 use std::cmp::Ordering;
 
-use serde::Deserialize;
-
 use super::level::Level;
 use super::{
     LEVEL_COLUMNS, LevelRow, OwnNode, UNCLUSTERED, ensure_levels, level_of, numbers, publications,
@@ -35,12 +33,6 @@ impl Registration {
     }
 }
 
-#[derive(Deserialize)]
-struct Row {
-    name: String,
-    address: String,
-}
-
 /// Writes this node's level, name and address into its row. A new node gets a pending row.
 pub(crate) async fn register(
     tx: &mut dyn Tx,
@@ -48,11 +40,12 @@ pub(crate) async fn register(
     level: &Level,
 ) -> Result<(), Error> {
     let sql = "SELECT name, address FROM quire_nodes WHERE id = ?";
-    let Some(row) = rows::<Row>(tx, sql, params![own.id()]).await?.pop() else {
+    let mut found: Vec<(String, String)> = rows(tx, sql, params![own.id()]).await?;
+    let Some((name, address)) = found.pop() else {
         check_new(tx, own).await?;
         return insert(tx, own, level, true).await;
     };
-    if row.name != own.name || row.address != own.address {
+    if name != own.name || address != own.address {
         check_names(tx, own).await?;
         nodes::update(tx, own.id, &own.name, &own.address).await.within("failed to update node")?;
     }
@@ -108,9 +101,8 @@ pub(super) fn check_equal(cluster: &Level, own: &Level) -> Result<(), Error> {
     if cluster.compare(own) == Some(Ordering::Equal) {
         return Ok(());
     }
-    let parts = |level: &Level| level.detail.as_ref().map(|detail| detail.modules.clone());
-    let same_modules = match (parts(cluster), parts(own)) {
-        (Some(cluster), Some(own)) => cluster == own,
+    let same_modules = match (&cluster.detail, &own.detail) {
+        (Some(cluster), Some(own)) => cluster.modules == own.modules,
         _ => true,
     };
     if cluster.schema != own.schema || !same_modules {
