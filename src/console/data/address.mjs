@@ -1,6 +1,6 @@
 // The URL of one row. Its parameter `row` holds the row's key as JSON, such as {"id":7}, and never SQL.
 
-/** @import { Page } from "../api.mjs" */
+/** @import { TablePage } from "./data.mjs" */
 /** @import { Row } from "./paging.mjs" */
 /** @import { Table } from "../schema.mjs" */
 /** @import { Value } from "../values.mjs" */
@@ -30,11 +30,11 @@ export function addressOf(table, row) {
 }
 
 /**
- * @param {Page} page
- * @param {Table} table
+ * @param {TablePage} page
  * @param {string} address
  */
-export async function findRow(page, table, address) {
+export async function findRow(page, address) {
+  const { table } = page;
   /** @type {Map<string, Value>} */
   const values = new Map(Object.entries(JSON.parse(address, keepAllDigits) ?? {}));
   const names = keysOf(table).find((key) => key.length === values.size && key.every((name) => values.has(name)));

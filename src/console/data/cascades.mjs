@@ -1,8 +1,9 @@
 // Names what else an edit changes, by following the foreign keys that refer to its row.
 
 /** @import { Page } from "../api.mjs" */
+/** @import { TablePage } from "./data.mjs" */
 /** @import { Values } from "./edits.mjs" */
-/** @import { ForeignKey, Schema, Table } from "../schema.mjs" */
+/** @import { ForeignKey } from "../schema.mjs" */
 
 import { count } from "../api.mjs";
 import { hasKey } from "./edits.mjs";
@@ -51,13 +52,12 @@ export const acts = (action) => !["NO ACTION", "RESTRICT"].includes(action);
 
 /**
  * Returns a sentence for each foreign key that has rows to act on, and the tables that may change.
- * @param {Page} page
- * @param {Schema} schema
- * @param {Table} table
+ * @param {TablePage} page
  * @param {Values} row
  * @param {string[] | null} columns Those that change, or null if the row is deleted.
  */
-export async function cascades(page, schema, table, row, columns) {
+export async function cascades(page, row, columns) {
+  const { schema, table } = page;
   const sentences = [];
   const tables = new Set([table]);
   const queue = [{ parent: table, path: /** @type {ForeignKey[]} */ ([]), changed: columns }];

@@ -2,7 +2,7 @@
 
 /** @import { Page } from "../api.mjs" */
 /** @import { Row } from "./paging.mjs" */
-/** @import { Column, ForeignKey, Schema, Table } from "../schema.mjs" */
+/** @import { Column, Schema, Table } from "../schema.mjs" */
 
 import { findRow } from "./address.mjs";
 import {
@@ -28,13 +28,15 @@ import { addRow, mayEdit, openRow } from "./row.mjs";
 import { labelOf, readColumns, readSchema } from "../schema.mjs";
 import { shown } from "../values.mjs";
 
+/** @typedef {Page & { schema: Schema, table: Table }} TablePage The page, with the table that it shows. */
+
 /**
- * @param {string} database
- * @param {ForeignKey[]} keys The row's extras are their labels.
- * @param {Row} row
+ * @param {TablePage} page
+ * @param {Row} row Its extras are the labels of the table's foreign keys.
  * @param {Column} column
  */
-function cell(database, keys, row, { name }) {
+function cell({ database, table }, row, { name }) {
+  const keys = table.foreignKeys;
   const value = shown(row.values.get(name) ?? null);
   const key = keys.find((it) => it.from.includes(name));
   const parent = key && paramsOfRows(database, key.parent, key.to, valuesOf(row, key.from));
@@ -60,20 +62,18 @@ function header(params, { name, type, keyPlace }) {
 }
 
 /**
- * @param {Page} page
- * @param {Schema} schema
- * @param {Table} table
+ * @param {TablePage} page
  * @param {HTMLElement} output
  */
-function tools(page, schema, table, output) {
-  const query = wholeQuery(page.params, table);
+function tools(page, output) {
+  const { table } = page;
+  const query = wholeQuery(page);
   const buttons = [
     button("Schema", () => dialog(page.main, table.name, element("pre", {}, table.definition))),
     button("Open in SQL", () => openInEditor(page.database, String(query))),
     ...exportButtons(table.name, output, () => readWhole(page, query)),
   ];
-  if (mayEdit(page, table))
-    buttons.push(button("Add row", () => addRow(page, schema, table), { id: "add", className: "primary" }));
+  if (mayEdit(page)) buttons.push(button("Add row", () => addRow(page), { id: "add", className: "primary" }));
   return element("div", { className: "bar end" }, ...buttons);
 }
 
@@ -93,20 +93,15 @@ function moveBetweenRows(event) {
 const turn = (text, params) =>
   params ? link(text, params, { id: text, className: "button" }) : span(text, "button off");
 
-/**
- * @param {Page} page
- * @param {Schema} schema
- * @param {Table} table
- */
-async function browse(page, schema, table) {
-  const { database, params } = page;
+/** @param {TablePage} page */
+async function browse(page) {
+  const { params, table } = page;
   await readColumns(page, table);
-  const keys = table.foreignKeys;
-  const { rows, from, previous, next } = await readPage(page, table, keys.map(labelOf));
+  const { rows, from, previous, next } = await readPage(page, table.foreignKeys.map(labelOf));
 
   const lines = rows.map((row, at) => [
-    button("Open", () => openRow(page, schema, table, row), { id: `row-${at}`, className: "quiet" }),
-    ...table.columns.map((column) => cell(database, keys, row, column)),
+    button("Open", () => openRow(page, row), { id: `row-${at}`, className: "quiet" }),
+    ...table.columns.map((column) => cell(page, row, column)),
   ]);
   const shownRows = grid(["", ...table.columns.map((it) => header(params, it))], lines, "rows single");
   shownRows.id = `rows-${table.name}`;
@@ -116,15 +111,15 @@ async function browse(page, schema, table) {
       target.closest("tr")?.querySelector("button")?.click();
   };
 
-  const { controls, lists } = facets(page, table, rows);
-  const filters = filterBar(page, table);
+  const { controls, lists } = facets(page, rows);
+  const filters = filterBar(page);
   filters.append(controls);
 
   const output = element("div");
   const range =
     rows.length > 0 ? `Rows ${(from + 1).toLocaleString()} to ${(from + rows.length).toLocaleString()}` : "No rows";
   return [
-    bar(element("h1", {}, table.name), total(page, table), tools(page, schema, table, output)),
+    bar(element("h1", {}, table.name), total(page), tools(page, output)),
     filters,
     ...lists,
     output,
@@ -139,15 +134,13 @@ async function browse(page, schema, table) {
 }
 
 /**
- * @param {Page} page
- * @param {Schema} schema
- * @param {Table} table
+ * @param {TablePage} page
  * @param {string} address
  */
-async function openLinkedRow(page, schema, table, address) {
-  const row = await findRow(page, table, address);
+async function openLinkedRow(page, address) {
+  const row = await findRow(page, address);
   // The user may have left the page meanwhile.
-  if (page.main.isConnected) openRow(page, schema, table, row);
+  if (page.main.isConnected) openRow(page, row);
 }
 
 /** @param {Page} page */
@@ -176,8 +169,9 @@ export async function data(page) {
   main.append(tableList(links), section);
   const table = schema.tables.find((it) => it.name === wanted);
   if (!table) return section.append(failure(`There is no table ${wanted} in ${database}.`));
+  const tablePage = { ...page, schema, table };
   // The user must be able to remove a filter that fails.
-  await fill(section, () => browse(page, schema, table).catch((error) => [filterBar(page, table), failure(error)]));
+  await fill(section, () => browse(tablePage).catch((error) => [filterBar(tablePage), failure(error)]));
   addRowCounts(page, links);
-  if (address !== null) openLinkedRow(page, schema, table, address).catch((error) => section.prepend(failure(error)));
+  if (address !== null) openLinkedRow(tablePage, address).catch((error) => section.prepend(failure(error)));
 }

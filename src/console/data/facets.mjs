@@ -5,6 +5,8 @@
 // of matching rows unless the user asks.
 
 /** @import { Page } from "../api.mjs" */
+/** @import { TablePage } from "./data.mjs" */
+/** @import { RowSelection } from "./filters.mjs" */
 /** @import { Row } from "./paging.mjs" */
 /** @import { Table } from "../schema.mjs" */
 /** @import { Sql } from "../sql.mjs" */
@@ -35,16 +37,13 @@ const boundedCount = (rows) => sql`SELECT count(*) FROM (SELECT 1 ${rows} LIMIT 
 /** @param {number} found */
 const boundedText = (found) => (found > COUNTED_MAX ? `${COUNTED_MAX.toLocaleString()}+` : found.toLocaleString());
 
-/** @type {(params: URLSearchParams, table: Table) => Sql} */
-const matching = (params, table) => sql`FROM ${quoted(table.name)} AS t${where(conditionsOf(params, table))}`;
+/** @type {(selection: RowSelection) => Sql} */
+const matching = (selection) => sql`FROM ${quoted(selection.table.name)} AS t${where(conditionsOf(selection))}`;
 
-/**
- * @param {Page} page
- * @param {Table} table
- */
-export function total(page, table) {
+/** @param {TablePage} page */
+export function total(page) {
   const output = element("div", { className: "bar faint" });
-  const rows = matching(page.params, table);
+  const rows = matching(page);
   const countAll = async () => [counted(await count(page, sql`SELECT count(*) ${rows}`), "row")];
   fill(output, async () => {
     const found = await count(page, boundedCount(rows));
@@ -74,12 +73,12 @@ export async function addRowCounts(page, entries) {
  * Adds to each link the number of rows that it leads to. A count without an index may be slow, so each is
  * shown when it arrives.
  * @param {Page} page
- * @param {{ table: Table, params: URLSearchParams, item: HTMLElement }[]} links
+ * @param {(RowSelection & { item: HTMLElement })[]} links
  */
 export async function addLinkCounts(page, links) {
-  for (const { table, params, item } of links.slice(0, TABLES_COUNTED_MAX)) {
+  for (const { item, ...selection } of links.slice(0, TABLES_COUNTED_MAX)) {
     // A link works without its number.
-    const found = await count(page, boundedCount(matching(params, table))).catch(() => null);
+    const found = await count(page, boundedCount(matching(selection))).catch(() => null);
     if (found !== null) item.append(" ", span(boundedText(found), "faint"));
   }
 }
@@ -103,12 +102,11 @@ function valueLink(params, name, [value, rows, label]) {
 }
 
 /**
- * @param {Page} page
- * @param {Table} table
+ * @param {TablePage} page
  * @param {string} name
  */
-function facet(page, table, name) {
-  const { params } = page;
+function facet(page, name) {
+  const { params, table } = page;
   const output = element("div", { className: "bar" });
   const key = table.foreignKeys.find((it) => it.from.length === 1 && it.from[0] === name);
 
@@ -116,7 +114,7 @@ function facet(page, table, name) {
   const read = async (limit, valuesMax) => {
     const column = quoted(columnOf(table, name).name);
     const counts = sql`SELECT ${column}, count(*) AS "quire rows", sum(count(*)) OVER () AS "quire total"
-      FROM (SELECT t.${column} ${matching(params, table)} LIMIT ${integer(limit)})
+      FROM (SELECT t.${column} ${matching(page)} LIMIT ${integer(limit)})
       GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${integer(valuesMax + 1)}`;
     const query = sql`SELECT ${column}, "quire rows", ${key ? labelOf(key) : sql`NULL`}, "quire total"
       FROM (${counts}) AS t ORDER BY 2 DESC, 1`;
@@ -157,14 +155,14 @@ function suggested(table, rows) {
 
 /**
  * Returns the controls that add a facet, and the facets of the URL.
- * @param {Page} page
- * @param {Table} table
+ * @param {TablePage} page
  * @param {Row[]} rows
  */
-export function facets(page, table, rows) {
-  const chosen = page.params.getAll("facet");
+export function facets(page, rows) {
+  const { params, table } = page;
+  const chosen = params.getAll("facet");
   /** @param {string} name */
-  const paramsWith = (name) => new URLSearchParams([...page.params, ["facet", name]]);
+  const paramsWith = (name) => new URLSearchParams([...params, ["facet", name]]);
   const isFree = (/** @type {{ name: string }} */ { name }) => !chosen.includes(name);
 
   const options = table.columns.filter(isFree).map(({ name }) => new Option(name, name));
@@ -172,5 +170,5 @@ export function facets(page, table, rows) {
   chooser.onchange = () => go(paramsWith(chooser.value));
   const offers = suggested(table, rows).filter(isFree).slice(0, SUGGESTED_MAX);
   const links = offers.map(({ name }) => link(name, paramsWith(name), { ariaLabel: `Count by ${name}` }));
-  return { controls: bar(chooser, ...links), lists: chosen.map((name) => facet(page, table, name)) };
+  return { controls: bar(chooser, ...links), lists: chosen.map((name) => facet(page, name)) };
 }

@@ -1,6 +1,5 @@
 // The filters and the search of the page Data. They live in the URL, as data and never as SQL.
 
-/** @import { Page } from "../api.mjs" */
 /** @import { Column, Table } from "../schema.mjs" */
 /** @import { Value } from "../values.mjs" */
 
@@ -10,6 +9,7 @@ import { literal, quoted, sql } from "../sql.mjs";
 import { isShortened } from "../values.mjs";
 
 /** @typedef {[column: string, operator: string, value: Value]} Filter */
+/** @typedef {{ table: Table, params: URLSearchParams }} RowSelection The rows of a table that a URL selects. */
 
 /** The operator of a link. Its value has a type, whereas the others have what the user has typed. */
 const EXACT = "is";
@@ -33,10 +33,9 @@ export function columnOf(table, name) {
 
 /**
  * Returns the conditions of the URL, for a table with the alias `t`.
- * @param {URLSearchParams} params
- * @param {Table} table
+ * @param {RowSelection} selection
  */
-export function conditionsOf(params, table) {
+export function conditionsOf({ params, table }) {
   const conditions = filtersOf(params).map(([name, operator, value]) => {
     const column = columnOf(table, name);
     return operator === EXACT ? sql`t.${quoted(name)} IS ${value}` : condition(column, operator, String(value));
@@ -97,10 +96,9 @@ function asTyped([name, operator, value]) {
 
 /**
  * Makes the form that adds a filter, and a function that lets it change one instead.
- * @param {URLSearchParams} params
- * @param {Table} table
+ * @param {RowSelection} selection
  */
-function filterForm(params, table) {
+function filterForm({ params, table }) {
   const names = table.columns.map((it) => it.name);
   const [column, operator] = [select("Column", names), select("Operator", OPERATOR_NAMES)];
   const value = element("input", { id: "filter", placeholder: "Value", ariaLabel: "Value", size: 12 });
@@ -133,11 +131,9 @@ function filterForm(params, table) {
   return { made, edit };
 }
 
-/**
- * @param {Page} page
- * @param {Table} table
- */
-export function filterBar({ params }, table) {
+/** @param {RowSelection} selection */
+export function filterBar(selection) {
+  const { params } = selection;
   const search = element("input", { id: "search", type: "search", placeholder: "Search", ariaLabel: "Search" });
   search.value = params.get("search") ?? "";
   const applySearch = () => {
@@ -145,6 +141,6 @@ export function filterBar({ params }, table) {
     next.set("search", search.value);
     go(next);
   };
-  const { made, edit } = filterForm(params, table);
+  const { made, edit } = filterForm(selection);
   return bar(form(applySearch, search), made, ...params.getAll("where").map((it) => chip(params, it, () => edit(it))));
 }

@@ -1,7 +1,7 @@
 // Reads one page of a table. A page begins after the last row of the page before it, so SQLite
 // seeks in the table or an index, and never counts off the earlier rows. Only a view needs OFFSET.
 
-/** @import { Page } from "../api.mjs" */
+/** @import { TablePage } from "./data.mjs" */
 /** @import { Table } from "../schema.mjs" */
 /** @import { Sql } from "../sql.mjs" */
 /** @import { Value } from "../values.mjs" */
@@ -56,11 +56,10 @@ export const valuesOf = (row, names) => names.map((name) => row.values.get(name)
 
 /**
  * Returns the chosen column and then the key, so that no two rows tie.
- * @param {URLSearchParams} params
- * @param {Table} table
+ * @param {TablePage} page
  * @returns {Order[]}
  */
-function orderOf(params, table) {
+function orderOf({ params, table }) {
   const sort = params.get("sort");
   const isDescending = params.has("descending");
   const key = table.key.map(({ name, collation, isDescending: isStoredDescending }) => ({
@@ -85,11 +84,10 @@ function orderBy(order) {
 
 /**
  * Returns the query for all rows that the URL selects, with whole values.
- * @param {URLSearchParams} params
- * @param {Table} table
+ * @param {TablePage} page
  */
-export function wholeQuery(params, table) {
-  return sql`SELECT * FROM ${quoted(table.name)} AS t${where(conditionsOf(params, table))}${orderBy(orderOf(params, table))}`;
+export function wholeQuery(page) {
+  return sql`SELECT * FROM ${quoted(page.table.name)} AS t${where(conditionsOf(page))}${orderBy(orderOf(page))}`;
 }
 
 /**
@@ -114,21 +112,20 @@ function rangesAfter([first, ...order], [value, ...cursor]) {
 
 /**
  * Returns the rows of the URL's page, the number of rows before them, and the URL parameters of its neighbours.
- * @param {Page} page
- * @param {Table} table
+ * @param {TablePage} page
  * @param {Sql[]} extras
  */
-export async function readPage(page, table, extras) {
-  const { params } = page;
+export async function readPage(page, extras) {
+  const { params, table } = page;
   const isBackwards = params.has("before");
-  const order = isBackwards ? reversed(orderOf(params, table)) : orderOf(params, table);
+  const order = isBackwards ? reversed(orderOf(page)) : orderOf(page);
   const cursor = JSON.parse(params.get("before") ?? params.get("after") ?? "null");
   if (cursor && cursor.length !== order.length) throw new Error("This link is older than the table's key.");
   let from = Math.max(0, parseInt(params.get("from") ?? "") || 0);
 
   // One more row tells whether there is another page.
   const limit = sql`LIMIT ${integer(PAGE_ROWS + 1)} OFFSET ${integer(cursor ? 0 : from)}`;
-  const conditions = conditionsOf(params, table);
+  const conditions = conditionsOf(page);
   const ranges = cursor ? rangesAfter(order, cursor) : [[]];
   const queries = ranges.map(
     (it) => sql`${selectRows(table, extras)}${where([...conditions, ...it])}${orderBy(order)} ${limit}`,

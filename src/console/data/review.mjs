@@ -3,8 +3,8 @@
 // Invariant: the console reports a success only after the node has, and says so if it does not know.
 
 /** @import { Page, Statement } from "../api.mjs" */
+/** @import { TablePage } from "./data.mjs" */
 /** @import { Values } from "./edits.mjs" */
-/** @import { Table } from "../schema.mjs" */
 /** @import { Sql } from "../sql.mjs" */
 
 import { Problem, Write, run } from "../api.mjs";
@@ -114,7 +114,6 @@ export function commitButton(
 
 /**
  * @typedef {object} Edit
- * @property {Table} table
  * @property {string} position
  * @property {Sql} statement
  * @property {Values | null} before Null for a new row.
@@ -123,7 +122,7 @@ export function commitButton(
 
 /**
  * Runs the edit and rolls it back. So SQLite itself tells the stored values, and the number of rows.
- * @param {Page} page
+ * @param {TablePage} page
  * @param {Edit} edit
  * @param {string[]} names
  */
@@ -142,7 +141,7 @@ async function rehearse(page, { statement }, names) {
 }
 
 /**
- * @param {Page} page
+ * @param {TablePage} page
  * @param {Edit} edit
  * @param {Pick<Commit, "verb" | "success">} words
  */
@@ -153,11 +152,11 @@ async function effects(page, edit, words) {
   const rehearsed = await rehearse(page, edit, names).catch((error) => failure(refusal(error, ROW_HAS_CHANGED)));
 
   const schema = await readSchema(page);
-  const table = schema.tables.find((it) => it.name === edit.table.name);
-  if (table?.definition !== edit.table.definition)
+  const table = schema.tables.find((it) => it.name === page.table.name);
+  if (table?.definition !== page.table.definition)
     throw new Error("The table's definition has changed. Reload the page.");
   const found = before
-    ? await cascades(page, schema, table, before, changed && names)
+    ? await cascades({ ...page, schema, table }, before, changed && names)
     : { sentences: [], tables: [table] };
   const warnings = found.sentences.map(warning);
   if (rehearsed instanceof HTMLElement) return [rehearsed, ...warnings, sqlText([statement])];
@@ -187,7 +186,7 @@ async function effects(page, edit, words) {
 }
 
 /**
- * @param {Page} page
+ * @param {TablePage} page
  * @param {Edit} edit
  */
 export function review(page, edit) {

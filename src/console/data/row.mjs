@@ -1,9 +1,8 @@
 // The dialog of one row: its values, the rows that refer to it, and the start of an edit.
 
-/** @import { Page } from "../api.mjs" */
+/** @import { TablePage } from "./data.mjs" */
 /** @import { Values } from "./edits.mjs" */
 /** @import { Row } from "./paging.mjs" */
-/** @import { Schema, Table } from "../schema.mjs" */
 
 import { addressOf, showAddress } from "./address.mjs";
 import { run } from "../api.mjs";
@@ -21,8 +20,8 @@ import { isSame, isShortened, shown } from "../values.mjs";
 /** An edit checks a longer value by its hash. */
 const COMPARED_BYTES_MAX = 200;
 
-/** @type {(page: Page, table: Table) => boolean} */
-export const mayEdit = ({ caller, database }, table) =>
+/** @param {TablePage} page */
+export const mayEdit = ({ caller, database, table }) =>
   caller.roles[database] !== "read" && table.type === "table" && table.key.length > 0 && !table.isOfEvents;
 
 /** @param {string} position */
@@ -30,12 +29,11 @@ const historyOf = (position) => position.split("-")[0];
 
 /**
  * Reads a row of the list again, because the list is older and has shortened its values.
- * @param {Page} page
- * @param {Schema} schema
- * @param {Table} table
+ * @param {TablePage} page
  * @param {Row} listed
  */
-async function readRow(page, schema, table, listed) {
+async function readRow(page, listed) {
+  const { schema, table } = page;
   const columns = table.columns.map(({ name }) => sql`t.${quoted(name)}`);
   const hashed = columns.map((it) => sql`iif(octet_length(${it}) > ${integer(COMPARED_BYTES_MAX)}, sha256(${it}), '')`);
   const query = sql`${selectRows(table, [sql`json_array(${joined(hashed)})`])}${where(hasKey(table, listed.values, sql`t.`))}`;
@@ -69,14 +67,12 @@ function changedValues(fields) {
 }
 
 /**
- * @param {Page} page
- * @param {Schema} schema
- * @param {Table} table
+ * @param {TablePage} page
  * @param {Pick<Row, "values">} row
  */
-function referrers(page, schema, table, row) {
-  const links = schema.foreignKeys.flatMap(({ child, from, parent, to }) => {
-    const params = parent === table && paramsOfRows(page.database, child, from, valuesOf(row, to));
+function referrers(page, row) {
+  const links = page.schema.foreignKeys.flatMap(({ child, from, parent, to }) => {
+    const params = parent === page.table && paramsOfRows(page.database, child, from, valuesOf(row, to));
     if (!params) return [];
     return [{ table: child, params, item: link(`${child.name} by ${from.join(", ")}`, params, { className: "chip" }) }];
   });
@@ -105,12 +101,11 @@ function reviewButton(fields, output, start) {
 }
 
 /**
- * @param {Page} page
- * @param {Schema} schema
- * @param {Table} table
+ * @param {TablePage} page
  * @param {Row} listed
  */
-export function openRow(page, schema, table, listed) {
+export function openRow(page, listed) {
+  const { table } = page;
   const content = element("div", { className: "stack" });
   const opened = dialog(page.main, `Row of ${table.name}`, content);
   if (table.key.length === 0) {
@@ -136,15 +131,15 @@ export function openRow(page, schema, table, listed) {
   }
 
   fill(content, async () => {
-    const row = await readRow(page, schema, table, listed);
-    const isEditable = mayEdit(page, table);
+    const row = await readRow(page, listed);
+    const isEditable = mayEdit(page);
     const fields = table.columns.map((it) => field(it, row.values.get(it.name) ?? null, isEditable && !it.isGenerated));
-    const children = referrers({ ...page, signal: closing.signal }, schema, table, row);
+    const children = referrers({ ...page, signal: closing.signal }, row);
     const parts = [...children, ...fields.map((it) => it.element)];
     if (!isEditable) return parts;
 
     const output = element("div");
-    const edit = { table, position: row.position, before: row.values };
+    const edit = { position: row.position, before: row.values };
     const save = reviewButton(content, output, () => {
       const changed = changedValues(fields);
       if (changed.size === 0) throw new Error("No value has changed.");
@@ -158,18 +153,15 @@ export function openRow(page, schema, table, listed) {
   });
 }
 
-/**
- * @param {Page} page
- * @param {Schema} schema
- * @param {Table} table
- */
-export function addRow(page, { position }, table) {
+/** @param {TablePage} page */
+export function addRow(page) {
+  const { schema, table } = page;
   const fields = table.columns.filter((it) => !it.isGenerated).map((it) => field(it, undefined, true));
   const content = element("div", { className: "stack" }, ...fields.map((it) => it.element));
   const output = element("div");
   const add = reviewButton(content, output, () => {
     const changed = changedValues(fields);
-    review(page, { table, position, before: null, changed, statement: insertion(table, changed) });
+    review(page, { position: schema.position, before: null, changed, statement: insertion(table, changed) });
   });
   dialog(page.main, `New row of ${table.name}`, content, element("div", { className: "bottom" }, output, add));
 }

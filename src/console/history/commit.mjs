@@ -2,7 +2,7 @@
 
 /** @import { Page } from "../api.mjs" */
 /** @import { Schema } from "../schema.mjs" */
-/** @import { Part, Roles, Step } from "./undo.mjs" */
+/** @import { Step, Undo } from "./undo.mjs" */
 /** @import { Value } from "../values.mjs" */
 
 import { json, pathOf } from "../api.mjs";
@@ -12,7 +12,7 @@ import { checked, showBlocked, showTriggers, sortOut } from "./rehearsal.mjs";
 import { commitButton, sqlText } from "../data/review.mjs";
 import { primaryKey, readSchema } from "../schema.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
-import { countersOf, obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
+import { countersOf, obstacle, ownTables, planUndo, undoing } from "./undo.mjs";
 import { counted, difference, isSame, time } from "../values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
@@ -117,35 +117,27 @@ function staleTables(schema, commit, steps) {
  * Tries the undo. If only rows of triggers stand in its way, such as the sum of a day that the commit
  * has begun, it leaves their tables to the triggers.
  * @param {Page} page
- * @param {Schema} schema
- * @param {Part[]} parts
- * @param {Roles} roles
- * @param {boolean} isByColumn
+ * @param {Undo} undo
  */
-async function tryUndo(page, schema, parts, roles, isByColumn) {
-  /** @param {Roles} roles */
-  const tryWith = async (roles) => ({
-    roles,
-    ...(await sortOut(page, schema, undoing(schema, parts, roles, isByColumn), roles, isByColumn)),
-  });
-  const first = await tryWith(roles);
-  const inTheWay = parts.filter(
+async function tryUndo(page, undo) {
+  const first = await sortOut(page, undo);
+  const inTheWay = undo.parts.filter(
     (it) => it.hasMirror && first.blocked.some(({ table, counters }) => table === it.table && !counters?.length),
   );
   if (inTheWay.length === 0) return first;
 
-  const second = await tryWith({ ...roles, mirrored: new Set([...roles.mirrored, ...inTheWay.map((it) => it.table)]) });
+  const mirrored = new Set([...undo.mirrored, ...inTheWay.map((it) => it.table)]);
+  const second = await sortOut(page, { ...undo, mirrored });
   return second.steps.length > 0 && second.blocked.length === 0 ? second : first;
 }
 
 /**
  * @param {Page} page
- * @param {Schema} schema
  * @param {Commit} commit
  * @param {Awaited<ReturnType<typeof tryUndo>>} tried
- * @param {boolean} isByColumn
  */
-async function reviewUndo(page, schema, commit, { steps, blocked, roles }, isByColumn) {
+async function reviewUndo(page, commit, { undo, steps, blocked }) {
+  const { schema, mirrored, isByColumn } = undo;
   const obstacles = await showBlocked(page, schema, blocked);
 
   if (steps.length === 0)
@@ -159,9 +151,9 @@ async function reviewUndo(page, schema, commit, { steps, blocked, roles }, isByC
     blocked.length > 0
       ? `Version ${commit.version} is undone in ${rows}, and stays in ${counted(blocked.length, "row")}.`
       : `The changes of version ${commit.version} are undone.`;
-  const undo = commitButton(page, {
+  const undoButton = commitButton(page, {
     position: schema.position,
-    statements: checked(schema, steps, roles),
+    statements: checked(undo, steps),
     verb: blocked.length > 0 ? `Undo the other ${rows}` : "Undo",
     success: isByColumn ? `${success} Columns that have changed since stay as they are.` : success,
     mismatch: "Nothing was saved. A row has changed since this dialog was opened. Open it again to see which one.",
@@ -170,11 +162,11 @@ async function reviewUndo(page, schema, commit, { steps, blocked, roles }, isByC
     ...obstacles,
     ...staleTables(schema, commit, steps),
     ...(await presentParents(page, schema, commit)),
-    ...[...roles.mirrored].map(({ name }) => note(`What triggers wrote to ${name} is left to the triggers.`)),
-    ...(await showTriggers(page, schema, steps, roles)),
+    ...[...mirrored].map(({ name }) => note(`What triggers wrote to ${name} is left to the triggers.`)),
+    ...(await showTriggers(page, undo, steps)),
     sqlText(steps.map((it) => it.sql)),
     note("This is one new transaction, and later commits stay."),
-    undo,
+    undoButton,
   ];
 }
 
@@ -184,12 +176,11 @@ async function reviewUndo(page, schema, commit, { steps, blocked, roles }, isByC
  * @param {Commit} commit
  */
 function askToUndo(page, schema, commit) {
-  const { parts, roles } = partsOf(schema, commit);
-  let isByColumn = false;
+  const undo = planUndo(schema, commit);
   // If the triggers of two tables write to each other, someone has still made the first change.
-  if (undoing(schema, parts, roles, isByColumn).length === 0) {
-    roles.logs.clear();
-    roles.mirrored.clear();
+  if (undoing(undo).length === 0) {
+    undo.logs.clear();
+    undo.mirrored.clear();
   }
 
   const container = element("div");
@@ -198,9 +189,9 @@ function askToUndo(page, schema, commit) {
     const output = element("div", { className: "stack" });
     container.replaceChildren(output);
     fill(output, async () => {
-      const tried = await tryUndo(page, schema, parts, roles, isByColumn);
-      byColumn.hidden = !isByColumn && !tried.blocked.some(({ columns = [] }) => columns.length > 1);
-      return reviewUndo(page, schema, commit, tried, isByColumn);
+      const tried = await tryUndo(page, { ...undo });
+      byColumn.hidden = !undo.isByColumn && !tried.blocked.some(({ columns = [] }) => columns.length > 1);
+      return reviewUndo(page, commit, tried);
     });
   };
   /** @type {(text: string, isChecked: boolean, choose: (isChecked: boolean) => unknown) => HTMLElement} */
@@ -214,21 +205,21 @@ function askToUndo(page, schema, commit) {
   };
 
   const byColumn = choice("Where a column has changed since, undo the other columns", false, (isChecked) => {
-    isByColumn = isChecked;
+    undo.isByColumn = isChecked;
   });
   byColumn.hidden = true;
-  const counters = parts.flatMap((part) =>
+  const counters = undo.parts.flatMap((part) =>
     countersOf(part).map((name) =>
       choice(`${name} of ${part.table.name} is a counter: take the commit's difference back`, true, (isUndone) =>
         isUndone ? part.kept.delete(name) : part.kept.add(name),
       ),
     ),
   );
-  const logs = parts
-    .filter((it) => roles.logs.has(it.table))
+  const logs = undo.parts
+    .filter((it) => undo.logs.has(it.table))
     .map(({ table }) =>
       choice(`${table.name} is a log: keep its rows of this commit`, true, (isLog) =>
-        isLog ? roles.logs.add(table) : roles.logs.delete(table),
+        isLog ? undo.logs.add(table) : undo.logs.delete(table),
       ),
     );
   dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...counters, ...logs, byColumn, container);

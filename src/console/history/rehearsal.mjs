@@ -4,7 +4,7 @@
 /** @import { Schema, Table } from "../schema.mjs" */
 /** @import { Sql } from "../sql.mjs" */
 /** @import { Write } from "./triggers.mjs" */
-/** @import { Roles, Step } from "./undo.mjs" */
+/** @import { Step, Undo } from "./undo.mjs" */
 
 import { Problem, count, run } from "../api.mjs";
 import { bar, element, heading, link, note, span, table as grid, warning } from "../dom.mjs";
@@ -14,7 +14,7 @@ import { primaryKey } from "../schema.mjs";
 import { unshielded, withShields } from "./shields.mjs";
 import { integer, joined, literal, quoted, sql, where } from "../sql.mjs";
 import { distinctChanges, kindOf, writesAfter } from "./triggers.mjs";
-import { namesOfKey } from "./undo.mjs";
+import { namesOfKey, undoing } from "./undo.mjs";
 import { counted, difference, isSame, shown } from "../values.mjs";
 
 /** @typedef {Step & { error?: string }} Blocked Without an error, the statement has found no row. */
@@ -30,23 +30,20 @@ const NO_SHARE = "It is a counter, and nothing tells which part of its change be
 /**
  * Tells the steps that would go through from those that would not.
  * @param {Page} page
- * @param {Schema} schema
- * @param {Step[]} all
- * @param {Roles} roles
- * @param {boolean} isByColumn
+ * @param {Undo} undo
  */
-export async function sortOut(page, schema, all, roles, isByColumn) {
+export async function sortOut(page, undo) {
   /** @type {Blocked[]} */
   const blocked = [];
-  let steps = all;
+  let steps = undoing(undo);
   for (let round = 0; round < REHEARSALS_MAX && steps.length > 0; round++) {
-    if (isByColumn || blocked.length > 0) {
+    if (undo.isByColumn || blocked.length > 0) {
       blocked.push(...steps.filter((it) => it.counters?.length).map((it) => ({ ...it, error: NO_SHARE })));
       steps = steps.filter((it) => !it.counters?.length);
       if (steps.length === 0) break;
     }
 
-    const statements = withShields(schema, steps, roles);
+    const statements = withShields(undo, steps);
     try {
       const { results } = await run(
         page,
@@ -54,7 +51,7 @@ export async function sortOut(page, schema, all, roles, isByColumn) {
         { dry_run: true },
       );
       const unfound = new Set(statements.flatMap(({ step }, at) => (step && results[at].changes !== 1 ? [step] : [])));
-      if (unfound.size === 0) return { steps, blocked };
+      if (unfound.size === 0) return { undo, steps, blocked };
       blocked.push(...unfound);
       steps = steps.filter((it) => !unfound.has(it));
     } catch (error) {
@@ -66,21 +63,20 @@ export async function sortOut(page, schema, all, roles, isByColumn) {
       steps = steps.filter((it) => it !== refused);
     }
   }
-  return { steps: [], blocked };
+  return { undo, steps: [], blocked };
 }
 
 /**
  * Returns the statements of the commit. Where no trigger writes, no further row may change.
- * @param {Schema} schema
+ * @param {Undo} undo
  * @param {Step[]} steps
- * @param {Roles} roles
  * @returns {Statement[]}
  */
-export function checked(schema, steps, roles) {
+export function checked(undo, steps) {
   const firing = distinctChanges(steps)
-    .filter((it) => writesAfter(schema, [it]).length > 0)
+    .filter((it) => writesAfter(undo.schema, [it]).length > 0)
     .map(kindOf);
-  return withShields(schema, steps, roles).map(({ sql, step }) => {
+  return withShields(undo, steps).map(({ sql, step }) => {
     if (!step) return { sql };
     return { sql, expect_changes: 1, ...(!firing.includes(kindOf(step)) && { expect_total_changes: 1 }) };
   });
@@ -181,12 +177,11 @@ function watching(table, writes, number) {
 /**
  * Shows the rows that triggers would write.
  * @param {Page} page
- * @param {Schema} schema
+ * @param {Undo} undo
  * @param {Step[]} steps
- * @param {Roles} roles
  */
-export async function showTriggers(page, schema, steps, roles) {
-  const writes = unshielded(schema, steps, roles);
+export async function showTriggers(page, undo, steps) {
+  const writes = unshielded(undo, steps);
   if (writes.length === 0) return [note(NO_EFFECTS)];
   const writesTo = (/** @type {Table} */ table) => writes.filter((it) => it.table === table);
   const byWhom = (/** @type {Table} */ table) => [...new Set(writesTo(table).map((it) => it.trigger))].join(", ");
@@ -195,7 +190,7 @@ export async function showTriggers(page, schema, steps, roles) {
   const logs = tables.filter((it) => it.type === "table").map((table, at) => watching(table, writesTo(table), at));
   const statements = [
     ...logs.flatMap((it) => it.setUp),
-    ...withShields(schema, steps, roles).map((it) => it.sql),
+    ...withShields(undo, steps).map((it) => it.sql),
     ...logs.map((it) => it.query),
   ];
   const { results } =

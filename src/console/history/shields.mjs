@@ -2,10 +2,9 @@
 //
 // Invariant: a shield is a temporary trigger, and ends within the undo's transaction.
 
-/** @import { Schema } from "../schema.mjs" */
 /** @import { Sql } from "../sql.mjs" */
 /** @import { Change, Write } from "./triggers.mjs" */
-/** @import { Roles, Step } from "./undo.mjs" */
+/** @import { Step, Undo } from "./undo.mjs" */
 
 import { quoted, sql } from "../sql.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
@@ -18,32 +17,30 @@ const EVENTS = { INSERT: sql`INSERT`, UPDATE: sql`UPDATE`, DELETE: sql`DELETE` }
 /** @param {Change} change */
 const turnOf = ({ table, verb }) => `${verb} ${table.name}`;
 
-/** @type {(write: Write, roles: Roles) => boolean} */
+/** @type {(write: Write, undo: Undo) => boolean} */
 const needsNoShield = ({ table, verb }, { logs, mirrored }) =>
   table.type !== "table" || mirrored.has(table) || (verb === "INSERT" && logs.has(table));
 
 /**
  * Returns what triggers may still write. A shield cannot tell the undo's update of a table from that of the
  * table's own trigger, and so updated_at gets a new time.
- * @param {Schema} schema
+ * @param {Undo} undo
  * @param {Step[]} steps
- * @param {Roles} roles
  */
-export function unshielded(schema, steps, roles) {
-  const writes = writesAfter(schema, distinctChanges(steps));
-  return writes.filter((it) => needsNoShield(it, roles) || turnOf(it) === turnOf(it.cause));
+export function unshielded(undo, steps) {
+  const writes = writesAfter(undo.schema, distinctChanges(steps));
+  return writes.filter((it) => needsNoShield(it, undo) || turnOf(it) === turnOf(it.cause));
 }
 
 /**
  * Returns all statements of an undo. Those without a `step` set the shields up, or take them down.
- * @param {Schema} schema
+ * @param {Undo} undo
  * @param {Step[]} steps
- * @param {Roles} roles
  * @returns {{ sql: Sql, step?: Step }[]}
  */
-export function withShields(schema, steps, roles) {
+export function withShields(undo, steps) {
   const defer = { sql: sql`PRAGMA defer_foreign_keys = ON` };
-  const writes = writesAfter(schema, distinctChanges(steps)).filter((it) => !needsNoShield(it, roles));
+  const writes = writesAfter(undo.schema, distinctChanges(steps)).filter((it) => !needsNoShield(it, undo));
   const shields = [...new Map(writes.map((it) => [turnOf(it), it])).values()];
   if (shields.length === 0) return [defer, ...steps.map((step) => ({ sql: step.sql, step }))];
 

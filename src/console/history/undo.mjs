@@ -27,10 +27,13 @@ import { isSame } from "../values.mjs";
  */
 
 /**
- * The tables that are left to triggers.
- * @typedef {object} Roles
+ * The tables that an undo changes, and the user's choices. `logs` and `mirrored` are left to triggers.
+ * @typedef {object} Undo
+ * @property {Schema} schema
+ * @property {Part[]} parts The children come first.
  * @property {Set<Table>} logs They keep the rows of the mistake, and get those of the undo.
  * @property {Set<Table>} mirrored What triggers wrote there is taken back by their counterparts.
+ * @property {boolean} isByColumn If a column has changed again, the other columns of its row are still undone.
  */
 
 /**
@@ -79,12 +82,12 @@ const changedIn = (columns, { before, after }) =>
 const writesTo = (writes, table, verb) => writes.filter((it) => it.table === table && it.verb === verb);
 
 /**
- * Returns the changed tables of a commit, with the children first, and the roles that the schema suggests.
+ * Returns the undo of a commit, with the choices that the schema suggests.
  * @param {Schema} schema
  * @param {Commit} commit One without an obstacle.
- * @returns {{ parts: Part[], roles: Roles }}
+ * @returns {Undo}
  */
-export function partsOf(schema, commit) {
+export function planUndo(schema, commit) {
   const changeOf = (/** @type {Table} */ table) => ownTables(commit).find((it) => it.name === table.name);
   const changed = childrenFirst(schema).flatMap((table) => {
     const change = changeOf(table);
@@ -129,7 +132,7 @@ export function partsOf(schema, commit) {
   });
   // Only a trigger knows how to derive a value.
   const mirrored = parts.filter((it) => it.hasMirror && isDerived(it)).map((it) => it.table);
-  return { parts, roles: { logs: new Set(schema.tables.filter(isLog)), mirrored: new Set(mirrored) } };
+  return { schema, parts, logs: new Set(schema.tables.filter(isLog)), mirrored: new Set(mirrored), isByColumn: false };
 }
 
 /**
@@ -207,11 +210,10 @@ const isNumber = (value) => typeof value === "object" && value !== null && "numb
 
 /**
  * Returns the function that makes the statement for an updated row of a table.
- * @param {Schema} schema
+ * @param {Undo} undo
  * @param {Part} part
- * @param {boolean} isByColumn
  */
-function updating(schema, part, isByColumn) {
+function updating({ schema, isByColumn }, part) {
   const {
     table,
     settings,
@@ -256,12 +258,10 @@ function updating(schema, part, isByColumn) {
 }
 
 /**
- * @param {Schema} schema
+ * @param {Undo} undo
  * @param {Part} part
- * @param {Roles} roles
- * @param {boolean} isByColumn
  */
-function stepsOf(schema, part, roles, isByColumn) {
+function stepsOf(undo, part) {
   const {
     table,
     change: { columns, rows },
@@ -269,10 +269,10 @@ function stepsOf(schema, part, roles, isByColumn) {
   const hiddenRowid = table.key.find(({ name }) => !columns.includes(name))?.name;
   /** @type {(values: Value[]) => Values} */
   const named = (values) => new Map(columns.map((name, at) => [name, values[at]]));
-  const isMirrored = roles.mirrored.has(table);
+  const isMirrored = undo.mirrored.has(table);
   const leftColumns = isMirrored ? [...part.settings.keys()] : [];
   const isLeft = (/** @type {Verb} */ verb) => isMirrored && part.verbs.includes(verb);
-  const updateOf = updating(schema, part, isByColumn);
+  const updateOf = updating(undo, part);
 
   /** @type {Record<Verb, Step[]>} */
   const steps = { UPDATE: [], DELETE: [], INSERT: [] };
@@ -284,16 +284,16 @@ function stepsOf(schema, part, roles, isByColumn) {
     const changed = changedIn(columns, row).filter((name) => !leftColumns.includes(name) && !part.kept.has(name));
     if (changed.length > 0) {
       steps.UPDATE.push(updateOf(changed, old, now));
-    } else if (!row.before && !roles.logs.has(table) && !isLeft("INSERT")) {
+    } else if (!row.before && !undo.logs.has(table) && !isLeft("INSERT")) {
       // The children go first, and their triggers may then set columns of this row.
       for (const name of leftColumns) now.delete(name);
-      const statement = sql`${deletion(table, { values: now })}${withoutChildren(schema, table, null)}`;
+      const statement = sql`${deletion(table, { values: now })}${withoutChildren(undo.schema, table, null)}`;
       // In a table that refers to itself, the later row is usually the child.
       steps.DELETE.unshift({ table, verb: "DELETE", sql: statement, expected: now });
     } else if (!row.after && !isLeft("DELETE")) {
       /** @type {Map<string, Value | Sql>} */
       const values = new Map(old);
-      if (hiddenRowid) values.set(hiddenRowid, rowidFor(schema, table, old, rowid));
+      if (hiddenRowid) values.set(hiddenRowid, rowidFor(undo.schema, table, old, rowid));
       const expected = hiddenRowid ? old.set(hiddenRowid, rowid) : old;
       steps.INSERT.push({ table, verb: "INSERT", sql: insertion(table, values), expected });
     }
@@ -307,14 +307,11 @@ function stepsOf(schema, part, roles, isByColumn) {
 }
 
 /**
- * @param {Schema} schema
- * @param {Part[]} parts
- * @param {Roles} roles
- * @param {boolean} isByColumn If a column has changed again, the other columns of its row are still undone.
+ * @param {Undo} undo
  * @returns {Step[]}
  */
-export function undoing(schema, parts, roles, isByColumn) {
-  const all = parts.map((it) => stepsOf(schema, it, roles, isByColumn));
+export function undoing(undo) {
+  const all = undo.parts.map((it) => stepsOf(undo, it));
   // Updates let go of the rows that are then deleted, and deletions free the unique values of the old rows.
   return [
     ...all.flatMap((it) => it.UPDATE),
