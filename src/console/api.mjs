@@ -54,6 +54,12 @@ export class Problem extends Error {
 }
 
 /**
+ * Returns the empty text unless a node has sent the error.
+ * @param {unknown} error
+ */
+export const codeOf = (error) => (error instanceof Problem ? error.code : "");
+
+/**
  * A browser repeats a request by itself if its connection closes, and shows only the second answer. So
  * each write needs a key, and the error of a node that was too busy to look that key up proves nothing.
  * @param {unknown} error
@@ -149,15 +155,17 @@ export async function run({ database, signal }, statements, { key, ...options } 
   return { results, position: response.headers.get("Quire-Position") ?? "" };
 }
 
+/** @type {(page: Page, statement: Sql | Statement, options?: Options) => Promise<Result>} */
+export const runOne = async (page, statement, options) => (await run(page, [statement], options)).results[0];
+
 /**
  * Runs a query that gives one number.
- * @param {Page} page
- * @param {Sql} query
+ * @type {(page: Page, query: Sql) => Promise<number>}
  */
-export async function count(page, query) {
-  const { results } = await run(page, [query]);
-  return Number(/** @type {{ number: string }} */ (results[0].rows[0][0]).number);
-}
+export const count = async (page, query) => numberOf((await runOne(page, query)).rows[0][0]);
+
+/** @param {Value} value */
+export const numberOf = (value) => Number(/** @type {{ number: string }} */ (value).number);
 
 /** A transaction that runs once, however often it is sent. */
 export class Write {

@@ -2,7 +2,7 @@
 
 import { call, json, pathOf } from "./api.mjs";
 import { action, bar, download, element, heading, note, span, table, warning } from "./dom.mjs";
-import { counted, duration, figure } from "./values.mjs";
+import { duration, figure, notShown } from "./values.mjs";
 
 /** A cluster of tenants has thousands. Those with trouble come first. */
 const ARCHIVES_SHOWN = 100;
@@ -88,7 +88,7 @@ function archives(all) {
       figure(it.keep_seconds / 86_400),
       span(troubleOf(it), "bad"),
     ]);
-  const rest = all.length > rows.length ? [note(`Not shown: ${counted(all.length - rows.length, "archive")}.`)] : [];
+  const rest = notShown(all.length - rows.length, "archive");
   return [table(["Database", "Destination", "Has version", "Lag", "Keeps, days", "Trouble"], rows), ...rest];
 }
 

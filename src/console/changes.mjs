@@ -79,7 +79,6 @@ export async function changes(page) {
   const turnOn = action("Record changes", output, async () => {
     await call(`${pathOf(database)}/changes`, { method: "PUT" });
     reload();
-    return [];
   });
   const how =
     caller.roles[database] === "admin" ? bar(turnOn) : note(`An admin can run \`quire changes on ${database}\`.`);

@@ -90,7 +90,7 @@ export function button(text, onclick, properties = {}) {
  * Makes a button that shows the result of `work`, or its error, in `output`.
  * @param {string} text
  * @param {HTMLElement} output
- * @param {() => Promise<Child[]>} work
+ * @param {() => Promise<Child[] | void>} work
  */
 export function action(text, output, work, className = "") {
   const start = async () => {
@@ -106,11 +106,11 @@ export function action(text, output, work, className = "") {
 
 /**
  * @param {HTMLElement} output
- * @param {() => Promise<Child[]>} work
+ * @param {() => Promise<Child[] | void>} work
  */
 export async function fill(output, work) {
   output.replaceChildren(note("Working…"));
-  output.replaceChildren(...(await work().catch((error) => [failure(error)])));
+  output.replaceChildren(...((await work().catch((error) => [failure(error)])) ?? []));
 }
 
 /**
@@ -126,9 +126,11 @@ export function form(submit, ...children) {
   return made;
 }
 
+/** @type {(names: string[], chosen?: string) => HTMLOptionElement[]} */
+export const optionsOf = (names, chosen) => names.map((name) => new Option(name, name, false, name === chosen));
+
 /** @type {(label: string, names: string[], chosen?: string) => HTMLSelectElement} */
-export const select = (label, names, chosen) =>
-  element("select", { ariaLabel: label }, ...names.map((name) => new Option(name, name, false, name === chosen)));
+export const select = (label, names, chosen) => element("select", { ariaLabel: label }, ...optionsOf(names, chosen));
 
 /** @param {Child[]} cells */
 export const tableRow = (cells) => element("tr", {}, ...cells.map((it) => element("td", {}, it)));

@@ -6,7 +6,7 @@
 /** @import { Sql } from "./sql.mjs" */
 /** @import { Value } from "./values.mjs" */
 
-import { Problem, run } from "./api.mjs";
+import { codeOf, run } from "./api.mjs";
 import { action, announce, download, forgetSuccess } from "./dom.mjs";
 import { literal, sql, toJson } from "./sql.mjs";
 import { counted } from "./values.mjs";
@@ -27,7 +27,7 @@ export async function readWhole(page, query) {
     const { results } = await run(page, [sql`PRAGMA query_only = ON`, query], { row_limit: ROWS_MAX });
     if (results[1].rows_left_out === 0) return results[1];
   } catch (error) {
-    if (!(error instanceof Problem && error.code === "SQLITE_TOOBIG")) throw error;
+    if (codeOf(error) !== "SQLITE_TOOBIG") throw error;
   }
   throw new Error(TOO_LARGE);
 }
@@ -100,7 +100,6 @@ export function exportButtons(name, output, read) {
       const result = await read();
       download(`${name}.${extension}`, new Blob(write(result)));
       announce(`Exported ${counted(result.rows.length, "row")}.`, "good");
-      return [];
     };
     return Object.assign(action(format, output, save), { ariaLabel: `Export as ${format}`, title: hint });
   });

@@ -5,7 +5,7 @@ import { backups } from "./backups.mjs";
 import { changes } from "./changes.mjs";
 import { cluster } from "./cluster/cluster.mjs";
 import { data } from "./data/data.mjs";
-import { button, element, failure, form, go, menuLink, note, span } from "./dom.mjs";
+import { button, element, failure, form, go, menuLink, note, optionsOf, span } from "./dom.mjs";
 import { editor } from "./editor/editor.mjs";
 import { events } from "./events.mjs";
 import { history } from "./history/history.mjs";
@@ -71,7 +71,7 @@ function callerWith(prefix, signal) {
  * @param {import("./api.mjs").Caller} caller
  */
 function list(database, caller) {
-  const names = Object.keys(caller.roles).map((name) => new Option(name, name, false, name === database));
+  const names = optionsOf(Object.keys(caller.roles), database);
   // A browser would show the first name, which the page does not use.
   const missing = Object.hasOwn(caller.roles, database) ? [] : [new Option("", database, false, true)];
   return element("select", {}, ...missing, ...names);

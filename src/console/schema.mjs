@@ -2,7 +2,7 @@
 
 /** @import { Page } from "./api.mjs" */
 
-import { run } from "./api.mjs";
+import { run, runOne } from "./api.mjs";
 import { joined, quoted, sql } from "./sql.mjs";
 
 /**
@@ -115,6 +115,13 @@ export async function readSchema(page) {
   return { tables, foreignKeys: tables.flatMap((table) => table.foreignKeys), position };
 }
 
+/**
+ * Returns the foreign keys that refer to a table: all, or those that refer to one of `columns`.
+ * @type {(schema: Schema, table: Table, columns?: string[] | null) => ForeignKey[]}
+ */
+export const keysTo = ({ foreignKeys }, table, columns) =>
+  foreignKeys.filter(({ parent, to }) => parent === table && (!columns || to.some((name) => columns.includes(name))));
+
 /** Ends of the names of columns that say what their row is. */
 const LABEL_ENDINGS = ["name", "title", "label", "email"];
 
@@ -175,10 +182,8 @@ export function labelOf(key) {
  */
 export async function readColumns(page, table) {
   if (table.type === "table") return;
-  const { results } = await run(page, [
-    sql`SELECT ${COLUMNS} FROM pragma_table_xinfo(${table.name}) WHERE hidden <> 1`,
-  ]);
-  table.columns = JSON.parse(String(results[0].rows[0][0]));
+  const { rows } = await runOne(page, sql`SELECT ${COLUMNS} FROM pragma_table_xinfo(${table.name}) WHERE hidden <> 1`);
+  table.columns = JSON.parse(String(rows[0][0]));
   if (table.key.length > 0) table.key = rowidKey(table);
 }
 

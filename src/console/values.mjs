@@ -1,6 +1,6 @@
 // SQLite's values: how the page shows them, and how it reads a typed number.
 
-import { element, span } from "./dom.mjs";
+import { element, note, span } from "./dom.mjs";
 import { jsonbText } from "./jsonb.mjs";
 import { INTEGER, toHex } from "./sql.mjs";
 
@@ -20,6 +20,9 @@ export const isSame = (first, second) => JSON.stringify(first) === JSON.stringif
 
 /** @type {(number: number, noun: string) => string} */
 export const counted = (number, noun) => `${number.toLocaleString()} ${noun}${number === 1 ? "" : "s"}`;
+
+/** @type {(number: number, noun: string) => HTMLElement[]} */
+export const notShown = (number, noun) => (number > 0 ? [note(`Not shown: ${counted(number, noun)}.`)] : []);
 
 /** @param {number} value */
 export const rounded = (value) => value.toLocaleString(undefined, { maximumSignificantDigits: 3 });

@@ -50,7 +50,6 @@ function askToEnd(main, node, { id, client, database, statement }) {
     if (ended === "nothing yet") announce(`The statement of session ${id} has not stopped yet.`, "bad");
     else announce(`The ${ended} of session ${id} has ended.`, "good");
     reload();
-    return [];
   };
   const effect = note("This stops its statement, and rolls back its transaction. An idle session is disconnected.");
   dialog(

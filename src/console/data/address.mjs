@@ -5,7 +5,7 @@
 /** @import { Table } from "../schema.mjs" */
 /** @import { Value } from "../values.mjs" */
 
-import { keepAllDigits, run } from "../api.mjs";
+import { keepAllDigits, runOne } from "../api.mjs";
 import { selectRows, toRow, valuesOf } from "./paging.mjs";
 import { primaryKey } from "../schema.mjs";
 import { quoted, sql, toJson, where } from "../sql.mjs";
@@ -44,8 +44,8 @@ export async function findRow(page, address) {
   const conditions = [...values].map(
     ([name, value]) => sql`t.${quoted(name)} = ${value} AND t.${quoted(name)} = ${value} COLLATE BINARY`,
   );
-  const { results } = await run(page, [sql`${selectRows(table, [])}${where(conditions)}`]);
-  const cells = results[0].rows.at(0);
+  const { rows } = await runOne(page, sql`${selectRows(table, [])}${where(conditions)}`);
+  const cells = rows.at(0);
   if (!cells) throw new Error(`The row of this link is not in ${table.name}. It may have been deleted.`);
   return toRow(table, cells);
 }

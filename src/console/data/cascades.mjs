@@ -7,6 +7,7 @@
 
 import { count } from "../api.mjs";
 import { hasKey } from "./edits.mjs";
+import { keysTo } from "../schema.mjs";
 import { joined, quoted, sql, where } from "../sql.mjs";
 import { counted } from "../values.mjs";
 
@@ -63,8 +64,7 @@ export async function cascades(page, row, columns) {
   const queue = [{ parent: table, path: /** @type {ForeignKey[]} */ ([]), changed: columns }];
   let queries = 0;
   for (const { parent, path, changed } of queue) {
-    for (const key of schema.foreignKeys) {
-      if (key.parent !== parent || (changed && !key.to.some((name) => changed.includes(name)))) continue;
+    for (const key of keysTo(schema, parent, changed)) {
       if (path.length === DEPTH_MAX || ++queries > QUERIES_MAX) {
         return { sentences: [...sentences, "The cascade may go on further than the console follows it."], tables };
       }

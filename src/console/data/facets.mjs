@@ -12,7 +12,7 @@
 /** @import { Sql } from "../sql.mjs" */
 /** @import { Value } from "../values.mjs" */
 
-import { count, run } from "../api.mjs";
+import { count, numberOf, run, runOne } from "../api.mjs";
 import { action, bar, element, fill, go, link, span } from "../dom.mjs";
 import { columnOf, conditionsOf, exactFilter, firstPage } from "./filters.mjs";
 import { labelOf } from "../schema.mjs";
@@ -27,9 +27,6 @@ const SUGGESTED_MAX = 5;
 
 /** Values that a facet shows at first, and after each request for more. */
 const VALUES_SHOWN = [12, 100, 1000];
-
-/** @param {Value} value */
-const numberOf = (value) => Number(/** @type {{ number: string }} */ (value).number);
 
 /** @type {(rows: Sql) => Sql} */
 const boundedCount = (rows) => sql`SELECT count(*) FROM (SELECT 1 ${rows} LIMIT ${integer(COUNTED_MAX + 1)})`;
@@ -118,7 +115,7 @@ function facet(page, name) {
       GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${integer(valuesMax + 1)}`;
     const query = sql`SELECT ${column}, "quire rows", ${key ? labelOf(key) : sql`NULL`}, "quire total"
       FROM (${counts}) AS t ORDER BY 2 DESC, 1`;
-    const { rows } = (await run(page, [query], { value_limit: 100 })).results[0];
+    const { rows } = await runOne(page, query, { value_limit: 100 });
 
     const parts = rows.slice(0, valuesMax).map((row) => valueLink(params, name, row));
     if (rows.length > valuesMax) {

@@ -7,7 +7,7 @@
 /** @import { Values } from "./edits.mjs" */
 /** @import { Sql } from "../sql.mjs" */
 
-import { Problem, Write, run } from "../api.mjs";
+import { Write, codeOf, runOne } from "../api.mjs";
 import { cascades } from "./cascades.mjs";
 import {
   action,
@@ -57,7 +57,7 @@ export function sqlText(statements) {
  * @param {string} mismatch
  */
 function refusal(error, mismatch) {
-  const code = error instanceof Problem ? error.code : "";
+  const code = codeOf(error);
   if (code === "UNEXPECTED_CHANGES") return mismatch;
   if (code === "KEY_FORGOTTEN")
     return "Nothing was saved. The database was replaced, or this page is too old. Reload it.";
@@ -107,7 +107,6 @@ export function commitButton(
     isUnsettled = false;
     announce(success, "good", commitLink());
     if (!signal.aborted) reload();
-    return [];
   };
   return element("div", { className: "bottom" }, output, action(verb, output, send, className));
 }
@@ -128,10 +127,7 @@ export function commitButton(
  */
 async function rehearse(page, { statement }, names) {
   /** @param {Sql} tried */
-  const dryRun = async (tried) => {
-    const { results } = await run(page, [{ sql: tried, expect_changes: 1 }], { dry_run: true, value_limit: 2000 });
-    return results[0];
-  };
+  const dryRun = (tried) => runOne(page, { sql: tried, expect_changes: 1 }, { dry_run: true, value_limit: 2000 });
   const counts = await dryRun(statement);
   if (names.length === 0) return counts;
 

@@ -13,7 +13,7 @@ import { field } from "./field.mjs";
 import { paramsOfRows } from "./filters.mjs";
 import { selectRows, toRow, valuesOf } from "./paging.mjs";
 import { review } from "./review.mjs";
-import { primaryKey } from "../schema.mjs";
+import { keysTo, primaryKey } from "../schema.mjs";
 import { integer, joined, quoted, sql, where } from "../sql.mjs";
 import { isSame, isShortened, shown } from "../values.mjs";
 
@@ -71,8 +71,8 @@ function changedValues(fields) {
  * @param {Pick<Row, "values">} row
  */
 function referrers(page, row) {
-  const links = page.schema.foreignKeys.flatMap(({ child, from, parent, to }) => {
-    const params = parent === page.table && paramsOfRows(page.database, child, from, valuesOf(row, to));
+  const links = keysTo(page.schema, page.table).flatMap(({ child, from, to }) => {
+    const params = paramsOfRows(page.database, child, from, valuesOf(row, to));
     if (!params) return [];
     return [{ table: child, params, item: link(`${child.name} by ${from.join(", ")}`, params, { className: "chip" }) }];
   });
@@ -87,11 +87,7 @@ function referrers(page, row) {
  * @param {() => void} start
  */
 function reviewButton(fields, output, start) {
-  const work = async () => {
-    start();
-    return [];
-  };
-  const made = action("Review…", output, work, "primary");
+  const made = action("Review…", output, async () => start(), "primary");
   fields.onkeydown = (event) => {
     if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
     event.preventDefault();
@@ -147,7 +143,6 @@ export function openRow(page, listed) {
     });
     const remove = action("Delete…", output, async () => {
       review(page, { ...edit, changed: null, statement: deletion(table, row) });
-      return [];
     });
     return [...parts, element("div", { className: "bottom" }, output, bar(save, remove))];
   });

@@ -3,7 +3,7 @@
 /** @import { Page, Result } from "../api.mjs" */
 /** @import { Table } from "../schema.mjs" */
 
-import { Problem, mayHaveRun, randomKey, run } from "../api.mjs";
+import { codeOf, mayHaveRun, randomKey, run, runOne } from "../api.mjs";
 import { insert, withCompletion, written } from "./completion.mjs";
 import {
   announce,
@@ -146,7 +146,7 @@ async function runOnce(page, { text, args }) {
     return await run(page, text, { ...LIMITS, args, key: randomKey() });
   } catch (error) {
     // The node takes no key for a VACUUM. A second one does no harm.
-    const isVacuum = error instanceof Problem && error.code === "KEY_INVALID" && /\bVACUUM\b/i.test(text);
+    const isVacuum = codeOf(error) === "KEY_INVALID" && /\bVACUUM\b/i.test(text);
     if (!isVacuum) throw error;
     return run(page, text, { ...LIMITS, args });
   }
@@ -167,7 +167,7 @@ async function execute(page, signal, typed) {
   const commitLink = isOneQuery(text) ? null : await prepareCommitLink(page);
   const began = performance.now();
   const { results } = await runOnce({ ...page, signal }, typed).catch((error) => {
-    if (error instanceof Problem && error.code === "KEY_FORGOTTEN") throw error;
+    if (codeOf(error) === "KEY_FORGOTTEN") throw error;
     if (!mayHaveRun(error)) throw new Error(`${messageOf(error)}\nNothing was changed.`);
     const cause = signal.aborted ? "The SQL was cancelled" : `The outcome is unknown (${messageOf(error)})`;
     const doubt = `${cause}. If it writes, look at the data: either all of it was committed, or none of it.`;
@@ -223,14 +223,12 @@ async function share(database, text, parameters) {
 /** @type {typeof execute} */
 async function explain(page, signal, { text, args }) {
   // The node refuses an item with several statements. In a script, the later ones would run.
-  const { results } = await run({ ...page, signal }, [new Sql([`EXPLAIN QUERY PLAN ${text}`], args)]).catch((error) => {
-    throw error instanceof Problem && error.code === "SQL_MANY_STATEMENTS"
-      ? new Error("Select one statement to explain.")
-      : error;
+  const { rows } = await runOne({ ...page, signal }, new Sql([`EXPLAIN QUERY PLAN ${text}`], args)).catch((error) => {
+    throw codeOf(error) === "SQL_MANY_STATEMENTS" ? new Error("Select one statement to explain.") : error;
   });
   /** @type {Map<string, number>} */
   const depths = new Map();
-  const lines = results[0].rows.map(([id, parent, , detail]) => {
+  const lines = rows.map(([id, parent, , detail]) => {
     const depth = (depths.get(JSON.stringify(parent)) ?? -1) + 1;
     depths.set(JSON.stringify(id), depth);
     return `${"  ".repeat(depth)}${detail}`;

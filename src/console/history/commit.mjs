@@ -13,7 +13,7 @@ import { commitButton, sqlText } from "../data/review.mjs";
 import { primaryKey, readSchema } from "../schema.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
 import { countersOf, obstacle, ownTables, planUndo, undoing } from "./undo.mjs";
-import { counted, difference, isSame, time } from "../values.mjs";
+import { counted, difference, isSame, notShown, time } from "../values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
 /** @typedef {{ inserted: number, updated: number, deleted: number }} Counts */
@@ -78,7 +78,7 @@ function rowsOf(schema, change) {
   return [
     bar(heading(change.name), ...countsOf(change)),
     ...(rows.length > 0 ? [table(["", ...names], rows, "rows")] : []),
-    ...(hidden > 0 ? [note(`Not shown: ${counted(hidden, "row")}.`)] : []),
+    ...notShown(hidden, "row"),
   ];
 }
 

@@ -17,6 +17,7 @@ import {
   link,
   menuLink,
   note,
+  optionsOf,
   span,
   table,
   warning,
@@ -29,6 +30,7 @@ import { figure, time } from "../values.mjs";
 
 const SEARCHES_MAX = 10;
 const FILTER = ["table", "rows", "change"];
+const POSITIVE_NUMBER = { type: "number", min: "1", required: true };
 
 const RECENT = "Each commit";
 const NOTABLE = "Schema changes and large commits";
@@ -53,15 +55,9 @@ function changesOf({ sql, tables }) {
  * @param {Record<string, string>} here
  */
 function narrowing(here) {
-  const kinds = ["inserted", "updated", "deleted"].map((it) => new Option(it, it, false, it === here.change));
+  const kinds = optionsOf(["inserted", "updated", "deleted"], here.change);
   const change = element("select", { ariaLabel: "Kind of change" }, new Option("changed", ""), ...kinds);
-  const rows = element("input", {
-    type: "number",
-    min: "1",
-    required: true,
-    value: here.rows ?? "1",
-    ariaLabel: "Rows",
-  });
+  const rows = element("input", { ...POSITIVE_NUMBER, value: here.rows ?? "1", ariaLabel: "Rows" });
   const { page, database, table } = here;
   const narrow = () => go({ page, database, table, rows: rows.value, ...(change.value && { change: change.value }) });
   return form(narrow, "At least", rows, "rows", change, element("button", {}, "Filter"));
@@ -72,19 +68,11 @@ function narrowing(here) {
  * @param {string[]} tables
  */
 function jumps(here, tables) {
-  const options = [...new Set([...tables, here.table])]
-    .filter(Boolean)
-    .map((it) => new Option(it, it, false, it === here.table));
+  const options = optionsOf([...new Set([...tables, here.table])].filter(Boolean), here.table);
   const chooser = element("select", { id: "table", ariaLabel: "Table" }, new Option("All tables", ""), ...options);
   chooser.onchange = () =>
     go({ page: "History", database: here.database, ...(chooser.value && { table: chooser.value }) });
-  const version = element("input", {
-    type: "number",
-    min: "1",
-    required: true,
-    placeholder: "Version",
-    ariaLabel: "Version",
-  });
+  const version = element("input", { ...POSITIVE_NUMBER, placeholder: "Version", ariaLabel: "Version" });
   const moment = element("input", { type: "datetime-local", step: "1", required: true, ariaLabel: "Local time" });
   const toVersion = () => go({ ...here, until: version.value });
   const toTime = () => go({ ...here, around_ms: String(new Date(moment.value).getTime()) });

@@ -6,7 +6,7 @@
 /** @import { ForeignKey, Schema } from "../schema.mjs" */
 /** @import { Value } from "../values.mjs" */
 
-import { run } from "../api.mjs";
+import { runOne } from "../api.mjs";
 import { note, table, warning } from "../dom.mjs";
 import { joined, quoted, sql } from "../sql.mjs";
 import { counted, isSame, shown } from "../values.mjs";
@@ -39,15 +39,15 @@ async function parentsWith(page, { child, parent, to }, keys) {
   const target = joined(to.map((name) => quoted(parent.name, name)));
   const matches = keys.slice(0, KEYS_SHOWN).map((values) => sql`(${target}) = (${joined(values)})`);
   const query = sql`SELECT * FROM ${quoted(parent.name)} WHERE ${joined(matches, " OR ")}`;
-  const { results } = await run(page, [query], { row_limit: KEYS_SHOWN, value_limit: 100 });
+  const found = await runOne(page, query, { row_limit: KEYS_SHOWN, value_limit: 100 });
 
   const parts = [];
-  const rows = results[0].rows.map((row) => row.map(shown));
+  const rows = found.rows.map((row) => row.map(shown));
   if (rows.length > 0) {
     const advice = "Check that they are the same as before the commit, and not new rows with the old keys.";
     parts.push(
       warning(`Rows of ${child.name} will refer to these rows of ${parent.name}. ${advice}`),
-      table(results[0].columns, rows, "rows"),
+      table(found.columns, rows, "rows"),
     );
   }
   if (keys.length > KEYS_SHOWN) {

@@ -6,16 +6,16 @@
 /** @import { Write } from "./triggers.mjs" */
 /** @import { Step, Undo } from "./undo.mjs" */
 
-import { Problem, count, run } from "../api.mjs";
+import { Problem, count, numberOf, run, runOne } from "../api.mjs";
 import { bar, element, heading, link, note, span, table as grid, warning } from "../dom.mjs";
 import { hasKey } from "../data/edits.mjs";
 import { paramsOfRows } from "../data/filters.mjs";
-import { primaryKey } from "../schema.mjs";
+import { keysTo, primaryKey } from "../schema.mjs";
 import { unshielded, withShields } from "./shields.mjs";
 import { integer, joined, literal, quoted, sql, where } from "../sql.mjs";
 import { distinctChanges, kindOf, writesAfter } from "./triggers.mjs";
 import { namesOfKey, undoing } from "./undo.mjs";
-import { counted, difference, isSame, shown } from "../values.mjs";
+import { counted, difference, isSame, notShown, shown } from "../values.mjs";
 
 /** @typedef {Step & { error?: string }} Blocked Without an error, the statement has found no row. */
 
@@ -105,7 +105,7 @@ async function reason(page, schema, { table, expected, error }) {
   if (error) return error;
   const names = [...expected.keys()];
   const query = sql`SELECT ${joined(names.map((it) => quoted(it)))} FROM ${quoted(table.name)}${where(hasKey(table, expected))}`;
-  const now = (await run(page, [query])).results[0].rows.at(0);
+  const now = (await runOne(page, query)).rows.at(0);
   if (!now) return "It was deleted since.";
   const changes = names.flatMap((name, at) =>
     isSame(expected.get(name), now[at])
@@ -115,8 +115,7 @@ async function reason(page, schema, { table, expected, error }) {
   if (changes.length > 0) return element("div", {}, ...changes);
 
   const children = [];
-  for (const { parent, child, from, to } of schema.foreignKeys) {
-    if (parent !== table) continue;
+  for (const { child, from, to } of keysTo(schema, table)) {
     const refers = from.map((name, at) => sql`${quoted(name)} = ${expected.get(to[at]) ?? null}`);
     const rows = await count(page, sql`SELECT count(*) FROM ${quoted(child.name)}${where(refers)}`);
     if (rows > 0) children.push(`${counted(rows, "row")} of ${child.name}`);
@@ -134,8 +133,7 @@ export async function showBlocked(page, schema, blocked) {
   const rows = [];
   for (const step of blocked.slice(0, ROWS_SHOWN))
     rows.push([rowLink(page.database, step), await reason(page, schema, step)]);
-  const rest =
-    blocked.length > rows.length ? [note(`Not shown: ${counted(blocked.length - rows.length, "row")}.`)] : [];
+  const rest = notShown(blocked.length - rows.length, "row");
   return [warning(`${counted(blocked.length, "row")} cannot be undone.`), grid(["Row", "Why"], rows, "rows"), ...rest];
 }
 
@@ -211,7 +209,7 @@ export async function showTriggers(page, undo, steps) {
         return kind === "updated" ? difference(before, after) : shown(before ?? after);
       }),
     ]);
-    const total = Number(/** @type {{ number: string }} */ (found[0][0]).number);
+    const total = numberOf(found[0][0]);
     return [
       note(`${byWhom(table)} will make ${counted(total, "change")} to ${table.name}.`),
       grid(["", ...columns.map((column) => names[column])], rows, "rows single effects"),

@@ -6,7 +6,7 @@
 /** @import { Change, Write } from "./triggers.mjs" */
 /** @import { Step, Undo } from "./undo.mjs" */
 
-import { quoted, sql } from "../sql.mjs";
+import { integer, quoted, sql } from "../sql.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
 
 /** This table names the kind of write that the undo itself is making. */
@@ -46,9 +46,7 @@ export function withShields(undo, steps) {
 
   const nameOf = (/** @type {number} */ number) => quoted(`quire shield ${number}`);
   // A trigger can have no parameters, so a turn is known by the number of its shield.
-  const numberOf = (/** @type {Change} */ change) => ({
-    number: String(shields.findIndex((it) => turnOf(it) === turnOf(change))),
-  });
+  const numberOf = (/** @type {Change} */ change) => integer(shields.findIndex((it) => turnOf(it) === turnOf(change)));
   const setUp = [
     sql`CREATE TEMP TABLE ${TURN} AS SELECT -1 AS shield`,
     ...shields.map(

@@ -15,7 +15,7 @@
 
 import { acts } from "../data/cascades.mjs";
 import { deletion, insertion, update } from "../data/edits.mjs";
-import { primaryKey } from "../schema.mjs";
+import { keysTo, primaryKey } from "../schema.mjs";
 import { joined, quoted, sql } from "../sql.mjs";
 import { writesAfter } from "./triggers.mjs";
 import { isSame } from "../values.mjs";
@@ -78,6 +78,9 @@ export function obstacle(schema, commit) {
 const changedIn = (columns, { before, after }) =>
   before && after ? columns.filter((_, at) => !isSame(before[at], after[at])) : [];
 
+/** @param {TableChange} change */
+const changedColumns = ({ columns, rows }) => [...new Set(rows.flatMap((row) => changedIn(columns, row)))];
+
 /** @type {(writes: Write[], table: Table, verb: Verb) => Write[]} */
 const writesTo = (writes, table, verb) => writes.filter((it) => it.table === table && it.verb === verb);
 
@@ -95,13 +98,13 @@ export function planUndo(schema, commit) {
   });
   /** @type {(ofInserted: Verb, ofDeleted: Verb) => Write[]} */
   const writes = (ofInserted, ofDeleted) => {
-    const changes = changed.flatMap(({ table, change: { inserted, updated, deleted, columns, rows } }) => {
-      const set = [...new Set(rows.flatMap((row) => changedIn(columns, row)))];
+    const changes = changed.flatMap(({ table, change }) => {
+      const set = changedColumns(change);
       /** @type {[number, Verb][]} */
       const counts = [
-        [inserted, ofInserted],
-        [updated, "UPDATE"],
-        [deleted, ofDeleted],
+        [change.inserted, ofInserted],
+        [change.updated, "UPDATE"],
+        [change.deleted, ofDeleted],
       ];
       return counts.filter(([count]) => count > 0).map(([, verb]) => ({ table, verb, columns: set }));
     });
@@ -140,12 +143,7 @@ export function planUndo(schema, commit) {
  * @param {Part} part
  */
 export function countersOf(part) {
-  const {
-    settings,
-    change: { columns, rows },
-  } = part;
-  const changed = new Set(rows.flatMap((row) => changedIn(columns, row)));
-  return isDerived(part) ? [] : [...changed].filter((name) => settings.get(name) === "counter");
+  return isDerived(part) ? [] : changedColumns(part.change).filter((name) => part.settings.get(name) === "counter");
 }
 
 /** @param {Part} part */
@@ -155,7 +153,7 @@ const isDerived = ({ settings }) => [...settings.values()].includes("derived");
  * Orders tables so that each comes before those that it refers to, unless they form a cycle.
  * @param {Schema} schema
  */
-function childrenFirst({ tables, foreignKeys }) {
+function childrenFirst(schema) {
   /** @type {Table[]} */
   const ordered = [];
   const seen = new Set();
@@ -163,12 +161,10 @@ function childrenFirst({ tables, foreignKeys }) {
   const visit = (table) => {
     if (seen.has(table)) return;
     seen.add(table);
-    for (const { parent, child } of foreignKeys) {
-      if (parent === table) visit(child);
-    }
+    for (const { child } of keysTo(schema, table)) visit(child);
     ordered.push(table);
   };
-  tables.forEach(visit);
+  schema.tables.forEach(visit);
   return ordered;
 }
 
@@ -194,10 +190,7 @@ function rowidFor(schema, table, values, old) {
  * @param {string[] | null} columns Those that change, or null if the row is deleted.
  */
 function withoutChildren(schema, table, columns) {
-  const keys = schema.foreignKeys.filter(
-    ({ parent, to, onDelete, onUpdate }) =>
-      parent === table && (columns ? acts(onUpdate) && to.some((name) => columns.includes(name)) : acts(onDelete)),
-  );
+  const keys = keysTo(schema, table, columns).filter((key) => acts(columns ? key.onUpdate : key.onDelete));
   const conditions = keys.map(({ child, from, to }) => {
     const pairs = from.map((name, at) => sql`${quoted(table.name, to[at])} = ${quoted("quire child", name)}`);
     return sql`\n  AND NOT EXISTS (SELECT 1 FROM ${quoted(child.name)} AS "quire child" WHERE ${joined(pairs, " AND ")})`;
@@ -214,11 +207,7 @@ const isNumber = (value) => typeof value === "object" && value !== null && "numb
  * @param {Part} part
  */
 function updating({ schema, isByColumn }, part) {
-  const {
-    table,
-    settings,
-    change: { columns, rows },
-  } = part;
+  const { table, settings, change } = part;
   const identity = [...table.key.map((it) => it.name), ...primaryKey(table)];
 
   // A column such as updated_at changes with each later write, which must not stand in the way. It only
@@ -226,7 +215,7 @@ function updating({ schema, isByColumn }, part) {
   const ownWrites = writesTo(writesAfter(schema, [{ table, verb: "UPDATE" }]), table, "UPDATE");
   const own = ownWrites.flatMap((it) => it.columns);
   const isVersion = (/** @type {string} */ name) => ownWrites.some((it) => it.settings.get(name) === "counter");
-  const hasOtherChanges = rows.some((row) => changedIn(columns, row).some((name) => !own.includes(name)));
+  const hasOtherChanges = changedColumns(change).some((name) => !own.includes(name));
   const isStamp = (/** @type {string} */ name) =>
     (hasOtherChanges && own.includes(name)) || settings.get(name) === "stamp";
 
