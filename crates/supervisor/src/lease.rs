@@ -127,18 +127,6 @@ impl ProgramLease {
         why.unwrap_or_else(|| ProgramStopped("the lease has ended".to_owned()))
     }
 
-    /// Runs `work`, unless the lease ends first.
-    pub(crate) async fn during<T>(
-        &self,
-        work: impl Future<Output = anyhow::Result<T>>,
-    ) -> anyhow::Result<T> {
-        tokio::select! {
-            biased;
-            stopped = self.ended() => Err(stopped.into()),
-            done = work => done,
-        }
-    }
-
     async fn run_out(&self) -> String {
         while self.is_valid() {
             sleep(RENEW_EVERY / 5).await;

@@ -85,7 +85,11 @@ pub async fn run(
         say,
         barrier: None,
     };
-    let end = lease.during(primary.run(taken, &filtered, listener)).await;
+    let end = tokio::select! {
+        biased;
+        stopped = lease.ended() => Err(stopped.into()),
+        end = primary.run(taken, &filtered, listener) => end,
+    };
     primary.finish(end).await
 }
 
