@@ -113,7 +113,7 @@ impl RowSink for BoundedRows {
         if self.bytes >= self.bytes_max {
             return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));
         }
-        let row = Row(values.iter().map(owned).collect());
+        let row = Row(values.iter().copied().map(db::Value::from).collect());
         self.bytes += row.bytes();
         self.rows.push(row);
         Ok(())
@@ -128,23 +128,5 @@ impl RowSink for BoundedRows {
 
 /// Converts the parameters of a statement of `quire-events`.
 pub(crate) fn values(params: Vec<db::Value>) -> Vec<Value> {
-    let convert = |value: db::Value| match value {
-        db::Value::Null => Value::Null,
-        db::Value::Integer(number) => Value::Integer(number),
-        db::Value::Real(number) => Value::Float(number),
-        db::Value::Text(text) => Value::Text(text.into()),
-        db::Value::Blob(blob) => Value::Blob(blob),
-    };
-    params.into_iter().map(convert).collect()
-}
-
-/// Converts a value of a result for `quire-events`.
-pub(crate) fn owned(value: &ValueRef<'_>) -> db::Value {
-    match value.stored() {
-        ValueRef::Integer(number) => db::Value::Integer(number),
-        ValueRef::Float(number) => db::Value::Real(number),
-        ValueRef::Text(text) => str::from_utf8(text).map_or_else(|_| text.into(), db::Value::from),
-        ValueRef::Blob(blob) => db::Value::from(blob),
-        _ => db::Value::Null,
-    }
+    params.into_iter().map(Value::from).collect()
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use quire_events::db::{Row, Value};
 use rusqlite::ffi;
 
-use crate::member::events::owned;
 use crate::server::client::memory::{charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
 use quire_base::memory::{Account, Reservation};
@@ -56,7 +55,7 @@ impl RowSink for ValueSink {
         let count = (self.rows.len() + 1) * values.len();
         charge_result(&mut self.held, self.bytes + count * size_of::<Value>())?;
 
-        self.rows.push(Row(values.iter().map(owned).collect()));
+        self.rows.push(Row(values.iter().copied().map(Value::from).collect()));
         Ok(())
     }
 

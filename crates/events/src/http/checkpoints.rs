@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use quire_base::sql;
 use serde::Deserialize;
@@ -55,26 +56,10 @@ impl StatementBody {
             let why = format!("a statement has {wanted} parameters and {} values", args.len());
             return Err(Refusal::new(400, "ARGS_INVALID", why));
         }
-        let Some(params) = args.into_iter().map(value).collect::<Option<Vec<_>>>() else {
-            let why = "a value is null, true, false, a number of 64 bits, a string, or \
-                       {\"base64\":\"..\"}";
-            return Err(Refusal::new(400, "ARGS_INVALID", why));
-        };
+        let values = args.into_iter().map(|arg| json::sql_value(arg, &STANDARD));
+        let params: Result<Vec<Value>, _> = values.collect();
+        let params = params.map_err(|why| Refusal::new(400, "ARGS_INVALID", why))?;
         Ok(Statement { params, expect: self.changes, ..Statement::new(self.sql) })
-    }
-}
-
-fn value(arg: Json) -> Option<Value> {
-    match arg {
-        Json::Null => Some(Value::Null),
-        Json::Bool(flag) => Some(Value::Integer(flag.into())),
-        Json::Number(number) if number.is_f64() => number.as_f64().map(Value::Real),
-        Json::Number(number) => number.as_i64().map(Value::Integer),
-        Json::String(text) => Some(Value::Text(text)),
-        Json::Object(object) if object.len() == 1 => {
-            json::from_base64(object.get("base64")?.as_str()?).map(Value::from)
-        }
-        _ => None,
     }
 }
 

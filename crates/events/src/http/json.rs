@@ -8,12 +8,15 @@ use std::fmt::Display;
 use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
+use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
+use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
 use super::refusal::Refusal;
+use crate::db::Value;
 use crate::feed::Position;
 use crate::limits::{self, FILTERS_MAX};
 use crate::log::{Event, Filter};
@@ -99,6 +102,25 @@ pub(super) fn bytes_field(name: &str, bytes: &[u8]) -> String {
 
 pub(super) fn from_base64(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
+}
+
+/// Reads the value of an SQL parameter. The error is a message for the client.
+pub fn sql_value(json: Json, base64: &GeneralPurpose) -> Result<Value, &'static str> {
+    let blob = |object: serde_json::Map<String, Json>| {
+        let text = object.get("base64").filter(|_| object.len() == 1)?.as_str()?;
+        base64.decode(text).ok().map(Value::from)
+    };
+    let value = match json {
+        Json::Null => Some(Value::Null),
+        Json::Bool(flag) => Some(Value::Integer(flag.into())),
+        Json::Number(number) if number.is_f64() => number.as_f64().map(Value::Real),
+        Json::Number(number) => number.as_i64().map(Value::Integer),
+        Json::String(text) => Some(Value::Text(text)),
+        Json::Object(object) => blob(object),
+        Json::Array(_) => None,
+    };
+    let why = r#"a value is null, true, false, a number of 64 bits, a string, or {"base64":".."}"#;
+    value.ok_or(why)
 }
 
 #[derive(Serialize)]

@@ -41,7 +41,7 @@ use leases::LeaseChange;
 use read::LogRead;
 use url::Options;
 
-pub use json::event_json;
+pub use json::{event_json, sql_value};
 pub use lost::{LostPosition, ResumePoint};
 pub use read::{Follower, OLDEST_FIRST};
 pub use refusal::Refusal;

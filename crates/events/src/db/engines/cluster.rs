@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use quire_base::{Fate, ReadLevel};
-use quire_client::wire::code;
+use quire_client::wire::{ValueRef, code};
 use quire_client::{
     BatchResult, BatchStatement, Begin, BeginOnce, DatabaseVersion, DriverError, RequestId,
-    RowStream, Transaction,
+    RowStream, Transaction, Value as WireValue,
 };
 use tokio::time::sleep;
 
@@ -194,29 +194,40 @@ fn done(results: Vec<BatchResult>) -> Vec<Done> {
     results.into_iter().map(|BatchResult { rows, value }| Done { rows, value }).collect()
 }
 
-fn params(statement: &Statement) -> Vec<quire_client::Value> {
-    use quire_client::Value as Wire;
-    let convert = |value: &Value| match value {
-        Value::Null => Wire::Null,
-        Value::Integer(number) => Wire::Integer(*number),
-        Value::Real(number) => Wire::Float(*number),
-        Value::Text(text) => Wire::Text(text.as_str().into()),
-        Value::Blob(blob) => Wire::Blob(blob.clone()),
-    };
-    statement.params.iter().map(convert).collect()
+fn params(statement: &Statement) -> Vec<WireValue> {
+    statement.params.iter().cloned().map(WireValue::from).collect()
+}
+
+impl From<Value> for WireValue {
+    fn from(value: Value) -> WireValue {
+        match value {
+            Value::Null => WireValue::Null,
+            Value::Integer(number) => WireValue::Integer(number),
+            Value::Real(number) => WireValue::Float(number),
+            Value::Text(text) => WireValue::Text(text.into()),
+            Value::Blob(blob) => WireValue::Blob(blob),
+        }
+    }
+}
+
+/// A text that is not UTF-8 becomes a blob.
+impl From<ValueRef<'_>> for Value {
+    fn from(value: ValueRef<'_>) -> Value {
+        match value.stored() {
+            ValueRef::Integer(number) => Value::Integer(number),
+            ValueRef::Float(number) => Value::Real(number),
+            ValueRef::Text(text) => str::from_utf8(text).map_or_else(|_| text.into(), Value::from),
+            ValueRef::Blob(blob) => Value::from(blob),
+            _ => Value::Null,
+        }
+    }
 }
 
 fn row(row: quire_client::Row) -> Row {
-    use quire_client::Value as Wire;
-    let convert = |value| match value {
-        Wire::Null | Wire::Refused(_) => Value::Null,
-        Wire::Integer(number) | Wire::UnixTime(number) => number.into(),
-        Wire::Boolean(is_true) => i64::from(is_true).into(),
-        Wire::Float(number) => number.into(),
-        Wire::Text(text) | Wire::Iso8601(text) => {
-            text.as_str().map_or_else(|| text.as_bytes().into(), Value::from)
-        }
-        Wire::Blob(blob) => blob.into(),
+    let convert = |value: WireValue| match value {
+        // A payload may be large, so it is not copied.
+        WireValue::Blob(blob) => Value::Blob(blob),
+        other => Value::from(other.as_ref()),
     };
     Row(row.into_values().into_iter().map(convert).collect())
 }

@@ -1,6 +1,5 @@
 //! Reads the body of `/query`: plain SQL, or JSON with SQL and its values.
 
-use base64::Engine as _;
 use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::STANDARD;
 use hyper::http::header::{ACCEPT, CONTENT_TYPE};
@@ -15,6 +14,7 @@ use crate::server::http::statement::{bind, check_all_bound, check_script};
 use crate::sqlite::{Value, tokens};
 use quire_base::sql::lexer::is_any;
 use quire_base::sql::{self, Verb};
+use quire_events::http::sql_value;
 
 use super::layout::{JsonLayout, NDJSON};
 use super::{BoundStatement, ExpectedChanges, QueryRequest};
@@ -226,21 +226,7 @@ fn transaction_frame(script: &str) -> Option<[usize; 2]> {
 }
 
 fn value(json: Json, base64: &GeneralPurpose) -> Result<Value, Problem> {
-    let blob = |object: serde_json::Map<_, _>| {
-        let text = object.get("base64").filter(|_| object.len() == 1)?.as_str()?;
-        base64.decode(text).ok().map(Value::from)
-    };
-    let value = match json {
-        Json::Null => Some(Value::Null),
-        Json::Bool(flag) => Some(Value::Integer(flag.into())),
-        Json::Number(number) if number.is_f64() => number.as_f64().map(Value::Float),
-        Json::Number(number) => number.as_i64().map(Value::Integer),
-        Json::String(text) => Some(text.into()),
-        Json::Object(object) => blob(object),
-        Json::Array(_) => None,
-    };
-    let why = r#"a value is null, true, false, a number of 64 bits, a string, or {"base64":".."}"#;
-    value.ok_or_else(|| Problem::bad("ARGS_INVALID", why))
+    sql_value(json, base64).map(Value::from).map_err(|why| Problem::bad("ARGS_INVALID", why))
 }
 
 /// Fails if `sql` looks like a file from which `curl -d @FILE` has removed the line ends. A `--`
