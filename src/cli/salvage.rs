@@ -15,6 +15,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 
 use crate::node::salvage::{self, SalvagedDatabase};
+use quire_client::side_files::beside;
 
 use quire_cli::process::{CommandError, say};
 
@@ -27,11 +28,8 @@ pub(crate) struct SalvageArgs {
 }
 
 pub(crate) fn run(args: &SalvageArgs) -> Result<(), CommandError> {
-    let to = args.to.clone().unwrap_or_else(|| {
-        let mut to = args.dir.components().as_path().as_os_str().to_owned();
-        to.push("-salvaged");
-        to.into()
-    });
+    let to = args.to.clone();
+    let to = to.unwrap_or_else(|| beside(args.dir.components().as_path(), "-salvaged"));
     let databases = salvage::open(&args.dir)?;
     DirBuilder::new().mode(0o700).create(&to).map_err(quire_base::owners::explain(&to)).map_err(
         |error| match error.kind() {

@@ -13,17 +13,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use quire_base::planted::{Bug, planted};
+use quire_base::sqlite_file::SCHEMA_COOKIE;
 use quire_store::pages::{PagesError, Point, Snapshot, Store, VersionWait};
 
 use super::SqlText;
 use super::concurrent::loaded::LoadedPages;
 
-/// Offset in page 1 of the schema version, which SQLite calls the schema cookie.
-const SCHEMA_COOKIE_OFFSET: usize = 40;
-
 pub(crate) fn schema_cookie(snapshot: &Snapshot) -> Result<i64, PagesError> {
     let mut cookie = [0; 4];
-    snapshot.read(1, SCHEMA_COOKIE_OFFSET, &mut cookie)?;
+    snapshot.read(1, SCHEMA_COOKIE.start, &mut cookie)?;
     Ok(i64::from(i32::from_be_bytes(cookie)))
 }
 

@@ -14,6 +14,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use quire_base::codec::Reader;
+use quire_base::sqlite_file::{BACKUP_MAGIC, SQLITE_MAGIC};
 use quire_store::pages::is_page_size;
 
 /// Bytes of the database in each compressed frame but the last.
@@ -23,7 +24,7 @@ pub(super) const FRAME_BYTES: usize = 4 << 20;
 pub(super) const COMPRESSED_BYTES_MAX: u32 = 5 << 20;
 
 /// First bytes of a backup file, and of its closing frame: Zstandard's mark of a skippable frame.
-pub const MAGIC: [u8; 4] = quire_base::sqlite_file::BACKUP_MAGIC;
+pub const MAGIC: [u8; 4] = BACKUP_MAGIC;
 
 const END: &[u8; 8] = b"QUIREEND";
 const FORMAT: u32 = 1;
@@ -151,7 +152,7 @@ impl Header {
     /// Reads the first frame from the start of a file. Returns the header and the frame's length.
     /// An error completes the sentence "FILE ...".
     pub(super) fn decode(start: &[u8]) -> Result<(Header, u64), String> {
-        if start.starts_with(b"SQLite format 3\0") {
+        if start.starts_with(SQLITE_MAGIC) {
             return Err("is an SQLite file, not a backup: use `quire import`".to_owned());
         }
         if start.starts_with(crate::encryption::MAGIC) {

@@ -1,4 +1,6 @@
-//! The header of an SQLite file that is imported.
+//! The header of an SQLite file: where its fields are, and how an import reads it.
+
+use std::ops::Range;
 
 pub const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
 /// First bytes of a backup, which users mistake for such a file.
@@ -6,13 +8,17 @@ pub const BACKUP_MAGIC: [u8; 4] = 0x184D_2A51_u32.to_le_bytes();
 pub const HEADER_BYTES: usize = 100;
 
 /// Offsets in SQLite's header.
-const PAGE_SIZE_AT: usize = 16;
-const VERSIONS_AT: usize = 18;
+pub const PAGE_SIZE_AT: usize = 16;
 const RESERVED_AT: usize = 20;
 const CHANGE_COUNTER_AT: usize = 24;
-const PAGE_COUNT_AT: usize = 28;
+pub const PAGE_COUNT_AT: usize = 28;
 const SCHEMA_FORMAT_AT: usize = 44;
 const COUNTED_AT_CHANGE_AT: usize = 92;
+
+/// Two bytes that are 2 in a file with a WAL, and 1 in the cluster.
+pub const VERSIONS: Range<usize> = 18..20;
+/// The number that counts the changes of the schema.
+pub const SCHEMA_COOKIE: Range<usize> = 40..44;
 
 /// Value of both versions in a file in WAL mode. It is the highest that SQLite knows.
 const VERSION_WAL: u8 = 2;
@@ -33,7 +39,7 @@ impl FileHeader {
         let header = start.first_chunk::<HEADER_BYTES>();
         let header = header.ok_or("is cut short: it ends in its header")?;
         let number = |at: usize| header[at..][..4].iter().fold(0, |n, it| n << 8 | u32::from(*it));
-        if header[VERSIONS_AT..][..2].iter().any(|version| *version > VERSION_WAL)
+        if header[VERSIONS].iter().any(|version| *version > VERSION_WAL)
             || number(SCHEMA_FORMAT_AT) > SCHEMA_FORMAT_MAX
         {
             return Err(format!(
@@ -54,6 +60,6 @@ impl FileHeader {
 
 /// Changes page 1 to the form that a node needs: no WAL mode, and a true count of pages.
 pub fn prepare_first_page(page: &mut [u8], pages: u32) {
-    page[VERSIONS_AT..][..2].fill(1);
+    page[VERSIONS].fill(1);
     page[PAGE_COUNT_AT..][..4].copy_from_slice(&pages.to_be_bytes());
 }

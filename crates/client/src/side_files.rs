@@ -7,7 +7,8 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 
-const SUFFIXES: [&str; 3] = ["-wal", "-journal", SHARED_MEMORY];
+/// The ends of the names of all side files.
+pub const SUFFIXES: [&str; 3] = ["-wal", "-journal", SHARED_MEMORY];
 
 /// An index of the log. It holds no pages, and SQLite rebuilds it.
 const SHARED_MEMORY: &str = "-shm";

@@ -20,12 +20,10 @@ use anyhow::{Context as _, Result, ensure};
 use rustix::process::{FlockType, fcntl_getlk};
 
 use quire_client::Replica;
+use quire_client::side_files::{self, beside};
 use quire_client::wire::pull::Revision;
 
 use crate::PrintLine;
-
-/// SQLite applies these to whichever database has their name.
-const SIDE_FILES: [&str; 3] = ["-wal", "-journal", "-shm"];
 
 /// The text that stands in for the database while the supervisor waits. SQLite refuses to open it.
 /// Without any file, SQLite would create a new database, whose rows nobody keeps.
@@ -35,12 +33,6 @@ const LINKS_MAX: usize = 40;
 
 /// Fields of SQLite's header that a copy does not keep: the journal mode, and counters of changes.
 const NOT_COPIED: [std::ops::Range<usize>; 4] = [18..20, 24..28, 40..44, 92..100];
-
-pub(crate) fn beside(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
-}
 
 /// Follows links, as SQLite does before it names a WAL. The file itself may be missing.
 pub(crate) fn resolve(path: &Path) -> io::Result<PathBuf> {
@@ -233,7 +225,7 @@ impl ProgramFiles {
     /// Moves `FILE` with its side files to another name, which it returns. Replaces an earlier one.
     pub(crate) fn set_aside(&self, suffix: &str) -> io::Result<Option<PathBuf>> {
         let kept = self.has_database().then(|| beside(&self.path, suffix));
-        for end in SIDE_FILES {
+        for end in side_files::SUFFIXES {
             let side = beside(&self.path, end);
             match kept.as_ref().map(|kept| beside(kept, end)) {
                 Some(new) if side.exists() => fs::rename(side, new)?,

@@ -10,7 +10,9 @@ use std::time::Duration;
 use anyhow::{Error, anyhow};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 
-use crate::files::{ProgramFiles, beside};
+use quire_client::side_files::beside;
+
+use crate::files::ProgramFiles;
 use crate::{PrintLine, process};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);

@@ -21,14 +21,12 @@ use crate::raft::CommandOutcome;
 use crate::sqlite::Cancel;
 use quire_base::memory::Account;
 use quire_base::phrases::NAME_TAKEN;
+use quire_base::sqlite_file::PAGE_COUNT_AT;
 use quire_base::{DatabaseId, DatabaseName, Permission, limits};
 use quire_store::pages::{CatalogChange, DirtyPages, PageNo, PagesError, Store, is_page_size};
 
 /// Interval between two checks for abandoned imports.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-
-/// Offset of the page count in page 1.
-const PAGE_COUNT_AT: usize = 28;
 
 /// Bytes that a delta needs for each page, in addition to the page.
 const PAGE_OVERHEAD_BYTES: usize = 16;

@@ -8,6 +8,7 @@ use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
 use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::sqlite_file::SCHEMA_COOKIE;
 use quire_store::pages::{ChangedPage, DeltaHeader, is_page_size};
 
 use crate::encryption::{self, Identities};
@@ -34,9 +35,8 @@ const LARGEST_MAX: usize = 3;
 /// A smaller step back in time is ignored, because two leaders' clocks are never equal.
 const SKEW_MAX_MS: u64 = 1000;
 
-/// Positions of the number of free pages and of the schema cookie in page 1.
+/// Position of the number of free pages in page 1.
 const FREE_PAGES: std::ops::Range<usize> = 36..40;
-const COOKIE: std::ops::Range<usize> = 40..44;
 
 /// Bits of a record: its time is from a stamp, and it completes its delta.
 const IS_KNOWN: u8 = 1;
@@ -216,7 +216,7 @@ impl CommitBatch {
         let free = self.page_use.map_or(0, |it| it.free);
         self.first_page.resize(self.end.page_size, 0);
         self.first_page.get_mut(FREE_PAGES)?.copy_from_slice(&free.to_be_bytes());
-        self.first_page.get_mut(COOKIE)?.copy_from_slice(&self.end.cookie);
+        self.first_page.get_mut(SCHEMA_COOKIE)?.copy_from_slice(&self.end.cookie);
 
         // If the delta changes page 1, that page comes first.
         let page = ChangedPage::decode(&mut Reader::new(delta.get(DeltaHeader::BYTES..)?)).ok()?;
@@ -224,7 +224,7 @@ impl CommitBatch {
             return None;
         }
         page.patch(&mut self.first_page).ok()?;
-        self.first_page[COOKIE].try_into().ok()
+        self.first_page[SCHEMA_COOKIE].try_into().ok()
     }
 
     /// Returns by how many the pages in use have shrunk, now that `first_page` is patched.

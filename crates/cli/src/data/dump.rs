@@ -9,7 +9,7 @@ use clap::Args;
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::AsyncWriteExt;
 
-use quire_client::side_files::check_none_beside;
+use quire_client::side_files::{beside, check_none_beside};
 use quire_client::{Dump, Options};
 use quire_disk::directory_of;
 
@@ -55,9 +55,7 @@ pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
     check_beside()?;
 
     let mut dump = begin(args).await?;
-    let mut partial = args.file.clone().into_os_string();
-    partial.push(format!(".{}.partial", std::process::id()));
-    let partial = PathBuf::from(partial);
+    let partial = beside(&args.file, &format!(".{}.partial", std::process::id()));
     let written = unless_interrupted(write(&mut dump, &partial)).await;
     // A program may have opened a database of that name during the download.
     let written = written.map_err(CommandError::from).and_then(|()| check_beside());

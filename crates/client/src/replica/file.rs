@@ -9,6 +9,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
+use quire_base::sqlite_file::{PAGE_SIZE_AT, VERSIONS};
 use rusqlite::{Connection, OpenFlags};
 use tokio::sync::OwnedMutexGuard;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
@@ -16,10 +17,6 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 use crate::DriverError;
 use crate::side_files::{beside, check_none_beside};
 use crate::wire::pull::{PulledPage, Revision};
-
-/// Bytes of SQLite's header: the page size, and two bytes that are 1 without a write-ahead log.
-const PAGE_SIZE_AT: u64 = 16;
-const VERSIONS: std::ops::Range<usize> = 18..20;
 
 /// The right to sync. It stays with the work on the files, even if the call is cancelled.
 type SyncGuard = OwnedMutexGuard<()>;
@@ -69,7 +66,7 @@ fn digest_of(file: &mut File, indexes: impl Iterator<Item = u64>) -> io::Result<
     if bytes == 0 {
         return Ok(0);
     }
-    file.seek(SeekFrom::Start(PAGE_SIZE_AT))?;
+    file.seek(SeekFrom::Start(PAGE_SIZE_AT as u64))?;
     file.read_exact(&mut size)?;
     let size = if size == [0, 1] { 1 << 16 } else { u64::from(u16::from_be_bytes(size).max(512)) };
     let mut page = vec![0; size as usize];

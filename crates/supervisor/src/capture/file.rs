@@ -15,11 +15,12 @@ use parking_lot::Mutex;
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
 use rusqlite::{Connection, OpenFlags};
 
+use quire_client::side_files::beside;
+
 use super::CHUNK_BYTES;
 use super::wal::{
     self, Backfill, FRAME_HEADER_BYTES, HEADER_BYTES, Salt, WalFrame, WalIndexHeader,
 };
-use crate::files::beside;
 
 /// Longest wait for a moment in which no writer changes the header.
 pub(super) const HEADER_WAIT_MAX: Duration = Duration::from_secs(10);

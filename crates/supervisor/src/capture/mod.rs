@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
+use quire_base::sqlite_file::VERSIONS;
 use quire_store::pages::{PageNo, page_hash};
 
 pub(crate) use file::WalFile;
@@ -30,9 +31,6 @@ use wal::WalIndexHeader;
 
 /// Bytes that are read at a time.
 const CHUNK_BYTES: usize = 1 << 20;
-
-/// Bytes of SQLite's header that are 2 in a file with a WAL, and 1 in the cluster.
-const VERSIONS: std::ops::Range<usize> = 18..20;
 
 /// The hash of each page of a database. An added page has 0 until its content is known.
 #[derive(Default)]

@@ -8,13 +8,11 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use rusqlite::Connection;
 
+use quire_base::sqlite_file::PAGE_COUNT_AT;
 use quire_store::pages::PageNo;
 
 use super::file::{HEADER_WAIT_MAX, WalFile};
 use super::wal::{self, FRAME_HEADER_BYTES, WalIndexHeader};
-
-/// Offset of the page count in page 1.
-const PAGE_COUNT_AT: usize = 28;
 
 pub(crate) struct WalSnapshot<'a> {
     file: &'a WalFile,

@@ -166,7 +166,7 @@ fn a_wal_that_is_removed_or_cut_is_an_error() {
         let mut rig = Rig::new(4096, "");
         rig.sync();
         rig.run("INSERT INTO t(b) VALUES('x')");
-        harm(&crate::files::beside(rig.file.path(), "-wal"));
+        harm(&quire_client::side_files::beside(rig.file.path(), "-wal"));
         let error = rig.capture.advance(&rig.file).unwrap_err().to_string();
         assert!(error.contains(words), "{error}");
     }

@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use rusqlite::{Connection, OpenFlags};
 use tempfile::NamedTempFile;
 
+use quire_base::sqlite_file::SCHEMA_COOKIE;
 use quire_store::pages::PageNo;
 
 use super::schema::{self, SchemaRows};
@@ -184,11 +185,10 @@ impl<'a> WatchedTable<'a> {
 
 /// Returns the field of SQLite's header that counts the changes of the schema.
 fn schema_cookie(rebuilt: &mut RebuiltFile) -> Result<[u8; 4]> {
-    const OFFSET: u64 = 40;
     let mut cookie = [0; 4];
     rebuilt.flush()?;
     if rebuilt.pages > 0 {
-        rebuilt.file.as_file().read_exact_at(&mut cookie, OFFSET)?;
+        rebuilt.file.as_file().read_exact_at(&mut cookie, SCHEMA_COOKIE.start as u64)?;
     }
     Ok(cookie)
 }

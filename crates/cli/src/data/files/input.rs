@@ -72,13 +72,6 @@ pub struct InputFile {
     stamp: Option<FileStamp>,
 }
 
-/// Returns the path of a database's `-wal` or `-journal`.
-pub fn beside(database: &Path, suffix: &str) -> PathBuf {
-    let mut path = database.as_os_str().to_owned();
-    path.push(suffix);
-    path.into()
-}
-
 /// Returns the name of an input for messages.
 pub fn name_of(path: &Path) -> String {
     if path == "-" { "standard input".to_owned() } else { path.display().to_string() }

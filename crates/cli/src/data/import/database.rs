@@ -18,12 +18,13 @@ use crate::process::{note, remember_interruption, say, unless_interrupted};
 use quire_backup::encryption::Identities;
 use quire_base::phrases::NAME_TAKEN;
 use quire_client::ImportTarget;
+use quire_client::side_files::beside;
 
 use super::contents::{self, ExistingDatabase};
 use super::report::{advice_to_add, script_command};
 use super::source::SqliteSource;
 use super::{ImportArgs, dump, rows};
-use crate::data::files::input::{FileFormat, InputFile, beside, name_of};
+use crate::data::files::input::{FileFormat, InputFile, name_of};
 use crate::data::files::remarks::{self, FileFinding};
 
 /// A file that is ready to be sent.

@@ -18,8 +18,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags};
 use crate::data::Functions;
 use quire_base::limits::IMPORT_PIECE_BYTES;
 use quire_base::sqlite_file::{self, FileHeader, HEADER_BYTES};
-
-use crate::data::files::input::beside;
+use quire_client::side_files::beside;
 
 pub(crate) struct SqliteSource {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file

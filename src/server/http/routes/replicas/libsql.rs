@@ -14,15 +14,13 @@ use crate::server::http::output::respond;
 use crate::server::http::problem::{HttpResult, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::DatabaseName;
+use quire_base::sqlite_file::SCHEMA_COOKIE;
 use quire_store::pages::{PAGE_SIZE, PageNo};
 
 use super::generations::{FrameGap, Generation, LogPart};
 use super::source::{PageSelection, ReplicaSource, catch_up, role_for_pages};
 
 const BYTES: &str = "application/octet-stream";
-
-/// Offset of the schema cookie in page 1.
-const COOKIE: std::ops::Range<usize> = 40..44;
 
 fn unknown() -> Problem {
     let why = "this replica is not one of this database and cluster: delete its local files";
@@ -58,7 +56,7 @@ fn check_page_size(source: &ReplicaSource) -> Result<(), Problem> {
 /// Adds the id of the database's history to the schema cookie. A replaced database may have the
 /// cookie of the one before, and an open connection would then keep the old schema.
 fn shift_schema_cookie(page: PageNo, content: &mut [u8], history: u64) {
-    if let (1, Ok(cookie)) = (page, <&mut [u8; 4]>::try_from(&mut content[COOKIE])) {
+    if let (1, Ok(cookie)) = (page, <&mut [u8; 4]>::try_from(&mut content[SCHEMA_COOKIE])) {
         *cookie = u32::from_be_bytes(*cookie).wrapping_add(history as u32 >> 2).to_be_bytes();
     }
 }

@@ -15,6 +15,7 @@ use crate::server::http::output::Output;
 use crate::server::http::problem::Problem;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::statement::JsonSession;
+use quire_base::sqlite_file::{SQLITE_MAGIC, VERSIONS};
 use quire_base::{DatabaseName, Permission};
 use quire_client::wire::pull::Revision;
 use quire_store::pages::{PAGE_SIZE, PageNo, PagesError, Snapshot};
@@ -26,9 +27,6 @@ const GROUP_BYTES: usize = 256 << 10;
 
 /// A larger part of a log keeps a snapshot instead of copies.
 const COPIED_PAGES_MAX: u32 = 256;
-
-/// Bytes of SQLite's header that are 2 in a file with a write-ahead log. Replicas use one.
-const VERSIONS: std::ops::Range<usize> = 18..20;
 
 /// Waits until this member has all acknowledged writes, and the database. Returns its name.
 pub(super) async fn catch_up(call: &HttpRequest) -> Result<DatabaseName, Problem> {
@@ -250,7 +248,7 @@ impl ReplicaSource {
 /// Writes the only page of a database without tables, as SQLite's file format defines it.
 fn write_empty_database(page: &mut [u8]) {
     let size = (PAGE_SIZE as u16).to_be_bytes();
-    page[..16].copy_from_slice(b"SQLite format 3\0");
+    page[..16].copy_from_slice(SQLITE_MAGIC);
     page[16..24].copy_from_slice(&[size[0], size[1], 1, 1, 0, 64, 32, 32]);
     // The page count, the schema's format, and UTF-8.
     (page[31], page[47], page[59]) = (1, 4, 1);
