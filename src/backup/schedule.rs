@@ -276,8 +276,7 @@ async fn report_failures(member: Arc<Member>) {
     let mut seen = None;
     loop {
         tokio::time::sleep(CHECK_EVERY).await;
-        let store = member.catalog().by_name(&DatabaseName::system());
-        let version = store.map(|store| (store.id(), store.applied().version));
+        let version = tables::version(&member);
         if version == seen {
             continue;
         }

@@ -12,8 +12,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::member::{Alarm, Failure, Leadership, Member, cluster_info, copies};
-use quire_base::DatabaseName;
+use crate::member::{Alarm, Failure, Leadership, Member, cluster_info, copies, tables};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -58,8 +57,7 @@ async fn follow(member: &Arc<Member>, mut replaced: Vec<u64>) {
         {
             replaced.pop();
         }
-        let store = member.catalog().by_name(&DatabaseName::system());
-        let version = store.map(|store| (store.id(), store.applied().version));
+        let version = tables::version(member);
         if version != seen && read(member).await.is_ok() {
             seen = version;
         }

@@ -18,6 +18,15 @@ const CHUNK_BYTES: u64 = 64 << 10;
 /// Largest file for [`read_lines`].
 const LINES_BYTES_MAX: u64 = 16 << 20;
 
+/// Reads the value of a switch, in any letter case.
+pub fn parse_switch(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "1" | "yes" | "on" => Some(true),
+        "false" | "0" | "no" | "off" => Some(false),
+        _ => None,
+    }
+}
+
 /// Reads a file in which line ends and blanks may be data, such as SQL.
 pub fn read(path: &Path) -> io::Result<String> {
     io::read_to_string(Reader::new(open(path)?))

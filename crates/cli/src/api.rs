@@ -49,7 +49,8 @@ const WATCH_EVERY: Duration = Duration::from_secs(1);
 const WATCH_ANSWER_MAX: Duration = Duration::from_millis(2500);
 
 /// Header that each error of a node has, except that of a probe. A proxy's error lacks it.
-const CODE_HEADER: &str = "quire-error";
+/// Its value is the error's code, which a member reads when it forwards the answer.
+pub const CODE_HEADER: &str = "quire-error";
 
 const OUTCOME_UNKNOWN: &str = "It is unknown if the change was made: look before you repeat it";
 

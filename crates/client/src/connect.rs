@@ -7,6 +7,7 @@ use std::time::Duration;
 use percent_encoding::percent_decode_str;
 use quire_base::ReadLevel;
 use quire_base::address::AddressKind;
+use quire_base::text::parse_switch;
 
 use super::error::DriverError;
 use super::{Client, Database, Options, ReadFrom};
@@ -117,7 +118,7 @@ impl UrlSettings {
         let (key, value) = setting.split_once('=').unwrap_or((setting, ""));
         let value = &*percent_decode_str(value).decode_utf8().map_err(|_| wrong())?;
         let text = || (!value.is_empty()).then(|| value.to_owned()).ok_or_else(wrong);
-        let flag = || boolean(value).ok_or_else(wrong);
+        let flag = || parse_switch(value).ok_or_else(wrong);
         match key {
             "read" => self.level = Some(value.parse().map_err(|_| wrong())?),
             "from" => options.read_from = read_from(value).ok_or_else(wrong)?,
@@ -193,14 +194,6 @@ fn with_port(address: &str) -> String {
             format!("{address}:{DEFAULT_PORT}")
         }
         _ => address.to_owned(),
-    }
-}
-
-fn boolean(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "1" | "yes" | "on" => Some(true),
-        "false" | "0" | "no" | "off" => Some(false),
-        _ => None,
     }
 }
 

@@ -48,11 +48,7 @@ pub(crate) fn key_of(name: &str) -> Option<String> {
 
 /// Reads the value of a switch, in any letter case.
 pub fn parse_bool(text: &str) -> Option<bool> {
-    match text.trim().to_ascii_lowercase().as_str() {
-        "true" | "yes" | "on" | "1" => Some(true),
-        "false" | "no" | "off" | "0" => Some(false),
-        _ => None,
-    }
+    quire_base::text::parse_switch(text.trim())
 }
 
 /// True for a variable that has Quire's prefix, but no effect.

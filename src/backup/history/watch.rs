@@ -21,9 +21,9 @@ use super::waiting::SharedArchiveState;
 use super::{manifest, status};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, ArchiveRules, Intervals};
-use crate::member::{Alarm, ArchiveKey, ArchiveState, Member, ParkedArchiver};
+use crate::member::{Alarm, ArchiveKey, ArchiveState, Member, ParkedArchiver, tables};
 use crate::raft::messages::PeerQuestion;
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::DatabaseId;
 
 /// Time between two rounds of the task. It grows with their work.
 const POLL_EVERY: Duration = Duration::from_millis(250);
@@ -87,8 +87,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
         // The settings are rows of the node's own database, and follow the catalog.
         let catalog = member.catalog();
         let term = member.leading_term().ok();
-        let system = catalog.by_name(&DatabaseName::system());
-        let system_version = system.map(|store| (store.id(), store.applied().version));
+        let system_version = tables::version(&member);
         let current = Some((system_version, catalog.last_change(), catalog.count(), term));
 
         let has_changed = seen != current;

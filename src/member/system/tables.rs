@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::member::rows::{FromRow, decode};
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
-use quire_base::{DatabaseName, ReadLevel};
+use quire_base::{DatabaseId, DatabaseName, ReadLevel};
 
 /// A table's name and columns, as CREATE TABLE has them.
 #[derive(Clone, Copy)]
@@ -159,6 +159,13 @@ pub(crate) async fn write(
     let batch = creations.chain(statements).collect();
     let mut session = Session::new(member.clone(), member.open_system_database().await?);
     session.batch(batch, &Cancel::default(), AllRows::default()).await.map(drop)
+}
+
+/// Returns the id and the applied version of this member's copy. While they stay the same, so do
+/// all rows.
+pub(crate) fn version(member: &Member) -> Option<(DatabaseId, u64)> {
+    let store = member.catalog().by_name(&DatabaseName::system())?;
+    Some((store.id(), store.applied().version))
 }
 
 /// Runs a query on this member's copy, which needs no leader. Leaves out rows that do not fit `T`.

@@ -10,10 +10,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::{Alarm, Member, losses};
+use crate::member::{Alarm, Member, losses, tables};
 use crate::raft::divergence::{Suspect, TermHistory};
 use crate::raft::messages::PeerQuestion;
-use quire_base::{DatabaseName, Executor, NodeId};
+use quire_base::{Executor, NodeId};
 use quire_disk::{self, Disk};
 use quire_store::log::{Log, LogId};
 
@@ -118,8 +118,7 @@ impl LossWatch {
                     tracing::debug!(holder, why, "cannot stop the member with lost writes yet");
                 }
             }
-            let store = self.member.catalog().by_name(&DatabaseName::system());
-            let version = store.map(|store| (store.id(), store.applied().version));
+            let version = tables::version(&self.member);
             if version.is_some()
                 && version != read
                 && let Ok(holders) = losses::holders(&self.member).await

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 use hyper::http::request::Parts;
 use hyper::http::{Method, Uri};
+use quire_base::text::parse_switch;
 use quire_events::http::OLDEST_FIRST;
 use serde_json::Value;
 
@@ -198,7 +199,7 @@ pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
 
     let mut found = None;
     for (_, value) in pairs(uri.query().unwrap_or_default()).filter(|(name, _)| name == key) {
-        let is_on = truth(&value).ok_or_else(|| refuse("must be true or false"))?;
+        let is_on = parse_switch(&value).ok_or_else(|| refuse("must be true or false"))?;
         if found.replace(is_on) == Some(!is_on) {
             return Err(refuse("is both true and false"));
         }
@@ -215,14 +216,6 @@ fn pairs(query: &str) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
     })
 }
 
-fn truth(value: &str) -> Option<bool> {
-    match value.to_ascii_lowercase().as_str() {
-        "true" | "1" | "yes" | "on" => Some(true),
-        "false" | "0" | "no" | "off" => Some(false),
-        _ => None,
-    }
-}
-
 /// Returns a name as a [`Rule`] spells it.
 fn letters(name: &str) -> String {
     name.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).collect()
@@ -231,7 +224,7 @@ fn letters(name: &str) -> String {
 /// Returns whether a switch such as `disabled=no` asks for on.
 fn asks_for_on(name: &str, value: &str) -> Option<bool> {
     let is_negated = matches!(name, "disable" | "disabled" | "off");
-    truth(value).map(|is_set| is_set != is_negated)
+    parse_switch(value).map(|is_set| is_set != is_negated)
 }
 
 /// For a route that takes no body: fails unless `body` is empty, or repeats what the method and the
@@ -254,7 +247,7 @@ fn body_agrees(head: &Parts, body: &str) -> bool {
     let is_in_path = |word: &str| head.uri.path().split('/').skip(1).any(|part| part == word);
     let agrees = |name: &str, value: &str| match letters(name).as_str() {
         "name" | "database" | "db" | "id" => is_in_path(value),
-        name if TRIAL.0.contains(&name) => truth(value) == Some(false),
+        name if TRIAL.0.contains(&name) => parse_switch(value) == Some(false),
         name if SWITCHES.contains(&name) || matches!(name, "on" | "value") || is_in_path(name) => {
             asks_for_on(name, value) == Some(turns_on)
         }
@@ -301,9 +294,9 @@ fn option_agrees(rule: Rule, name: &str, value: &str) -> bool {
         TURNS_ON => asks_for_on(name, value) == Some(true),
         TURNS_OFF => asks_for_on(name, value) == Some(false),
         ORDER => value.is_empty() || OLDEST_FIRST.contains(&value),
-        FORWARD => truth(value) != Some(false),
-        BACKWARD => value.is_empty() || truth(value) == Some(false),
+        FORWARD => parse_switch(value) != Some(false),
+        BACKWARD => value.is_empty() || parse_switch(value) == Some(false),
         PAST => matches!(value, "" | "now" | "latest"),
-        _ => TRIAL.0.contains(&name) && truth(value) == Some(false),
+        _ => TRIAL.0.contains(&name) && parse_switch(value) == Some(false),
     }
 }

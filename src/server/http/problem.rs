@@ -14,14 +14,12 @@ use crate::server::client::ClientError;
 use crate::server::client::one_shot::unused::LostStateError;
 use crate::sqlite::{OnceRequest, SqlError};
 use quire_base::memory::MemoryExhausted;
+pub(crate) use quire_cli::api::CODE_HEADER;
 
 /// libSQL's clients read an error only with exactly this content type.
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const BACKUP: &str = "application/zstd";
 pub(crate) const EVENTS: &str = "text/event-stream";
-
-/// Header with the code of an error, for a member that forwards the answer.
-pub(crate) const CODE_HEADER: &str = "quire-error";
 
 pub(crate) const NOT_LEADER: &str = "NOT_LEADER";
 pub(crate) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";

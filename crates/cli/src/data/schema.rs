@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use crate::output::escape::one_line;
 use crate::output::table::with_header;
+use quire_base::sql::lexer::quoted;
 use quire_client::{Client, Options, SchemaNode, SchemaStatus};
 use quire_schema::nodes::{self, name_of_member};
 use quire_schema::{
@@ -119,7 +120,7 @@ async fn warn_of_rows(database: &Local) -> Result<()> {
                AND name NOT GLOB 'quire_schema*' \
                AND name NOT IN ('schema', 'schema_modules') ORDER BY name";
     for table in tx.query(sql, vec![]).await?.to::<String>()? {
-        let sql = format!("SELECT 1 FROM \"{}\" LIMIT 1", table.replace('"', "\"\""));
+        let sql = format!("SELECT 1 FROM {} LIMIT 1", quoted(&table));
         if tx.query(&sql, vec![]).await.is_ok_and(|found| !found.rows.is_empty()) {
             tracing::warn!(target: "quire_admin::data::schema", table, "the flattened schema lacks the rows that the updates insert");
         }
