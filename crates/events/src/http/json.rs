@@ -34,7 +34,7 @@ pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
 }
 
 /// Reads a position from a string or a number.
-pub(super) fn position(json: &serde_json::Value) -> Result<Position, Refusal> {
+pub(super) fn position(json: &Json) -> Result<Position, Refusal> {
     match (json.as_str(), json.as_u64()) {
         (Some(text), _) => Ok(text.parse::<Position>()?),
         (_, Some(number)) => Ok(Position::unmarked(number)),
