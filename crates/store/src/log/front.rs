@@ -215,11 +215,9 @@ impl Front {
     pub(super) fn written(&mut self, call: u64) {
         self.calls_written = self.calls_written.max(call);
         while self.cache_bytes > self.cache_bytes_max
-            && let Some(oldest) = self.cache.front()
-            && oldest.call <= self.calls_written
+            && let Some(oldest) = self.cache.pop_front_if(|it| it.call <= self.calls_written)
         {
             self.cache_bytes -= cached_bytes(&oldest.entry);
-            self.cache.pop_front();
         }
     }
 

@@ -2,12 +2,12 @@
 //!
 //! This log is the only write-ahead log of the node. Its records are entries, votes, truncations,
 //! purges and the committed index. Calls are queued. One thread (a *lane*) writes all queued
-//! records as one *group*, syncs the group once, and then calls the [`LogCallback`] callback of each call.
-//! A [`LogCallback`] with `Ok` means: this record *and every record before it* are durable.
+//! records as one *group*, syncs the group once, and then runs the [`LogCallback`] of each call.
+//! `Ok` there means: this record *and every record before it* are durable.
 //!
 //! Written records are never overwritten. After a power cut the last group may be incomplete (a
-//! "torn tail"). The torn tail is cut off, because no `LogCallback` has reported its records as durable. A
-//! bad record before later groups is damage: [`Log::open`] then fails. Each record has a hash of
+//! "torn tail"). The torn tail is cut off, because no callback has reported its records as durable.
+//! A bad record before later groups is damage: [`Log::open`] then fails. Each record has a hash of
 //! itself and all records before it (the *hash chain*). [`repair`] replaces damaged records, for
 //! example with entries from a peer. The chain must prove that the replacements are the original
 //! records.
@@ -18,8 +18,8 @@
 //! The log does not know Raft or the meaning of entries, and does not decide when to purge.
 //! `docs/format.md` describes the files byte by byte.
 //!
-//! *Invariant*: group n+1 is written only after group n is synced. No `LogCallback` gets `Ok` before the
-//! sync of its group.
+//! *Invariant*: group n+1 is written only after group n is synced. No callback gets `Ok` before
+//! the sync of its group.
 
 mod end;
 mod entry;

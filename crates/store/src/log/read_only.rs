@@ -2,24 +2,15 @@
 //!
 //! *Invariant*: changes nothing on the disk.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 
 use super::entry::{Entry, LogError, LogId, LogState};
-use super::index::Index;
-use super::record::{SEGMENT_HEADER_BYTES, decode, seal};
+use super::record::{SEGMENT_HEADER_BYTES, decode};
 use super::recover::{RecoveredLog, recover};
-use quire_disk::{Disk, DiskFile, read_exact_at};
+use quire_disk::{Disk, read_exact_at};
 
 pub struct ReadOnlyLog {
-    state: LogState,
-    index: Index,
-    segments: BTreeMap<u64, Arc<dyn DiskFile>>,
-    /// The records of the last sync, which `Log::open` would copy into a new segment. `fresh` is
-    /// that segment's number.
-    last_group: Vec<u8>,
-    fresh: u64,
+    recovered: RecoveredLog,
 }
 
 impl ReadOnlyLog {
@@ -28,37 +19,30 @@ impl ReadOnlyLog {
     /// `log.end`.
     pub fn at(disk: &dyn Disk, covered: Option<LogId>) -> Result<ReadOnlyLog, LogError> {
         let mut recovered = recover(disk, covered)?;
-        let (fresh, start) = (recovered.next_segment, SEGMENT_HEADER_BYTES as u64);
-        seal(&mut recovered.last_group, recovered.group, fresh, start);
-        recovered.apply_last_group(fresh, start)?;
-        let RecoveredLog { state, index, segments, last_group, .. } = recovered;
-        Ok(ReadOnlyLog {
-            state,
-            index,
-            segments: segments.into_iter().collect(),
-            last_group,
-            fresh,
-        })
+        recovered.apply_last_group()?;
+        Ok(ReadOnlyLog { recovered })
     }
 
     pub fn state(&self) -> LogState {
-        self.state
+        self.recovered.replay.state
     }
 
     /// Indices of the first and the last entry.
     pub fn indices(&self) -> Option<(u64, u64)> {
-        Some((self.index.first()?, self.state.last?.index))
+        Some((self.recovered.replay.index.first()?, self.state().last?.index))
     }
 
     /// Reads the entry of this index. `None` when it is missing.
     pub fn entry(&self, index: u64) -> io::Result<Option<Entry>> {
-        let Some(location) = self.index.get(index) else { return Ok(None) };
+        let RecoveredLog { replay, segments, last_group, next_segment, .. } = &self.recovered;
+        let Some(location) = replay.index.get(index) else { return Ok(None) };
         let len = usize::try_from(location.bytes).map_err(|_| io::ErrorKind::FileTooLarge)?;
         let mut bytes = vec![0; len];
-        if location.segment == self.fresh {
+        if location.segment == *next_segment {
+            // `Log::open` would copy the last group into that segment. Here it stays in memory.
             let at = usize::try_from(location.offset).unwrap_or(usize::MAX) - SEGMENT_HEADER_BYTES;
-            bytes.copy_from_slice(&self.last_group[at..at + len]);
-        } else if let Some(file) = self.segments.get(&location.segment) {
+            bytes.copy_from_slice(&last_group[at..at + len]);
+        } else if let Some(file) = segments.get(&location.segment) {
             read_exact_at(&**file, &mut bytes, location.offset)?;
         }
         let decoded = decode(&bytes, location.segment, location.offset);

@@ -26,14 +26,14 @@
 //!
 //! *Invariant*: changes nothing on the disk. The same bytes give the same result.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::entry::{LogError, LogId, LogState, index_of};
 use super::index::{Index, IndexChange, RecordLocation};
 use super::record::{
     BadHeader, DecodedRecord, Record, SEGMENT_HEADER_BYTES, SegmentHeader, chain_after, decode,
-    find_later, may_be_torn, single_changes,
+    find_later, may_be_torn, seal, single_changes,
 };
 use quire_base::planted::{Bug, planted};
 use quire_disk::{Disk, DiskFile};
@@ -54,14 +54,13 @@ pub(super) fn segment_numbers(disk: &dyn Disk) -> std::io::Result<BTreeSet<u64>>
     Ok(disk.list(DIR)?.iter().filter_map(|name| segment_number(name)).collect())
 }
 
-/// Result of the recovery. `state`, `index` and `chain` do not yet include the last group.
+/// Result of the recovery.
 #[derive(Default)]
 pub(super) struct RecoveredLog {
-    pub state: LogState,
-    pub index: Index,
-    pub chain: u64,
-    /// Valid segments, oldest first.
-    pub segments: Vec<(u64, Arc<dyn DiskFile>)>,
+    /// Lacks the last group until [`RecoveredLog::apply_last_group`].
+    pub replay: LogReplay,
+    /// Valid segments, by number.
+    pub segments: BTreeMap<u64, Arc<dyn DiskFile>>,
     /// Number of the segment before the new one, for the new segment's header.
     pub previous: u64,
     pub previous_end: u64,
@@ -130,50 +129,43 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
     // Replays the segments before the head, from the state in the oldest one's header.
     recovered.newest = Some((head.header.segment, head.bytes.len() as u64));
     let before = segments_before(disk, &numbers, &head, covered)?;
-    let mut replay = LogReplay::default();
     let oldest = before.first().map_or(&head.header, |(header, ..)| header);
     recovered.from_the_start = oldest.state.last.is_none();
     recovered.covered = covered;
-    replay.state = oldest.state;
-    replay.chain = oldest.chain;
+    recovered.replay = LogReplay::before(oldest);
     for (i, (header, file, end)) in before.iter().enumerate() {
         let next = before.get(i + 1).map_or(&head.header, |(next, ..)| next);
         let bytes = read(&**file, Some(*end))?;
-        let whole = replay.whole_segment(header, &bytes, *end, next);
+        let whole = recovered.replay.whole_segment(header, &bytes, *end, next);
         if whole.is_err() && is_covered(next, covered) {
             // The checkpoint has all entries up to here, so the log may begin after the damage.
-            replay = LogReplay { state: next.state, chain: next.chain, index: Index::default() };
+            recovered.replay = LogReplay::before(next);
             recovered.from_the_start = false;
             recovered.segments.clear();
             recovered.needed.clear();
             continue;
         }
         whole?;
-        recovered.segments.push((header.segment, file.clone()));
+        recovered.segments.insert(header.segment, file.clone());
         recovered.needed.push((file.clone(), *end));
     }
 
-    read_head(disk, head, &mut replay, &mut recovered)?;
-    let counted: BTreeSet<u64> = recovered.segments.iter().map(|(number, _)| *number).collect();
-    recovered.superseded.extend(
-        numbers.iter().filter(|n| !counted.contains(n) && !recovered.unused.contains(n)).copied(),
-    );
-    let LogReplay { state, index, chain } = replay;
-    Ok(RecoveredLog { state, index, chain, ..recovered })
+    read_head(disk, head, &mut recovered)?;
+    let is_superseded = |number: &u64| {
+        !recovered.segments.contains_key(number) && !recovered.unused.contains(number)
+    };
+    recovered.superseded = numbers.into_iter().filter(is_superseded).collect();
+    Ok(recovered)
 }
 
 impl RecoveredLog {
-    /// Adds the last group to `state`, `index` and `chain`. Fails if a needed entry is missing.
-    ///
-    /// `segment` and `offset` are the position of the group's copy. A record's checksum depends on
-    /// its position, so the caller must first call `record::seal` on `last_group` with these
-    /// values.
-    pub(super) fn apply_last_group(&mut self, segment: u64, offset: u64) -> Result<(), LogError> {
-        let mut replay = LogReplay {
-            state: self.state,
-            index: std::mem::take(&mut self.index),
-            chain: self.chain,
-        };
+    /// Seals `last_group` for its position at the start of the new segment, and replays it from
+    /// there. Fails if a needed entry is missing.
+    pub(super) fn apply_last_group(&mut self) -> Result<(), LogError> {
+        let (segment, offset) = (self.next_segment, SEGMENT_HEADER_BYTES as u64);
+        seal(&mut self.last_group, self.group, segment, offset);
+
+        let replay = &mut self.replay;
         let mut at = 0;
         while at < self.last_group.len() {
             let record_offset = offset + at as u64;
@@ -182,14 +174,13 @@ impl RecoveredLog {
                 .ok_or_else(|| damaged(segment, record_offset, replay.state, None))?;
             at += decoded.bytes;
         }
-        LogReplay { state: self.state, index: self.index, chain: self.chain } = replay;
 
-        let first_needed = index_of(self.state.purged).map_or(0, |purged| purged + 1);
-        let (last, covered) = (index_of(self.state.last), index_of(self.covered));
-        match self.index.first() {
+        let first_needed = index_of(replay.state.purged).map_or(0, |purged| purged + 1);
+        let (last, covered) = (index_of(replay.state.last), index_of(self.covered));
+        match replay.index.first() {
             Some(first) if first <= first_needed => Ok(()),
             // The first entry of a log may have any index.
-            Some(_) if self.from_the_start && self.state.purged.is_none() => Ok(()),
+            Some(_) if self.from_the_start && replay.state.purged.is_none() => Ok(()),
             None if last < Some(first_needed) => Ok(()),
             // Missing first entries are harmless if the checkpoint covers them all. But the log
             // must reach `covered`. Otherwise its last entries are lost too, which is damage.
@@ -241,21 +232,21 @@ fn segments_before(
     Ok(before)
 }
 
-/// Reads the head. The last group goes to `recovered.last_group`, everything before it to `replay`.
+/// Reads the head. The last group goes to `recovered.last_group`, and all before it is replayed.
 fn read_head(
     disk: &dyn Disk,
     head: HeadSegment,
-    replay: &mut LogReplay,
     recovered: &mut RecoveredLog,
 ) -> Result<(), LogError> {
     let HeadSegment { header, file, mut bytes } = head;
-    replay.check_header(&header)?;
+    recovered.replay.check_header(&header)?;
 
     // Finds the end of the valid records. A bad record there is damage if a later group exists.
     let mut tail = scan(&header, &bytes, &mut |_, _| true)?;
     let later = find_later(&bytes, header.segment, tail.end, tail.group);
     let is_damaged = later.is_some() || header.group > tail.group;
-    let damage = is_damaged.then(|| damaged(header.segment, tail.end as u64, tail.state, later));
+    let lost = later.and_then(last_lost);
+    let damage = is_damaged.then(|| damaged(header.segment, tail.end as u64, tail.state, lost));
     if !is_damaged && restore_byte(&mut bytes, header.segment, &tail) {
         tracing::warn!("one byte at the end of the Raft log had changed, and is restored");
         tail = scan(&header, &bytes, &mut |_, _| true)?;
@@ -263,16 +254,9 @@ fn read_head(
 
     // Replays all but the last group, which the caller copies first.
     let kept_end = tail.last_group_start;
-    let mut bad = None;
-    scan(&header, &bytes[..kept_end], &mut |at, decoded| {
-        let fits = replay.apply(decoded, header.segment, at as u64);
-        if !fits {
-            bad = Some(at as u64);
-        }
-        fits
-    })?;
-    if let Some(at) = bad {
-        return Err(damaged(header.segment, at, replay.state, None));
+    let replayed = recovered.replay.apply_segment(&header, &bytes[..kept_end])?;
+    if replayed.end < kept_end {
+        return Err(damaged(header.segment, replayed.end as u64, recovered.replay.state, None));
     }
 
     if let Some(damage) = damage.filter(|_| !planted(Bug::DamageAsTornTail)) {
@@ -297,7 +281,7 @@ fn read_head(
         // The caller may shorten the head's file, but must keep the last group in it. If the new
         // segment is lost later, the head has the only copy of that group.
         recovered.needed.push((file.clone(), tail.end as u64));
-        recovered.segments.push((header.segment, file));
+        recovered.segments.insert(header.segment, file);
     }
     Ok(())
 }
@@ -332,7 +316,7 @@ fn no_later_group(
         let bytes = read(&*disk.open(&segment_path(*number))?, None)?;
         if let Some(later) = find_later(&bytes, *number, SEGMENT_HEADER_BYTES, group) {
             let (segment, offset) = bad.unwrap_or((*number, 0));
-            return Err(damaged(segment, offset, state, Some(later)));
+            return Err(damaged(segment, offset, state, last_lost(later)));
         }
     }
     Ok(())
@@ -378,25 +362,18 @@ pub(super) fn read(file: &dyn DiskFile, len: Option<u64>) -> Result<Vec<u8>, Log
     Ok(bytes)
 }
 
-fn next_index(state: LogState) -> u64 {
-    state.next_index().unwrap_or(0)
-}
-
-fn last_lost(later: &DecodedRecord<'_>) -> Option<u64> {
+/// Returns the last entry that is lost before the good record `later`, if that record shows it.
+fn last_lost(later: DecodedRecord<'_>) -> Option<u64> {
     match later.record {
         Record::Entry { id, .. } => Some(id.index.saturating_sub(1)),
         _ => None,
     }
 }
 
-fn damaged(
-    segment: u64,
-    offset: u64,
-    state: LogState,
-    later: Option<DecodedRecord<'_>>,
-) -> LogError {
-    let first_index = next_index(state);
-    let last_index = later.as_ref().and_then(last_lost).unwrap_or(first_index).max(first_index);
+/// Returns the error for a bad record. `state` is the state of the log before that record.
+fn damaged(segment: u64, offset: u64, state: LogState, last_lost: Option<u64>) -> LogError {
+    let first_index = state.next_index().unwrap_or(0);
+    let last_index = last_lost.unwrap_or(first_index).max(first_index);
     LogError::Damaged { first_index, last_index, segment, offset }
 }
 
@@ -409,7 +386,7 @@ pub(super) struct Tail {
     pub(super) group: u64,
     pub(super) state: LogState,
     /// Hash chain after the valid records.
-    chain: u64,
+    pub(super) chain: u64,
 }
 
 /// Visits the valid records of a segment until `visit` returns `false`. Fails if a record has a
@@ -433,7 +410,7 @@ pub(super) fn scan(
         let chain = chain_after(&bytes[tail.end..], tail.chain);
         if decoded.chain != chain || decoded.group != tail.group {
             let at = tail.end as u64;
-            return Err(damaged(header.segment, at, tail.state, Some(decoded)));
+            return Err(damaged(header.segment, at, tail.state, last_lost(decoded)));
         }
         if begins {
             tail.last_group_start = tail.end;
@@ -453,13 +430,23 @@ pub(super) fn scan(
 }
 
 #[derive(Default)]
-struct LogReplay {
-    state: LogState,
-    index: Index,
-    chain: u64,
+pub(super) struct LogReplay {
+    pub state: LogState,
+    pub index: Index,
+    pub chain: u64,
 }
 
 impl LogReplay {
+    /// Begins a replay before the first record of a segment.
+    fn before(header: &SegmentHeader) -> LogReplay {
+        LogReplay { state: header.state, index: Index::default(), chain: header.chain }
+    }
+
+    /// Applies the records of a segment, as far as they are valid and fit.
+    fn apply_segment(&mut self, header: &SegmentHeader, bytes: &[u8]) -> Result<Tail, LogError> {
+        scan(header, bytes, &mut |at, decoded| self.apply(decoded, header.segment, at as u64))
+    }
+
     /// Applies one record. `false` if it does not fit the records before it.
     fn apply(&mut self, decoded: &DecodedRecord<'_>, segment: u64, offset: u64) -> bool {
         let LogState { purged, last, .. } = self.state;
@@ -502,20 +489,12 @@ impl LogReplay {
         next: &SegmentHeader,
     ) -> Result<(), LogError> {
         self.check_header(header)?;
-        let tail =
-            scan(header, bytes, &mut |at, decoded| self.apply(decoded, header.segment, at as u64))?;
+        let tail = self.apply_segment(header, bytes)?;
         if tail.end as u64 == end {
             return Ok(());
         }
         let later = find_later(bytes, header.segment, tail.end, tail.group);
-        let first_index = next_index(self.state);
-        let last_index = later
-            .as_ref()
-            .and_then(last_lost)
-            .or(index_of(next.state.last))
-            .unwrap_or(first_index)
-            .max(first_index);
-        let (segment, offset) = (header.segment, tail.end as u64);
-        Err(LogError::Damaged { first_index, last_index, segment, offset })
+        let lost = later.and_then(last_lost).or(index_of(next.state.last));
+        Err(damaged(header.segment, tail.end as u64, self.state, lost))
     }
 }

@@ -30,7 +30,9 @@ use super::record::{
     ALIGN_BYTES, DecodedRecord, RECORD_HEADER_BYTES, Record, SEGMENT_HEADER_BYTES, SegmentHeader,
     chain_after, decode, find, push, record_bytes, seal, seal_one,
 };
-use super::recover::{DIR, read, read_header, scan, segment_number, segment_numbers, segment_path};
+use super::recover::{
+    DIR, Tail, read, read_header, scan, segment_number, segment_numbers, segment_path,
+};
 use quire_disk::{self, Disk};
 
 /// Directory for copies of damaged segments.
@@ -72,11 +74,8 @@ pub struct Gap {
     bytes: Vec<u8>,
     lost: Range<usize>,
     header: SegmentHeader,
-    /// State of the log before the gap.
-    state: LogState,
-    chain: u64,
-    /// Group number of the first lost record. A group is the records that share one sync.
-    group: u64,
+    /// End of the good records before the gap.
+    before: Tail,
     /// Entries before the gap that a lost record may have marked as committed.
     uncommitted: Vec<LogId>,
     after_gap: AfterGap,
@@ -277,9 +276,8 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
     let limit = usize::try_from(limit).unwrap_or(usize::MAX).min(bytes.len());
 
     // The gap begins where the good records end, which must be at the reported damage.
-    let (mut chain, mut ids) = (header.chain, Vec::from_iter(header.state.last));
+    let mut ids = Vec::from_iter(header.state.last);
     let scanned = scan(&header, &bytes[..limit], &mut |_, decoded| {
-        chain = decoded.chain;
         match decoded.record {
             Record::Entry { id, .. } => ids.push(id),
             Record::TruncateAfter(kept) => ids.retain(|id| Some(id.index) <= index_of(kept)),
@@ -306,13 +304,11 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
         segment,
         lost: tail.end..end,
         header,
-        state: tail.state,
-        chain,
-        group: tail.group,
         uncommitted: ids,
         after_gap,
         next_entry,
         votes: votes.into_iter().chain(tail.state.vote).collect(),
+        before: tail,
         bytes,
     }))
 }
@@ -343,7 +339,7 @@ fn scan_after_gap(
 impl Gap {
     /// Indices of the entries that may be lost.
     pub fn needs(&self) -> Range<u64> {
-        let first = self.state.next_index().unwrap_or(0);
+        let first = self.before.state.next_index().unwrap_or(0);
         let most = first + (self.lost.len() / RECORD_HEADER_BYTES) as u64;
         first..self.next_entry.unwrap_or(u64::MAX).min(most)
     }
@@ -370,10 +366,10 @@ impl Gap {
         }
         let record = only_patch(&self.bytes[start..end], |patched| {
             let Some(decoded) = decode(patched, self.segment, start as u64) else { return false };
-            let mut state = self.state;
+            let mut state = self.before.state;
             state.apply(&decoded.record);
             decoded.bytes == patched.len()
-                && chain_after(patched, self.chain) == decoded.chain
+                && chain_after(patched, self.before.chain) == decoded.chain
                 && self.leads_on(decoded.chain, state)
         })?;
         Some([&self.bytes[..start], &record, &self.bytes[end..]].concat())
@@ -411,7 +407,7 @@ impl Gap {
             let short = room / RECORD_HEADER_BYTES;
             if exact && room.is_multiple_of(RECORD_HEADER_BYTES) && short <= SHORT_RECORDS_MAX {
                 search.entries = &entries[..used];
-                if search.run(0, self.chain, self.state, short) {
+                if search.run(0, self.before.chain, self.before.state, short) {
                     return Some(search.path);
                 }
             }
@@ -423,7 +419,7 @@ impl Gap {
 
     fn filled(&self, records: &[Record<'_>]) -> Option<Vec<u8>> {
         let mut bytes = self.bytes.clone();
-        let (mut at, mut chain, mut group) = (self.lost.start, self.chain, self.group);
+        let Tail { end: mut at, mut chain, mut group, .. } = self.before;
         // The hash chain does not show where the lost groups ended. Any split will do, because all
         // these groups were synced. Only the count matters: the group numbers must continue up to
         // the group after the gap. `ends` is the number of groups that must end in the gap. Each of

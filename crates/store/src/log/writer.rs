@@ -20,7 +20,7 @@ use super::entry::{Entry, LogCallback, LogError, LogId, LogState};
 use super::front::{CloseReason, Front, LogRequest, QueuedCall};
 use super::index::{IndexChange, RecordLocation};
 use super::record::{Record, SEGMENT_HEADER_BYTES, SegmentHeader, push, record_bytes, seal};
-use super::recover::{DIR, RecoveredLog, recover, segment_path};
+use super::recover::{DIR, LogReplay, RecoveredLog, recover, segment_path};
 use super::store::{LogMetrics, LogOptions};
 use quire_base::planted::{Bug, planted};
 use quire_disk::{Disk, DiskFile, with_descriptor};
@@ -136,8 +136,8 @@ pub(super) fn start(
         }
     }
 
-    let RecoveredLog { state, index, chain, group, segments, purge_covered_to, .. } = recovered;
-    let mut segments: std::collections::BTreeMap<_, _> = segments.into_iter().collect();
+    let RecoveredLog { replay, group, mut segments, purge_covered_to, .. } = recovered;
+    let LogReplay { state, index, chain } = replay;
     segments.insert(segment.number, segment.file.clone());
     let front = Front::new(state, index, segments, options.cache_bytes_max);
     let front = Arc::new(Mutex::new(front));
@@ -190,11 +190,10 @@ fn begin_fresh(
         previous_end: recovered.previous_end,
         group: recovered.group + 1,
         first_group: recovered.group + if recovered.last_group.is_empty() { 2 } else { 0 },
-        chain: recovered.chain,
-        state: recovered.state,
+        chain: recovered.replay.chain,
+        state: recovered.replay.state,
     };
-    seal(&mut recovered.last_group, recovered.group, number, start);
-    recovered.apply_last_group(number, start)?;
+    recovered.apply_last_group()?;
     let end = start + recovered.last_group.len() as u64;
     let segment =
         create_segment(disk, number, options.segment_bytes.max(end)).or_else(|error| {
