@@ -109,10 +109,6 @@ impl RealDisk {
         }
     }
 
-    pub fn root(&self) -> &Path {
-        &self.root
-    }
-
     /// Removes the temporary files that an earlier process left in `tmp`.
     fn empty_tmp(&self) -> io::Result<()> {
         for name in self.list("tmp")? {

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quire_base::{Fate, NodeEnd, phrases};
+use quire_base::{NodeEnd, phrases};
 use quire_disk::OpenError;
 
 #[derive(Debug, thiserror::Error)]
@@ -34,20 +34,6 @@ pub enum PagesError {
     /// The request is not allowed: for example, a transaction changes the page size.
     #[error("{0}")]
     Refused(&'static str),
-}
-
-impl PagesError {
-    /// Says how the caller should handle the error.
-    pub fn fate(&self) -> Fate {
-        match self {
-            PagesError::Io(_) | PagesError::Damaged { .. } => Fate::RetryElsewhere,
-            PagesError::Directory(_) => Fate::Fatal,
-            PagesError::SnapshotTooOld => Fate::RetryHere,
-            PagesError::Rewound | PagesError::NotLeader => Fate::RetryElsewhere,
-            PagesError::Ended => Fate::OutcomeUnknown,
-            PagesError::Refused(_) => Fate::Reject,
-        }
-    }
 }
 
 impl OpenError for PagesError {
