@@ -47,7 +47,7 @@ pub struct Catalog {
     applied: Mutex<AppliedState>,
     pub(super) recorded: Mutex<AppliedState>,
     pub(super) checkpointing: Arc<Mutex<()>>,
-    claims: Arc<TransferClaims>,
+    pub(super) claims: Arc<TransferClaims>,
     /// Plan of an install of received databases that stopped at a disk error (see `install.rs`).
     pub(super) unfinished: Mutex<Option<Arc<install::InstallPlan>>>,
     /// Moves of files that the durable checkpoint record names, and that are not durable yet.
@@ -111,7 +111,7 @@ impl DatabaseMap {
     /// not used: the old one, or `repaired` itself if the database was removed during the repair.
     pub(super) fn exchange(&mut self, repaired: Arc<Store>) -> Arc<Store> {
         let Some(old) = self.by_id.get_mut(&repaired.id()) else {
-            repaired.replace_base();
+            repaired.base.replace();
             return repaired;
         };
         // The database may have been renamed during the repair.
@@ -139,7 +139,6 @@ impl Catalog {
     /// Opens the databases of a data directory as its checkpoint record describes them.
     pub fn open(disk: Arc<dyn Disk>) -> Result<Catalog, PagesError> {
         disk.create_dir("databases")?;
-        let spill = SpillSpace::new(disk.clone(), Arc::default(), limits::SPILL_BYTES_MAX);
         let installed = install::recover(&*disk)?;
         let record = read_record(&*disk)?;
         if !record.moves.is_empty() {
@@ -147,7 +146,7 @@ impl Catalog {
             record.moves.iter().try_for_each(|unfinished| unfinished.make(&*disk))?;
             disk.sync_dir("databases")?;
         }
-        let node = NodeResources::new(disk.clone(), spill);
+        let node = NodeResources::new(disk.clone());
         let mut databases =
             DatabaseMap { last_change: record.last_change, ..DatabaseMap::default() };
         for entry in &record.databases {
@@ -191,10 +190,6 @@ impl Catalog {
 
     pub(super) fn disk(&self) -> &Arc<dyn Disk> {
         &self.node.disk
-    }
-
-    pub(super) fn claims(&self) -> &Arc<TransferClaims> {
-        &self.claims
     }
 
     /// Returns the entry and the membership that the durable checkpoint record covers.

@@ -35,12 +35,12 @@ pub(super) struct NodeResources {
 }
 
 impl NodeResources {
-    pub(super) fn new(disk: Arc<dyn Disk>, spill: Arc<SpillSpace>) -> Arc<NodeResources> {
+    pub(super) fn new(disk: Arc<dyn Disk>) -> Arc<NodeResources> {
         // Each base has two files, so dividing by 16 gives bases at most 1/8 of the descriptors.
         let bases_open_max = limits::BASES_OPEN_MAX.min(disk.files_max() / 16).max(1);
         Arc::new(NodeResources {
+            spill: SpillSpace::new(disk.clone(), Arc::default(), limits::SPILL_BYTES_MAX),
             disk,
-            spill,
             hashes: HashCache::new(),
             open_bases: Mutex::default(),
             bases_open_max,

@@ -31,7 +31,7 @@ use futures::channel::oneshot;
 use parking_lot::{Condvar, Mutex, RwLock};
 
 use quire_base::planted::{Bug, planted};
-use quire_base::{DatabaseId, DatabaseName, DeltaId, NodeEnd, limits};
+use quire_base::{DatabaseId, DatabaseName, DeltaId, NodeEnd};
 use quire_disk::Disk;
 
 use super::base::Base;
@@ -297,10 +297,9 @@ impl Store {
         point: Point,
         log_position: LogPosition,
     ) -> Arc<Store> {
-        let spill = SpillSpace::new(disk.clone(), Arc::default(), limits::SPILL_BYTES_MAX);
         let (stem, position) = (name.clone(), DatabasePosition { point, log_position });
         let description = DatabaseDescription { id, name, page_size, position };
-        Store::open(&NodeResources::new(disk, spill), description, stem)
+        Store::open(&NodeResources::new(disk), description, stem)
     }
 
     /// Opens a database. `node` is the state that all databases of this node share. `stem` is the
@@ -576,9 +575,9 @@ impl Store {
         PublishPermit::take(self)
     }
 
-    /// Returns the term and the sequence number for a new delta that was made on `snapshot`. Fails
-    /// if the delta must not be published. The caller holds the publish permit.
-    pub(super) fn next_delta_id(&self, snapshot: &Snapshot) -> Result<(u64, u64), PagesError> {
+    /// Returns the id for a new delta that was made on `snapshot`. Fails if the delta must not be
+    /// published. The caller holds the publish permit.
+    pub(super) fn next_delta_id(&self, snapshot: &Snapshot) -> Result<DeltaId, PagesError> {
         let mut state = self.state.lock();
         let open = state.open.filter(|_| !self.node_end().has_ended());
         let Some(term) = open else { return Err(PagesError::NotLeader) };
@@ -591,7 +590,7 @@ impl Store {
             ));
         }
         state.sequence += 1;
-        Ok((term, state.sequence))
+        Ok(DeltaId { term, sequence: state.sequence })
     }
 
     /// Makes a frozen delta the new head. Cannot fail. Returns a snapshot of the new head, and a

@@ -242,21 +242,22 @@ impl Store {
         if planted(Bug::FoldOverReaders) {
             return Ok(());
         }
-        let mut readers = self.readers_below(point.version);
+        let mut readers = self.state.lock().versions_in_use();
+        readers.retain(|reader| *reader < point.version);
+        if readers.is_empty() {
+            return Ok(());
+        }
+
         let cut_off = point.page_count + 1..=base_before.page_count;
         let overwritten = pages.iter().map(|(page, _)| *page);
         let mut kept_bytes = (self.overlay.read().len_below_base() * self.page_size()) as u64;
         let mut content = vec![0; self.page_size()];
         for page in overwritten.chain(cut_off).filter(|page| *page <= base_before.page_count) {
-            if readers.is_empty() {
-                return Ok(());
-            }
             if kept_bytes > limits::PRESERVED_BYTES_MAX || self.spill().room().is_short() {
                 tracing::warn!(database = %self.name(), oldest_version = readers[0],
                     "closed old snapshots, because a checkpoint has no space to keep their pages");
                 self.give_up_below(point.version);
-                readers.clear();
-                continue;
+                return Ok(());
             }
             if !self.overlay.read().is_base_read(page, &readers) {
                 continue;
@@ -265,8 +266,7 @@ impl Store {
                 // The old page is damaged and cannot be kept, so older snapshots become invalid.
                 Err(PagesError::Damaged { .. }) if self.damage().is_none() => {
                     self.give_up_below(point.version);
-                    readers.clear();
-                    continue;
+                    return Ok(());
                 }
                 read => read?,
             };
@@ -282,12 +282,6 @@ impl Store {
         let mut state = self.state.lock();
         state.oldest_readable = state.oldest_readable.max(version);
         self.oldest_readable.store(state.oldest_readable, Ordering::Release);
-    }
-
-    fn readers_below(&self, version: u64) -> Vec<u64> {
-        let mut keep = self.state.lock().versions_in_use();
-        keep.retain(|reader| *reader < version);
-        keep
     }
 }
 

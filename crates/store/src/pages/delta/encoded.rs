@@ -70,7 +70,7 @@ impl DeltaParts {
     }
 }
 
-/// Collects the changed pages of a delta. [`WrittenPages::stamp`] adds the header at the end.
+/// Collects the changed pages of a delta. [`PagesWriter::stamp`] adds the header at the end.
 pub(crate) struct PagesWriter {
     space: Arc<SpillSpace>,
     /// While `file` is `None`: space for the header, then all pages so far. Afterwards: only the
@@ -78,15 +78,13 @@ pub(crate) struct PagesWriter {
     pending: Vec<u8>,
     /// End offset of each part, not counting the delta's header.
     ends: Vec<u64>,
-    /// End offset of the last finished part, or 0.
-    ended: u64,
     file: Option<Arc<SpillFile>>,
 }
 
 impl PagesWriter {
     pub(crate) fn new(space: &Arc<SpillSpace>) -> PagesWriter {
         let pending = vec![0; DeltaHeader::BYTES];
-        PagesWriter { space: space.clone(), pending, ends: Vec::new(), ended: 0, file: None }
+        PagesWriter { space: space.clone(), pending, ends: Vec::new(), file: None }
     }
 
     /// Returns the buffer to which the caller appends the next changed page. The caller then calls
@@ -98,14 +96,14 @@ impl PagesWriter {
     /// Ends the current part if it has reached `PART_BYTES`. If the delta is then too large for one
     /// log entry, moves the finished parts to a file.
     pub(crate) fn page_done(&mut self) -> io::Result<()> {
+        let ended = self.ends.last().copied().unwrap_or(0);
         let written = match &self.file {
             None => (self.pending.len() - DeltaHeader::BYTES) as u64,
-            Some(_) => self.ended + self.pending.len() as u64,
+            Some(_) => ended + self.pending.len() as u64,
         };
-        if written - self.ended < PART_BYTES as u64 {
+        if written - ended < PART_BYTES as u64 {
             return Ok(());
         }
-        self.ended = written;
         self.ends.push(written);
         self.spill_pending()
     }
@@ -129,40 +127,28 @@ impl PagesWriter {
     }
 
     /// Writes the remaining pages. After that only the header is missing.
-    pub(crate) fn end(mut self) -> io::Result<WrittenPages> {
+    pub(crate) fn end(&mut self) -> io::Result<()> {
         self.spill_pending()?;
-        let Some(file) = self.file else { return Ok(WrittenPages::Whole(self.pending)) };
-        if self.ends.last() != Some(&file.bytes()) {
+        if let Some(file) = &self.file
+            && self.ends.last() != Some(&file.bytes())
+        {
             self.ends.push(file.bytes());
         }
-        Ok(WrittenPages::Parts { file, ends: self.ends })
+        Ok(())
     }
-}
 
-/// The pages of a delta, still without a header.
-pub(crate) enum WrittenPages {
-    /// Begins with empty space for the header.
-    Whole(Vec<u8>),
-    Parts {
-        file: Arc<SpillFile>,
-        /// End of each part in the file.
-        ends: Vec<u64>,
-    },
-}
+    pub(crate) fn has_parts(&self) -> bool {
+        self.file.is_some()
+    }
 
-impl WrittenPages {
-    /// Puts the header before the pages.
-    pub(crate) fn stamp(self, header: &DeltaHeader) -> EncodedDelta {
+    /// Puts the header before the pages. Must follow [`PagesWriter::end`].
+    pub(crate) fn stamp(mut self, header: &DeltaHeader) -> EncodedDelta {
         let mut encoded = Vec::with_capacity(DeltaHeader::BYTES);
         header.encode(&mut encoded);
-        match self {
-            WrittenPages::Whole(mut bytes) => {
-                bytes[..DeltaHeader::BYTES].copy_from_slice(&encoded);
-                EncodedDelta::Whole(bytes.into())
-            }
-            WrittenPages::Parts { file, ends } => {
-                EncodedDelta::Parts(Arc::new(DeltaParts { header: encoded, file, ends }))
-            }
-        }
+        let Some(file) = self.file else {
+            self.pending[..DeltaHeader::BYTES].copy_from_slice(&encoded);
+            return EncodedDelta::Whole(self.pending.into());
+        };
+        EncodedDelta::Parts(Arc::new(DeltaParts { header: encoded, file, ends: self.ends }))
     }
 }

@@ -10,9 +10,9 @@
 use std::io;
 use std::sync::Arc;
 
-use quire_base::{DeltaId, limits};
+use quire_base::limits;
 
-use super::encoded::{EncodedDelta, PagesWriter, WrittenPages};
+use super::encoded::{EncodedDelta, PagesWriter};
 use crate::pages::delta::{self, DeltaHeader};
 use crate::pages::overlay::PageMap;
 use crate::pages::page::{Image, PageBody, PageNo, page_hash};
@@ -110,7 +110,7 @@ impl DirtyPages {
 struct DeltaContent {
     page_count: u32,
     digest: u128,
-    pages: WrittenPages,
+    pages: PagesWriter,
     images: Vec<(PageNo, Image)>,
 }
 
@@ -183,11 +183,11 @@ impl Store {
             return Ok(None);
         }
 
-        let pages = out.end()?;
-        if matches!(pages, WrittenPages::Parts { .. }) {
+        out.end()?;
+        if out.has_parts() {
             self.move_to_file(&mut images);
         }
-        self.stamp(snapshot, DeltaContent { page_count, digest, pages, images }).map(Some)
+        self.stamp(snapshot, DeltaContent { page_count, digest, pages: out, images }).map(Some)
     }
 
     /// Moves the page images of a large delta from memory to a temporary file, as a follower does.
@@ -208,8 +208,7 @@ impl Store {
         let changed_count = u32::try_from(images.len())
             .map_err(|_| PagesError::Refused("too many pages in one transaction"))?;
         let permit = PublishPermit::take(snapshot.store().clone());
-        let (term, sequence) = self.next_delta_id(snapshot)?;
-        let id = DeltaId { term, sequence };
+        let id = self.next_delta_id(snapshot)?;
         let before = snapshot.point();
         let header = DeltaHeader {
             database: self.id(),

@@ -75,8 +75,8 @@ impl Store {
     }
 
     /// Marks a repaired copy as catching up with the log, until [`Store::finish_catching_up`].
-    /// Meanwhile the copy serves nothing, and only [`Store::catch_up`] applies deltas to it.
-    /// [`Store::damage`] returns `why`, though the copy is intact.
+    /// Meanwhile the copy serves nothing, and only [`Store::apply_committed`] and its twin for
+    /// parts apply deltas to it. [`Store::damage`] returns `why`, though the copy is intact.
     pub(in crate::pages) fn begin_catching_up(&self, why: &str) {
         self.catching_up.store(true, Ordering::Release);
         *self.damage.lock() = Some(why.to_owned());
@@ -107,11 +107,6 @@ impl Store {
         self.rewind_locked(None);
         let used = old.map_or(0, |old| old.state.lock().sequence);
         self.state.lock().sequence = used;
-    }
-
-    /// Records that the files of another copy are about to replace the files of this copy.
-    pub(in crate::pages) fn replace_base(&self) {
-        self.base.replace();
     }
 
     /// Ends all readers and closes the files, which another store is about to use. Blocks.

@@ -38,19 +38,19 @@ impl TransferClaims {
 impl Catalog {
     /// Returns the progress of the transfer to this member, if one is running.
     pub fn incoming_progress(&self) -> Option<TransferProgress> {
-        *self.claims().progress.lock()
+        *self.claims.progress.lock()
     }
 
     /// Remembers why this member could not receive a snapshot. Blocks.
     pub fn record_incoming_failure(&self, why: String) {
         let applied = self.applied().last.map(|last| last.index);
-        *self.claims().failure.lock() = Some((why, applied));
+        *self.claims.failure.lock() = Some((why, applied));
     }
 
     /// Returns why the last snapshot failed, unless the member has got further since. `applied` is
     /// the index of its last applied entry.
     pub fn incoming_failure(&self, applied: Option<u64>) -> Option<String> {
-        let (why, applied_then) = self.claims().failure.lock().clone()?;
+        let (why, applied_then) = self.claims.failure.lock().clone()?;
         (applied <= applied_then).then_some(why)
     }
 }

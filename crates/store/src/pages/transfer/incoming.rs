@@ -11,7 +11,7 @@
 //! `databases/.ID.sum`. These names are free, because no database name begins with a dot. Then
 //! `install.rs` renames the files to `NAME.db` and `NAME.sum`.
 //!
-//! *Invariant*: a [`ReadyTransfer`] transfer is complete, durable, and verified against page hashes and
+//! *Invariant*: a [`ReadyTransfer`] is complete, durable, and verified against page hashes and
 //! digests.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,17 +37,13 @@ use crate::pages::{
 /// Directory of the databases that are being received.
 pub(crate) const DIR: &str = "incoming";
 
-/// Path of a received file before the install. `kind` is `db` or `sum`.
-pub(super) fn staged_path(id: DatabaseId, kind: &str) -> String {
-    format!("databases/.{id}.{kind}")
-}
-
-fn incoming_path(id: DatabaseId, kind: &str) -> String {
-    format!("{DIR}/{id}.{kind}")
+/// Paths of the received pages and of their hashes before the install.
+pub(super) fn staged_paths(id: DatabaseId) -> [String; 2] {
+    ["db", "sum"].map(|kind| format!("databases/.{id}.{kind}"))
 }
 
 fn incoming_paths(id: DatabaseId) -> [String; 2] {
-    ["db", "sum"].map(|kind| incoming_path(id, kind))
+    ["db", "sum"].map(|kind| format!("{DIR}/{id}.{kind}"))
 }
 
 struct IncomingDatabase {
@@ -110,7 +106,7 @@ impl IncomingTransfer {
         databases: Vec<DatabaseDescription>,
     ) -> Result<IncomingTransfer, PagesError> {
         let whole = scope != TransferScope::Part;
-        let claim = TransferClaim::take(catalog.claims(), whole)?;
+        let claim = TransferClaim::take(&catalog.claims, whole)?;
         let entered = claim.enter()?;
         // An install that stopped at a disk error must finish first. It still needs its install
         // record and its received files, and this transfer would remove or overwrite them.
@@ -246,8 +242,8 @@ impl IncomingTransfer {
 
         kept.hold(&claim)?;
         for id in received.iter().map(|it| it.description.id) {
-            for kind in ["db", "sum"] {
-                disk.rename(&incoming_path(id, kind), &staged_path(id, kind))?;
+            for (from, to) in incoming_paths(id).iter().zip(staged_paths(id)) {
+                disk.rename(from, &to)?;
             }
         }
         // Syncs `databases/` first, so that a power cut cannot lose both names of a renamed file.

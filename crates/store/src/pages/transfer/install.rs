@@ -33,7 +33,7 @@ use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_disk::{self, Disk, if_found, with_descriptor};
 
-use super::incoming::{DIR, ReadyTransfer, TransferScope, staged_path, take_back_staged};
+use super::incoming::{DIR, ReadyTransfer, TransferScope, staged_paths, take_back_staged};
 use crate::pages::base_file::{pages_path, sums_path};
 use crate::pages::checkpoint::database::{ckpt_path, temporary_path};
 use crate::pages::checkpoint::moves::{StoreMove, remove, stems_on};
@@ -74,8 +74,9 @@ impl InstallPlan {
         }
         for entry in moved() {
             let stem = self.record.stem_of(entry);
-            put_in_place(disk, &staged_path(entry.id, "db"), &pages_path(stem.as_str()))?;
-            put_in_place(disk, &staged_path(entry.id, "sum"), &sums_path(stem.as_str()))?;
+            let [pages, sums] = staged_paths(entry.id);
+            put_in_place(disk, &pages, &pages_path(stem.as_str()))?;
+            put_in_place(disk, &sums, &sums_path(stem.as_str()))?;
         }
         for stem in &self.dropped {
             FileMove { from: stem.clone(), to: None }.make(disk)?;
@@ -188,10 +189,8 @@ impl Catalog {
         let stems = with_descriptor(|| stems_on(&**self.disk()))?;
         let Some(plan) = self.plan(&ready, stems).map(Arc::new) else {
             // The database is gone, so nothing will ever use the received files.
-            for (description, kind) in
-                ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
-            {
-                remove(&**self.disk(), &staged_path(description.id, kind))?;
+            for path in ready.databases.iter().flat_map(|it| staged_paths(it.id)) {
+                remove(&**self.disk(), &path)?;
             }
             return Err(PagesError::Refused(REMOVED));
         };
@@ -213,7 +212,7 @@ impl Catalog {
         old.extend(self.databases.read().removed.iter().cloned());
         old.retain(|store| plan.replaces(store.id()));
         // The old stores must not open their files again, because the new files get the same names.
-        old.iter().for_each(|store| store.replace_base());
+        old.iter().for_each(|store| store.base.replace());
         for kept in plan.kept().filter_map(|id| self.by_id(id)) {
             kept.leave_files();
         }
