@@ -102,7 +102,7 @@ pub(crate) enum Certainty {
     #[default]
     Verified,
     /// Not all voters have answered yet.
-    Unsure,
+    UnverifiedCopy,
     /// The node takes part in Raft, but only above this floor.
     Above(Floor),
 }
@@ -184,7 +184,7 @@ impl Trust {
     pub(crate) fn check_election(&self, request: &PeerRequest) -> Result<(), UnverifiedCopy> {
         let floor = match self.certainty() {
             Certainty::Verified => return Ok(()),
-            Certainty::Unsure => return Err(UnverifiedCopy),
+            Certainty::UnverifiedCopy => return Err(UnverifiedCopy),
             Certainty::Above(floor) => floor,
         };
         let has_log = |asked: &VoteRequest| asked.last_log_id.as_ref().map(log_id) >= floor.last;
@@ -250,7 +250,7 @@ mod tests {
         };
         let trust = Trust::default();
         let votes = |term, last| trust.check_election(&PeerRequest::Vote(ask(term, last))).is_ok();
-        trust.set(Certainty::Unsure, None);
+        trust.set(Certainty::UnverifiedCopy, None);
         assert!(!votes(9, id(9, 99)) && trust.check_leader(9).is_err());
         let floor = Floor { term: 4, last: id(2, 9) };
         trust.advance(Certainty::Above(floor), None);

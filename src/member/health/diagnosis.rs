@@ -295,7 +295,7 @@ impl Diagnosis {
         let high_water_marks = self.shared.network.high_water_marks();
         match (high_water_marks.is_recovering(), high_water_marks.trust().certainty()) {
             (true, _) => "has lost data and does not vote",
-            (false, Certainty::Unsure) => "does not vote until all voters answer",
+            (false, Certainty::UnverifiedCopy) => "does not vote until all voters answer",
             (false, _) => "",
         }
     }

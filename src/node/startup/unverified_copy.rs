@@ -83,7 +83,7 @@ pub(crate) fn examine(
             COPY => tracing::warn!("this node waits, because {waits}"),
             _ => tracing::info!("this node waits, because {waits}"),
         }
-        trust.set(Certainty::Unsure, Some(waits));
+        trust.set(Certainty::UnverifiedCopy, Some(waits));
     }
     Ok(cause)
 }
@@ -184,7 +184,7 @@ impl CopyVerification {
                     tracing::warn!("this node waits, because {waits}");
                     said.clone_from(&waits);
                 }
-                trust.advance(Certainty::Unsure, Some(waits));
+                trust.advance(Certainty::UnverifiedCopy, Some(waits));
                 if began.elapsed() > VOTER_WAIT_MAX && self.has_leader(&addresses).await {
                     self.begin_recovering().await;
                 }

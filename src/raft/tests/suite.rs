@@ -101,12 +101,12 @@ async fn committed_entries_are_not_dropped_for_a_leader_that_lost_them() {
     let log = Log::open(disk, Executor::Inline, LogOptions::default()).unwrap();
     let mut store = LogStore::new(log.clone(), Executor::Inline);
     append(&mut store, entries(0, 5, 10)).await;
-    let place = |index| Some(raft_log_id(LogId { term: 1, index }));
-    store.save_committed(place(2)).await.unwrap();
-    let refused = store.truncate_after(place(1)).await.unwrap_err().to_string();
+    let log_id = |index| Some(raft_log_id(LogId { term: 1, index }));
+    store.save_committed(log_id(2)).await.unwrap();
+    let refused = store.truncate_after(log_id(1)).await.unwrap_err().to_string();
     assert!(refused.contains("the leader has lost entry 2, which was committed"), "{refused}");
     assert_eq!(log.state().last, Some(LogId { term: 1, index: 4 }));
-    store.truncate_after(place(2)).await.unwrap();
+    store.truncate_after(log_id(2)).await.unwrap();
     assert_eq!(log.state().last, Some(LogId { term: 1, index: 2 }));
 }
 

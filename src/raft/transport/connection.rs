@@ -681,7 +681,7 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     {
         return Err(recovering.to_string().into());
     }
-    if appends && identity.high_water_marks.trust().certainty() == Certainty::Unsure {
+    if appends && identity.high_water_marks.trust().certainty() == Certainty::UnverifiedCopy {
         // This cause is not logged, because the state usually ends within a moment.
         return Err(RejectionCause::NotListedYet.with_reason(UnverifiedCopy));
     }

@@ -143,11 +143,11 @@ mod tests {
         let mut connection = PeerConnection::new(stream);
         read_hello(&mut connection).await?;
         sleep(delay).await;
-        let promise = HighWaterMark::default();
+        let mark = HighWaterMark::default();
         let admitted = HelloAnswer::Admitted {
             cluster: 7,
             node: 2,
-            mark: promise,
+            mark,
             lease_ms: 0,
             claim: Default::default(),
         };

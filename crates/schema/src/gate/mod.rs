@@ -155,16 +155,16 @@ impl GateAttempt {
     /// `Ok` means that this node may migrate, and [`Error::GracefulAbort`] that it must wait.
     async fn compare_levels(&self, arrival: GateArrival, tx: &mut dyn Tx) -> Result<(), Error> {
         let level = &self.own.level;
-        let facts = GateSnapshot {
+        let snapshot = GateSnapshot {
             rows: nodes::with_pending(tx).await.within("failed to fetch current nodes versions")?,
             applied: self.schema.applied(tx).await?,
             published: publications::in_database(tx, self.own.database_id).await?,
             arrival,
         };
-        let awaited = facts.awaited(level, &self.schema);
-        if awaited.is_err() && matches!(facts.arrival, GateArrival::Joins) {
+        let awaited = snapshot.awaited(level, &self.schema);
+        if awaited.is_err() && matches!(snapshot.arrival, GateArrival::Joins) {
             // A new node is told both levels.
-            facts.counted().try_for_each(|row| join::check_equal(&row.level, level))?;
+            snapshot.counted().try_for_each(|row| join::check_equal(&row.level, level))?;
         }
 
         let awaited = Vec::from_iter(awaited?.into_iter().cloned());

@@ -80,7 +80,7 @@ pub(crate) struct Script<'a> {
     spared: Vec<SparedChild>,
     keys: ForeignKeys,
     /// True when the file cannot switch foreign keys on, as in another tool's transaction.
-    keeps_keys_off: bool,
+    keeps_foreign_keys_off: bool,
     /// PRAGMAs to switch off at the end, such as the [`LASTING`] ones that are on.
     lasting: Vec<String>,
 }
@@ -106,7 +106,7 @@ impl<'a> Script<'a> {
             copies: 0,
             spared: Vec::new(),
             keys: ForeignKeys::default(),
-            keeps_keys_off: false,
+            keeps_foreign_keys_off: false,
             lasting: Vec::new(),
         }
     }
@@ -156,7 +156,7 @@ impl<'a> Script<'a> {
         }
         self.keys.watch_parents(self.tx, text).await?;
         if !has_foreign_keys {
-            self.keeps_keys_off = true;
+            self.keeps_foreign_keys_off = true;
             self.keys.set(self.tx, false).await?;
         }
 
@@ -401,7 +401,7 @@ impl<'a> Script<'a> {
         let Some(pragma) = Pragma::parse_exact(text) else { return Ok(false) };
         let Some(on) = pragma.boolean() else { return Ok(false) };
         if is_listed(pragma.name, "foreign_keys") || foreign_keys_switch(text).is_some() {
-            return self.keys.set(self.tx, on && !self.keeps_keys_off).await.map(|()| true);
+            return self.keys.set(self.tx, on && !self.keeps_foreign_keys_off).await.map(|()| true);
         }
         if is_listed(pragma.name, LASTING) {
             self.lasting.retain(|name| !name.eq_ignore_ascii_case(pragma.name));

@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_base_has_is_preserved_for_readers_below_the_fold() {
+    fn what_the_base_has_is_preserved_for_readers_below_the_checkpoint() {
         let mut overlay = Overlay::new(4);
         overlay.push(1, 6, image(6), &[5]);
         assert!(overlay.is_base_read(1, &[5]));

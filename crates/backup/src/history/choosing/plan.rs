@@ -234,7 +234,7 @@ pub async fn plan<'a>(
     // These findings can be judged only when all databases are known.
     let mut choices = Vec::new();
     let mut too_early = Vec::new();
-    let mut unsure = Vec::new();
+    let mut ambiguous = Vec::new();
     let mut disputes = Vec::new();
     let mut databases = by_database(&own, &asked);
     databases.retain(|_, timelines| {
@@ -257,7 +257,7 @@ pub async fn plan<'a>(
             DatabaseFinding::Absent(why) => plan.absent.push((newest, why)),
             DatabaseFinding::TooEarly => too_early.push((timelines[0], newest)),
             DatabaseFinding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
-            DatabaseFinding::SeveralReadings(readings) => unsure.push(readings),
+            DatabaseFinding::SeveralReadings(readings) => ambiguous.push(readings),
             DatabaseFinding::Fork(timelines) => {
                 disputes.push(NameConflict { name: newest.database(), timelines })
             }
@@ -267,8 +267,8 @@ pub async fn plan<'a>(
     // Each name goes to one database, or the operator must choose.
     let has_forks = own.iter().any(|it| it.is_fork());
     disputes.extend(plan.assign_names(choices, has_forks, is_asked));
-    for readings in unsure {
-        disputes.extend(plan.add_unsure(&readings, as_of, is_asked));
+    for readings in ambiguous {
+        disputes.extend(plan.add_ambiguous(&readings, as_of, is_asked));
     }
     // The other databases may be of either copy too, so none is restored.
     if has_forks && !disputes.is_empty() {
@@ -445,7 +445,7 @@ impl<'a> ClusterPlan<'a> {
 
     /// Records a database of which the wanted time fits several versions. If it also fits another
     /// database with that name, returns both.
-    fn add_unsure(
+    fn add_ambiguous(
         &mut self,
         readings: &[VersionChoice<'a>],
         as_of: AsOf,

@@ -131,8 +131,8 @@ fn files_that_move_during_the_transfer_fail_it() {
     let described = view.databases().iter().map(|viewed| viewed.description().clone()).collect();
     let mut incoming = IncomingTransfer::begin(&follower.catalog, whole(&view), described).unwrap();
     for viewed in view.databases() {
-        let DatabaseDescription { id, position: folded, .. } = viewed.description();
-        let hashes = viewed.hashes(1, folded.point.page_count).unwrap();
+        let DatabaseDescription { id, position, .. } = viewed.description();
+        let hashes = viewed.hashes(1, position.point.page_count).unwrap();
         assert_eq!(incoming.missing(*id, 1, &hashes).unwrap(), [0; 0]);
     }
 

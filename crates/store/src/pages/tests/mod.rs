@@ -348,10 +348,10 @@ fn what_is_wrong_is_not_taken() {
     // That is also checked for a database that is kept, of which no page is requested.
     let mut incoming = begin();
     for viewed in view.databases() {
-        let DatabaseDescription { id, name, position: folded, .. } = viewed.description();
+        let DatabaseDescription { id, name, position, .. } = viewed.description();
         let is_kept = !["changed", "new"].contains(&name.as_str());
-        for number in 1..=folded.point.page_count {
-            let content = page(number, 77, folded.point.page_count);
+        for number in 1..=position.point.page_count {
+            let content = page(number, 77, position.point.page_count);
             let hash = page::page_hash(number, &content);
             assert_eq!(incoming.missing(*id, number, &[hash]).unwrap().is_empty(), is_kept);
             assert_eq!(incoming.receive(*id, number, &content).is_err(), is_kept);

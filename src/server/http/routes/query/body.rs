@@ -207,7 +207,7 @@ impl<'a> StatementCollector<'a> {
     }
 }
 
-/// Returns the places of a BEGIN and a COMMIT that only say what holds for each request. Settings
+/// Returns the indexes of a BEGIN and a COMMIT that only say what holds for each request. Settings
 /// may stand before the BEGIN, as they do in a dump.
 fn transaction_frame(script: &str) -> Option<[usize; 2]> {
     const BEGIN: &[&str] =
