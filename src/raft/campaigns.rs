@@ -40,14 +40,14 @@ struct State {
     wait: Option<Wait>,
     /// Terms in which this node has voted since it last knew a leader.
     leaderless_terms: u32,
-    /// Stays set after that time, until the next vote or leader.
+    /// End of this node's yield (rule 3). Stays set after it, until the next vote or leader.
     yields_until: Option<Instant>,
 }
 
 struct Wait {
     /// Term whose leader is expected.
     term: u64,
-    /// The candidate, or the leader that hands over. Only it can tell that it has failed.
+    /// The candidate, or the leader that hands over. Only that node knows if the attempt failed.
     node: NodeId,
     /// `None` while the vote is being stored.
     until: Option<Instant>,
@@ -117,8 +117,7 @@ impl Campaigns {
             if vote.committed { 0 } else { state.leaderless_terms.saturating_add(1) };
     }
 
-    /// Records that the leader with this vote hands over. The next leader's request may have come
-    /// first.
+    /// Records a leadership transfer by `leader`. Its successor's vote request may have come first.
     pub(crate) fn record_handover(&self, leader: Vote) {
         let mut state = self.state.lock();
         let term = leader.term + 1;
@@ -139,7 +138,7 @@ impl Campaigns {
     /// it ends the wait without the other answers, which a frozen member would never send.
     pub(crate) fn count_answer(&self, term: u64, is_denied: bool) {
         let mut state = self.state.lock();
-        // A victory has begun a new wait, which has no requests.
+        // After a won election, storing the committed vote has begun a new wait, without requests.
         let Some(wait) = state.wait_in(term).filter(|wait| wait.open_requests > 0) else { return };
         wait.open_requests -= 1;
         if is_denied || wait.open_requests == 0 {

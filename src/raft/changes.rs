@@ -1,8 +1,8 @@
 //! Changes of the membership: members, roles and addresses. They run on the leader, one at a time.
-//! Once a change has its turn, it runs to its end, even if the caller stops waiting.
+//! Once a change holds the lock, it runs to its end, even if the caller stops waiting.
 //!
 //! Before a member gets a vote, it *catches up*: it receives the log entries that it lacks. The
-//! change waits for that before it takes its turn, so other changes may run meanwhile.
+//! change waits for that before it takes the lock, so other changes may run meanwhile.
 //!
 //! openraft knows voters and learners. Quire has two roles without a vote: *stand-by* (the first
 //! choice for a new voter) and *spare*. To openraft both are learners, so Quire stores the role
@@ -44,8 +44,8 @@ const TURN_MAX: Duration = Duration::from_secs(30);
 const UNRESPONSIVE_MAX: Duration = Duration::from_secs(10);
 
 /// A member has caught up when one *round* takes less than this time. In a round the member
-/// receives all entries that the leader had at the start of the round. Each further round gets
-/// this time more, because a round of a distant member never takes less than a round trip.
+/// receives all entries that the leader had at the start of the round. The limit grows by this much
+/// with each round, because a round of a distant member never takes less than a round trip.
 const ROUND_MAX: Duration = Duration::from_millis(200);
 
 /// A member that has not caught up after this many rounds gets no vote.
@@ -158,7 +158,7 @@ impl Core {
             let member = core.member_without(role, id)?;
             if role == Role::Voter {
                 // The member must also get the entries that the leader has appended while this
-                // change waited for its turn.
+                // change waited for the lock.
                 core.catch_up_to(id, core.leading()?, core.progress().0, UNRESPONSIVE_MAX).await?;
                 return core
                     .change(MembershipChange::AddVoterIds(BTreeSet::from([id])), true)
@@ -189,7 +189,7 @@ impl Core {
         .await
     }
 
-    /// Lists `member` as `peer`, and removes its vote if it has one.
+    /// Sets the address and role of `member` to `peer`, and removes its vote if it has one.
     async fn demote(&self, member: &MemberInfo, peer: Peer) -> MembershipResult {
         let set = MembershipChange::SetNodes(BTreeMap::from([(member.id, peer)]));
         if !member.votes() {
@@ -402,7 +402,7 @@ impl Core {
         changed.map_err(|error| failure_of(&error))
     }
 
-    /// Commits one entry of a change. Outlasts a lapse of the lease.
+    /// Commits one entry of a change. If the leader's lease has lapsed, retries after its renewal.
     async fn commit_step(
         &self,
         step: JointChange<Peer>,

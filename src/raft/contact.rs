@@ -1,10 +1,10 @@
-//! What a node concludes from the time since it has heard its quorum, or its leader.
+//! Decides from the time since a node last heard its quorum or its leader whether it is cut off.
 //!
 //! After a short time, the leader's lease has *lapsed*. openraft then appends nothing until the
 //! next answer. That is no fault: a lease runs from the sending of a heartbeat, so between distant
 //! members it lapses before each answer.
 //!
-//! After about two seconds, the node is *cut off*, and names no leader.
+//! After about two seconds, the node is *cut off*, and reports that it knows no leader.
 
 use std::time::Duration;
 
@@ -87,8 +87,8 @@ impl Core {
         let answer_age_max = answer_age_max(self.raft.config());
         let renewed = async {
             loop {
-                // The next heartbeat leaves after the answer to the last, but its lease runs from
-                // the time at which it was ordered. So a new order gives a longer lease.
+                // The next heartbeat is sent after the answer to the last, but its lease counts
+                // from when it was triggered. So triggering it again gives a later expiry.
                 let _ = self.raft.trigger().heartbeat().await;
                 sleep(RENEWAL_PAUSE).await;
                 match self.quorum_age(term) {
@@ -113,8 +113,9 @@ impl Core {
         self.cut_off_after().saturating_sub(answer_age)
     }
 
-    /// Writes that wait for the lease give up a moment earlier. So their clients learn that nothing
-    /// was written, before the rewind leaves each other outcome unknown.
+    /// Returns the time without contact after which a node is cut off. Writes that wait for the
+    /// lease time out a heartbeat earlier. So their clients learn that nothing was written, before
+    /// the rewind turns every open write into an unknown outcome.
     pub(super) fn cut_off_after(&self) -> Duration {
         let config = self.raft.config();
         answer_age_max(config) + Duration::from_millis(config.heartbeat_interval)

@@ -432,8 +432,8 @@ impl Core {
         });
     }
 
-    /// Forbids or allows campaigns of a node that may run on an older copy. Refusing its requests
-    /// for votes is not enough: in its own log it may be the only voter.
+    /// Forbids or allows campaigns of a node that may run on an older copy of its data directory.
+    /// Refusing its requests for votes is not enough: in its own log it may be the only voter.
     pub(crate) fn set_unverified(&self, is_unverified: bool) {
         self.update_blocks(|blocks| blocks.is_unverified = is_unverified);
     }
@@ -449,7 +449,7 @@ impl Core {
         let vote = self.server.borrow_watched().vote;
         let leader = vote.leader_id.voted_for;
         if vote.leader_id.term == term && leader != self.id {
-            // A transfer to another node does only that.
+            // A leadership transfer to another node has just this effect in openraft.
             let _ =
                 self.raft.handle_transfer_leader(TransferRequest::new(vote, leader, None)).await;
         }

@@ -1,9 +1,9 @@
 //! Finds a member that holds committed entries which the leader lacks.
 //!
-//! Raft rules that out, unless voters have forgotten votes or acknowledgements. It would then
-//! overwrite the member's entries, or ignore them. So a member sends a summary of its committed
-//! entries ([`CommitClaim`]) when it admits a leader, and the leader sends nothing to a member that it
-//! contradicts.
+//! Raft rules that out, unless voters have forgotten votes or acknowledgements. The leader would
+//! then overwrite the member's entries, or ignore them. So a member sends a summary of its
+//! committed entries ([`CommitClaim`]) when a leader connects, and the leader sends nothing to a
+//! member whose summary contradicts its log.
 //!
 //! The log alone cannot decide that, because it is purged. So each member keeps a [`TermSpan`] for each
 //! term. Log ids alone cannot decide it either, because forgetful voters can elect a second leader
@@ -33,7 +33,7 @@ const CLAIMED_SPANS_MAX: usize = 24;
 /// The first command of a term is looked for among this many entries after the term's first one.
 const OPENING_WITHIN: u64 = 16;
 
-/// Checksum of an entry that is not at hand.
+/// Placeholder for the checksum of an entry that is purged or not in memory.
 const UNKNOWN: u32 = 0;
 
 /// Checksum of an entry without a command. Builds encode the same membership in different ways.
@@ -167,8 +167,8 @@ impl TermHistory {
         entry.filter(|entry| entry.id.index == index).ok_or(io::ErrorKind::NotFound.into())
     }
 
-    /// Extends the spans up to the last committed entry. Returns true if they gained more than a
-    /// longer last span, which the log itself can tell after a restart. Blocks.
+    /// Extends the spans up to the last committed entry. Returns true if they should be saved. A
+    /// last span that only grew need not be: a restart recomputes it from the log. Blocks.
     pub(crate) fn learn(&self) -> io::Result<bool> {
         let Some(committed) = self.committed() else { return Ok(false) };
         let mut spans = self.spans.lock().clone();
@@ -358,7 +358,8 @@ mod tests {
         assert!(!node("1 1a").is_contradicted(2, Bytes::new()).await, "no claim");
     }
 
-    /// A node went on without the end of its log. Its stored spans must not describe lost entries.
+    /// A node restarted without the end of its log. Its stored spans must not describe lost
+    /// entries.
     #[tokio::test]
     async fn spans_beyond_the_log_are_dropped() {
         let stored = node("1 1a 1b 2 2c").encode();

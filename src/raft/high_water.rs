@@ -215,7 +215,7 @@ impl HighWaterMarks {
         self.began_recovering.notify_waiters();
     }
 
-    /// Ends the recovering, after the vote of this node was removed. No earlier vote or
+    /// Ends the recovering state, after the vote of this node was removed. No earlier vote or
     /// acknowledgement matters any more, so a copied directory needs no verification either.
     pub(crate) fn end_recovering(&self) {
         self.trust.set(Certainty::Verified, None);

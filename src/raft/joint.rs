@@ -1,8 +1,9 @@
 //! Makes each change of the voters pass through a joint membership.
 //!
 //! openraft itself would add or remove one voter in a single entry. That needs no majority of the
-//! old voters: 1 and 3 could commit that 3 votes, and then writes, while 2 knows nothing. An older
-//! copy of 1 would then ask only 2, and trust its answer ([`super::trust`]).
+//! old voters: with voters 1 and 2, nodes 1 and 3 could commit the promotion of 3, and then writes,
+//! without node 2. Restored from an older copy, node 1 would then ask only node 2, and trust its
+//! stale answer ([`super::trust`]).
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -14,7 +15,7 @@ use openraft::{ChangeMembers, Membership, Node};
 
 use quire_base::NodeId;
 
-/// A change that gives a joint membership if it changes the voters.
+/// A membership change that yields a joint membership whenever it changes the voters.
 #[derive(Clone, Debug)]
 pub struct JointChange<N: Node>(pub(super) ChangeMembers<NodeId, N>);
 

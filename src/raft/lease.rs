@@ -2,11 +2,11 @@
 //! hears from the leader grants it a lease, in memory. For that time the follower helps no other
 //! node to become leader. The leader relies on this when it answers lease reads.
 //!
-//! A restarted node has forgotten its leases. openraft renews only that of a follower, and leaves
-//! no room for clock drift. So [`LeaseGuard`] keeps every node out of elections for the length of a
-//! lease plus the clock drift.
-//! The node refuses votes, pre-votes and leader transfers. It also sends no requests for votes.
-//! A candidate counts its own vote, and that vote could break the lease too.
+//! A restarted node has forgotten its leases. openraft assumes a fresh lease only if the node was a
+//! follower, and leaves no room for clock drift. So [`LeaseGuard`] keeps every node out of
+//! elections for the length of a lease plus the clock drift. The node refuses votes, pre-votes and
+//! leader transfers. It also sends no requests for votes. A candidate counts its own vote, and that
+//! vote could break the lease too.
 //!
 //! A node without log and vote has granted no lease, so it does not wait. The only voter of a
 //! cluster sends no requests for votes, so the guard does not delay its election.

@@ -434,7 +434,7 @@ pub(crate) fn block_on_log(
 ) -> io::Result<()> {
     let (tell, receiver) = mpsc::sync_channel(1);
     call(Box::new(move |result| drop(tell.send(result))));
-    // A simulation has no other thread that could end a slow sync.
+    // Releases calls that a simulated slow disk holds back: no other thread could do so.
     log.hold_calls_after(None);
     receiver.recv().unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
 }

@@ -15,10 +15,11 @@
 //! | [`high_water`] | what each voter has acknowledged; members that have forgotten some of it |
 //! | `trust` | rules for a node that may run on an older copy of its directory |
 //! | `divergence` | finds a member with committed entries that the leader lacks |
+//! | [`runtime`] | openraft's async runtime: tokio, with random numbers that can be seeded |
 //! | `log_store` | openraft's log storage over the log on disk |
 //! | `codec` | commands, frames and messages in bytes |
 //! | `transport` | connections, requests to peers, and answers to their requests |
-//! | `snapshot` | copies of all databases for a follower that the log cannot serve |
+//! | `snapshot` | copies of all databases for a follower that needs purged entries |
 //!
 //! *Invariant*: openraft's names appear in this module only. This module never accesses a file from
 //! a thread of the asynchronous runtime.

@@ -1,11 +1,11 @@
 //! A leader without a quorum lets the others elect.
 //!
 //! Each of its requests renews a follower's lease, and that follower helps no other node to lead.
-//! With some links cut, the remaining majority may need that very follower. So a leader that is cut
-//! off goes *quiet* for a whole election: it sends no append, heartbeat or snapshot. Then it sends
-//! again, because it may have the only complete log.
+//! In a partial partition, the remaining majority may need that follower's vote. So a leader that
+//! is cut off goes *quiet* for a whole election: it sends no append, heartbeat or snapshot. Then it
+//! sends again, because it may have the only complete log.
 //!
-//! *Invariant*: any answer of a quorum, however late, ends a quiet period and puts off the next
+//! *Invariant*: any answer of a quorum, however late, ends a quiet period and postpones the next
 //! one.
 
 use std::sync::Arc;

@@ -117,11 +117,11 @@ pub(crate) struct Trust {
     /// True unless the directory is verified. Each append reads this flag instead of taking the
     /// lock.
     is_limited: AtomicBool,
-    /// The certainty, and what the node waits for.
+    /// The certainty, and the text for [`Trust::waits_for`].
     state: Mutex<(Certainty, Option<String>)>,
-    /// True from a start on a copy until the node is *settled*: another voter has shown that the
-    /// cluster does not run on copies only, or the cluster has recorded that it does. See
-    /// `node/ancestry.rs`.
+    /// True from a start on a copied directory until the node is *settled*: another voter has shown
+    /// that not all members were started from copies, or the cluster has recorded that all were.
+    /// See `node/ancestry.rs`.
     is_unsettled: watch::Sender<bool>,
 }
 
@@ -179,8 +179,8 @@ impl Trust {
         }
     }
 
-    /// Fails unless this node may send or answer `request`. A pre-vote passes in any term: it binds
-    /// nobody, and its answer tells a candidate of a higher term.
+    /// Fails unless this node may send or answer `request`. A pre-vote is allowed in any term: it
+    /// binds nobody, and its answer informs the candidate of a higher term.
     pub(crate) fn check_election(&self, request: &PeerRequest) -> Result<(), UnverifiedCopy> {
         let floor = match self.certainty() {
             Certainty::Verified => return Ok(()),

@@ -59,7 +59,7 @@ pub fn check(address: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks an address that only an application understands. A blank would make it two addresses.
+/// Checks an address that only the host program interprets. A space would make it two addresses.
 pub fn check_opaque(address: &str) -> Result<(), String> {
     if !(1..=ADDRESS_BYTES_MAX).contains(&address.len()) || address.contains(char::is_whitespace) {
         return Err(format!("an address has 1 to {ADDRESS_BYTES_MAX} bytes, and no blank"));

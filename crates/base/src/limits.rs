@@ -21,12 +21,12 @@ pub const CLIENTS_MEMORY_BYTES_MAX: u64 = 1 << 30;
 /// Smallest allowed `limits.memory`.
 pub const CLIENTS_MEMORY_BYTES_MIN: u64 = 16 << 20;
 
-/// The `limits.memory` from which the node's buffers have their full sizes: the default on a
-/// machine with 1 GiB.
+/// The `limits.memory` at and above which the node's buffers have their full sizes: the default on
+/// a machine with 1 GiB.
 pub const FULL_SIZES_FROM_BYTES: u64 = 256 << 20;
 
 /// Returns the size of a buffer on a node with this `limits.memory`. With little memory, it shrinks
-/// in proportion, down to an eighth. No such size refuses anything: work waits, or uses a file.
+/// in proportion, down to an eighth. That causes no error: work waits, or spills to a file.
 pub const fn scaled(full: usize, memory: u64) -> usize {
     let eighths = (memory / (FULL_SIZES_FROM_BYTES / 8)) as usize;
     match eighths {
@@ -152,13 +152,13 @@ pub const LOG_CACHE_BYTES_MAX: usize = 16 << 20;
 /// during a larger request, and the follower would consider the leader lost.
 pub const LOG_READ_BYTES_MAX: usize = 1 << 20;
 
-/// Run-ahead window of a database: transactions that a quorum has not acknowledged yet.
+/// Limit of a database's pending transactions, which no quorum has acknowledged yet.
 pub const RUN_AHEAD_TRANSACTIONS_MAX: usize = 4096;
 
-/// Run-ahead window of a database, in bytes.
+/// Limit of a database's pending transactions, in bytes.
 pub const RUN_AHEAD_BYTES_MAX: usize = 64 << 20;
 
-/// Run-ahead window of all databases together, as a multiple of [`RUN_AHEAD_BYTES_MAX`].
+/// Limit of the pending bytes of all databases together, as a multiple of [`RUN_AHEAD_BYTES_MAX`].
 pub const RUN_AHEAD_SHARES: usize = 2;
 
 /// Default time that a writer waits for the write slot before SQLITE_BUSY.
@@ -257,7 +257,7 @@ pub const REQUEST_OVERHEAD_BYTES: u64 = 128;
 pub const REQUEST_SMALLEST_BYTES: u64 = REQUEST_OVERHEAD_BYTES + 34;
 
 /// Total size of a database's remembered requests: about 200,000 requests without rows. Beyond it,
-/// the oldest large answers go first, and then the oldest ids.
+/// the oldest large results are evicted first, and then the oldest ids.
 pub const REQUESTS_BYTES_MAX: u64 = 32 << 20;
 
 /// Age below which no request's id is forgotten.
@@ -338,7 +338,7 @@ pub const PEER_QUEUE_BYTES_MAX: usize = 1 << 20;
 /// Requests that a connection sends ahead of their answers on the request channel.
 pub const PEER_REQUESTS_IN_FLIGHT_MAX: usize = 1024;
 
-/// Time limit of a call that only tells a peer of its cluster.
+/// Timeout of a call whose only purpose is to announce this node's cluster to a peer.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection is closed when the peer leaves an append unanswered for this long. Longer than an
@@ -373,16 +373,17 @@ const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX >= 1 << 16, "a chunk holds the la
 /// Timeout of a commit or a quorum round. After it, the outcome is unknown.
 pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time for which no other machine may run the program of a supervisor that no longer answers. It
-/// outlasts an election, so a new leader causes no restart.
+/// Lease of a supervisor, which runs a program on one machine at a time. After it stops answering,
+/// no other machine may run that program for this long. That outlasts an election, so a new leader
+/// causes no restart.
 pub const SUPERVISOR_LEASE: Duration = Duration::from_secs(10);
 
 /// Longest time that a client's Open request waits until this node takes writes or another leader
 /// is known. A handover of the leadership may take this long.
 pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// Limit of the requests that wait while their caller is not admitted: for the check of a password,
-/// for newer rules, or for the end of a refused body.
+/// Limit of the requests of unauthenticated callers that wait: for a password check, for newer
+/// access rules, or for the rest of a refused request's body.
 pub const UNAUTHENTICATED_MAX: usize = 512;
 
 /// Longest time that a stopping node spends on handing over its leadership and its vote.
@@ -443,7 +444,7 @@ pub const DATABASES_MAX: u32 = 1000;
 /// of the process's limit of open files. Other databases are opened when they are used.
 pub const BASES_OPEN_MAX: usize = 512;
 
-/// Least default of `limits.open_databases`.
+/// Lower bound of the default of `limits.open_databases`.
 pub const IDLE_DATABASES_MAX: usize = 128;
 
 /// Memory that the default of `limits.open_databases` assumes for the connections of one database.
@@ -455,10 +456,12 @@ pub const DATABASES_LISTED_MAX: usize = 10_000;
 /// Idle SQLite connections that a database keeps for its readers when memory is short.
 pub const IDLE_CONNECTIONS_MAX: usize = 8;
 
-/// Idle connections for transactions. Concurrent ones end together, with one sync of the log.
+/// Idle SQLite connections kept for transactions. Many `BEGIN CONCURRENT` transactions end at once,
+/// with one sync of the log.
 pub const IDLE_OWN_CONNECTIONS_MAX: usize = 64;
 
-/// Size of a concurrent transaction's transcript: its statements and parameters, kept for a replay.
+/// Size limit of the transcript of a `BEGIN CONCURRENT` transaction: its statements and parameters,
+/// kept to replay it after a conflict.
 pub const TRANSCRIPT_BYTES_MAX: usize = 4 << 20;
 
 /// Steps of SQLite's virtual machine in such a transaction. Other writers wait for its replay.
@@ -496,19 +499,19 @@ pub const SESSION_END_MAX: Duration = Duration::from_secs(5);
 /// Requests that a client may send ahead of their answers.
 pub const REQUESTS_AHEAD_MAX: usize = 64;
 
-/// Longest wait of the request Watch. The regular answers tell a client that the node still runs.
+/// Longest wait of the long-poll request Watch. Its regular answers show that the node still runs.
 pub const WATCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Largest text or blob in a recorded change. A larger value is replaced by its size.
+/// Largest text or blob in a row of change data capture. A larger value is replaced by its size.
 pub const CHANGE_VALUE_BYTES_MAX: usize = 1 << 20;
 
 /// Size of a recorded change above which only its small values are recorded.
 pub const CHANGE_BYTES_MAX: usize = 4 << 20;
 
-/// Default time for which a database keeps its changes.
+/// Default time for which a database keeps its captured changes.
 pub const CHANGES_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Default size of the changes that a database keeps.
+/// Default size of the captured changes that a database keeps.
 pub const CHANGES_KEPT_BYTES: u64 = 256 << 20;
 
 /// Size limit of the head of an HTTP request.
@@ -526,7 +529,7 @@ pub const HTTP_LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Deepest nesting of JSON in a request.
 pub const JSON_DEPTH_MAX: usize = 32;
 
-/// Limit of the Hrana streams that stay open between requests. One user gets three quarters.
+/// Limit of the Hrana (libSQL) streams that stay open between requests. One user gets 3/4.
 pub const STREAMS_MAX: usize = 1000;
 
 /// Time after which an unused Hrana stream ends.

@@ -70,7 +70,7 @@ impl Memory {
         self.bytes_max
     }
 
-    /// Returns the [size](crate::limits::scaled) that a buffer has beside this budget.
+    /// Returns the buffer size `full`, [scaled](crate::limits::scaled) to this budget.
     pub fn scaled(&self, full: usize) -> usize {
         crate::limits::scaled(full, self.bytes_max)
     }
@@ -163,7 +163,6 @@ impl Reservation {
         self.bytes
     }
 
-    /// See [`Account::is_scarce`].
     pub fn is_scarce(&self) -> bool {
         self.account.is_scarce()
     }

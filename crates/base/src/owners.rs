@@ -1,5 +1,5 @@
-//! Says who has asked for a file that was denied, and whose it is. In a container, neither is the
-//! user who reads the error.
+//! Adds the process's user and the file's owner to a "permission denied" error. In a container,
+//! both differ from the user who reads the error.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -16,7 +16,7 @@ pub fn explain(path: impl AsRef<Path>) -> impl Fn(io::Error) -> io::Error {
     }
 }
 
-/// The obstacle is the file itself, or else the last directory on its way that can be seen.
+/// Describes the file, or else its nearest ancestor that this process can stat.
 fn owners(path: &Path) -> Option<String> {
     let path = std::path::absolute(path).ok()?;
     let (obstacle, about) = path.ancestors().find_map(|it| Some((it, it.metadata().ok()?)))?;

@@ -1,9 +1,9 @@
 //! The words in Quire's messages that a program reads. The binary protocol has only a code and a
-//! text for an error, so clients, commands and other members tell some errors by these words. The
-//! texts that belong to one code stand beside it, in `quire_client::wire::code`.
+//! text for an error, so clients, commands and other members recognize some errors by these words.
+//! Texts specific to one code are next to that code, in `quire_client::wire::code`.
 //!
-//! *Invariant*: released programs search for these words, so they never change. The wording of any
-//! other message may. Whoever writes or reads one of them takes it from here.
+//! *Invariant*: released programs search for these words, so they never change. Any other wording
+//! may change. Code that writes or matches one of them must use the constant.
 
 /// Begins the status of a member that hears no leader or, as the leader, no quorum.
 pub const NO_LEADER: &str = "no leader";
@@ -14,7 +14,7 @@ pub const TRANSFER_FAILED: &str = "leadership transfer failed";
 /// Begins the refusal of a node whose cluster has replaced the caller's. Its address follows.
 pub const CLUSTER_ENDED: &str = "wrong cluster: yours has ended, and goes on at ";
 
-/// Part of the error of a concurrent transaction that a new run may get past.
+/// Part of the error of a concurrent transaction that may succeed on a retry.
 pub const CONFLICT: &str = "the transaction was rolled back because another transaction";
 
 /// The refusal of a transaction whose request id a statement has used.
@@ -47,7 +47,7 @@ pub const DAMAGED: &str = "is damaged";
 /// Part of the refusal of an import that would replace a database.
 pub const NAME_TAKEN: &str = "exists: choose another name";
 
-/// Part of the refusal of an import that no option gets past.
+/// Part of the refusal of an import that no option overrides.
 pub const NAMES_RESERVED: &str = "names that begin with _quire_ are reserved";
 
 /// Advice in the refusal of an import of a damaged file.
@@ -56,7 +56,7 @@ pub const ADVICE_RECOVER: &str = ": repair it with `.recover` of sqlite3";
 /// Ends the refusal of an import that has failed its check.
 pub const ADVICE_NO_CHECK: &str = ", or use --no-check";
 
-/// Begins the error of a schedule's run that has made all of its backups.
+/// Begins the error of a backup schedule whose backups succeeded, but whose cleanup failed.
 pub const NOT_REMOVED: &str = "old backups cannot be removed";
 
 /// True for the error of a statement that has reached a limit of the node's settings. It would

@@ -94,19 +94,20 @@ bugs! {
     LeaseForgotten = "lease-forgotten",
     /// A lease read relies on no member that may end its lease early.
     LeaseWaived = "lease-waived",
-    /// A follower that the leader's port refuses still waits out the short lease.
+    /// After the leader's port refuses connections, a follower still waits out the *short lease*:
+    /// the shortened lease that allows a fast failover.
     ShortLeaseCut = "short-lease-cut",
     /// A lease read relies on no short lease that was not renewed in time.
     ShortLeaseOutlived = "short-lease-outlived",
     /// An answer is sent only when every version that it depends on is applied.
     AnswerBeforeDebt = "answer-before-debt",
-    /// The same holds for an answer that a request has held back for its COMMIT.
+    /// The same holds for an answer that is buffered until the COMMIT in the same request.
     HeldAnswerSent = "held-answer-sent",
     /// A check of the read level serves only the transaction for which it was made.
     LevelOutlived = "level-outlived",
     /// That check serves later requests only if the transaction had its snapshot by then.
     CheckWithoutSnapshot = "check-without-snapshot",
-    /// What a held answer depends on outlives the connection that has read it.
+    /// A buffered answer keeps the versions that it depends on after its connection is released.
     DependenciesDropped = "dependencies-dropped",
     /// An answer from the cached schema depends on the version of that schema.
     CachedSchemaUnread = "cached-schema-unread",
@@ -117,7 +118,7 @@ bugs! {
     /// A voter is removed or demoted only while a majority of the remaining voters answers.
     MajorityUnchecked = "majority-unchecked",
 
-    // Replays.
+    // Replays of `BEGIN CONCURRENT` transactions.
     /// A replay compares each answer with the one that the client got.
     AnswerNotCompared = "answer-not-compared",
     /// A replay leaves out a query only if its pages are unchanged.
@@ -127,10 +128,10 @@ bugs! {
     /// A replay uses a reserved rowid only if no other writer has taken it.
     RowidTaken = "rowid-taken",
 
-    // The schema gate.
-    /// A node's gate opens only when every row of `quire_nodes` has this node's level.
+    // The schema gate, which keeps clients out until all members have the same schema.
+    /// A node's gate opens only when every row of `quire_nodes` has this node's schema level.
     GateAlone = "gate-alone",
-    /// An update that fails in its rehearsal stops the rollout.
+    /// A schema update that fails in its dry run on a private copy stops the rollout.
     RehearsalIgnored = "rehearsal-ignored",
 }
 

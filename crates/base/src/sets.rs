@@ -2,7 +2,7 @@
 //!
 //! A set has no state: a database belongs to it while its name begins with the set's prefix.
 //!
-//! *Invariant*: no set contains a hidden database, or a text that is no name.
+//! *Invariant*: no set contains a hidden database, or an invalid name.
 
 use std::fmt;
 

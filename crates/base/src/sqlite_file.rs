@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 pub const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
-/// First bytes of a backup, which users mistake for such a file.
+/// First bytes of a backup, which users mistake for an SQLite file.
 pub const BACKUP_MAGIC: [u8; 4] = 0x184D_2A51_u32.to_le_bytes();
 pub const HEADER_BYTES: usize = 100;
 

@@ -3,8 +3,8 @@
 //! A text is UTF-8, unless a byte order mark or the caller names another encoding. `encoding_rs`
 //! reads and drops that mark. Its adapter `encoding_rs_io` would hide wrong bytes behind U+FFFD.
 //!
-//! *Invariant*: no byte is replaced by a guess. An error names the line and the cure, and the
-//! caller adds the name of the file.
+//! *Invariant*: no byte is replaced by a guess. An error names the line and the fix, and the caller
+//! adds the name of the file.
 
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, Read};
@@ -18,7 +18,7 @@ const CHUNK_BYTES: u64 = 64 << 10;
 /// Largest file for [`read_lines`].
 const LINES_BYTES_MAX: u64 = 16 << 20;
 
-/// Reads the value of a switch, in any letter case.
+/// Parses a boolean such as `on` or `0`, in any letter case.
 pub fn parse_switch(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "1" | "yes" | "on" => Some(true),

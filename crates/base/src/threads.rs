@@ -292,7 +292,7 @@ const REST_AFTER: Duration = Duration::from_secs(10);
 ///
 /// In tokio, one thread waits for all sockets and then runs the work that arrives. If that work is
 /// a long step of SQLite, no thread watches the sockets. Spawning an empty task wakes a sleeping
-/// thread, which takes over the sockets. When at most one thread is free, the [reserve](rest) is
+/// thread, which takes over the sockets. When at most one thread is free, the reserve ([`rest`]) is
 /// woken too.
 async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
     let threads = clients.metrics();

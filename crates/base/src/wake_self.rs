@@ -1,7 +1,7 @@
 //! Lets the parts of one task wake each other cheaply.
 //!
 //! When a task wakes itself, tokio puts it at the end of a queue and wakes another worker thread.
-//! That costs more than a small request. So such a task is polled again at once.
+//! That costs more than a small request. So this module polls such a task again at once.
 //!
 //! *Invariant*: a poll begins after each wake.
 

@@ -100,7 +100,7 @@ impl Config {
         }) {
             return wrong(format!("cluster: {twice} is named twice: name each node once"));
         }
-        // All nodes may have the same list, so the node's own address alone is the only mistake.
+        // All nodes may share one list, so it is an error only if it has no other address.
         if !self.join.is_empty() && self.join.iter().all(|address| *address == self.address) {
             return wrong(format!(
                 "join: {} is this node's own address: name other members",
@@ -288,7 +288,7 @@ impl Config {
     }
 }
 
-/// Returns the first part of `path` that is meant for a shell, and names nothing as it stands.
+/// Returns the first part of `path` that only a shell would expand, unless it exists literally.
 fn unexpanded_part(path: &Path) -> Option<&str> {
     let mut walked = PathBuf::new();
     for part in path {

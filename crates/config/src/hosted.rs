@@ -1,5 +1,5 @@
-//! The settings of a node in libdqlite. They are those of its host program, with the environment on
-//! top.
+//! The settings of a node in libdqlite. The host program sets them, and the environment overrides
+//! them.
 //!
 //! *Invariant*: no variable changes what the host program decides: the node's directory, id and
 //! addresses, its cluster, and who may connect.
@@ -54,7 +54,7 @@ impl Config {
             ..Config::default()
         };
         if is_given("timeouts.transaction") {
-            // libdqlite's default `idle_writer` is endless, and would outweigh the new limit.
+            // libdqlite's default `idle_writer` is unlimited, and would override the new limit.
             sections.timeouts.idle_writer = std::time::Duration::ZERO;
         }
         let table = Table::try_from(sections).map_err(|error| ConfigError(error.to_string()))?;

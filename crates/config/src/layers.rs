@@ -106,7 +106,7 @@ pub(crate) static SETTINGS: LazyLock<Vec<(String, Value)>> =
 pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Config, ConfigError> {
     let is_given = |key: &str| values.iter().any(|value| value.key == key);
     let has_transaction = is_given("timeouts.transaction");
-    // A limit that the operator has chosen is exact, even if it equals the default.
+    // A limit that the operator has set is never extended, even if it equals the default.
     for limit in ["idle_writer", "transaction"] {
         if is_given(&format!("timeouts.{limit}")) {
             set(&mut table, &format!("timeouts.extend_{limit}"), Value::Boolean(false));
@@ -163,7 +163,7 @@ fn from_file(path: &Path) -> Result<Vec<Override>, ConfigError> {
         if text.lines().nth(line - 1).is_some_and(|line| line.starts_with("```")) {
             return ConfigError(format!("{name}, line {line}: remove the ``` of Markdown"));
         }
-        // Such as a no-break space or a curved quote, from a web page.
+        // Names a character such as a no-break space or a curved quote, pasted from a web page.
         let odd = text
             .lines()
             .nth(line - 1)
@@ -453,7 +453,7 @@ mod tests {
         assert_eq!(pasted, "node.toml, line 1: remove the ``` of Markdown");
     }
 
-    /// A script takes the members from a file that was saved on Windows. If the mark at its start
+    /// A script takes the members from a file that was saved on Windows. If its byte order mark
     /// became a part of the first address, the cluster would wait for a node that cannot exist.
     #[test]
     fn a_list_of_members_may_come_from_a_file() {

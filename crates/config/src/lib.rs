@@ -85,7 +85,7 @@ pub struct Config {
     /// Secret of the cluster, the same on all members. The node makes its certificates from it.
     #[serde(with = "text::path")]
     pub secret_file: Option<PathBuf>,
-    /// Output of `quire cluster invite`. A joining node without a secret gets one with it.
+    /// Output of `quire cluster invite`. It lets a joining node fetch the cluster's secret.
     #[serde(with = "text::path")]
     pub invite_file: Option<PathBuf>,
     /// Certificate chain for clients, in PEM form. Without it, they see the peers' certificate.
@@ -149,11 +149,11 @@ pub struct MemberSettings {
     pub failure_domain: u64,
     /// Rank as a voter: the leader prefers nodes with a lower weight. Default 0.
     pub weight: u64,
-    /// True when the node takes no part after a start until all voters have answered it, as if its
-    /// data directory were a copy. Default false.
+    /// True when the node stays out of Raft after a start until all voters have answered it, as if
+    /// its data directory were a copy. Default false.
     pub wait_for_voters: bool,
-    /// True when the node takes part at once although its data directory is a copy. An older copy
-    /// can then lose acknowledged writes. Default false.
+    /// True when the node takes part in Raft at once although its data directory is a copy. An
+    /// older copy can then lose acknowledged writes. Default false.
     pub trust_copy: bool,
 }
 
@@ -175,8 +175,8 @@ pub struct Roles {
     pub offline_after: Duration,
 }
 
-/// Schema that this node was built for. A node with a schema lets no clients in until all members
-/// have the same one: see docs/upgrades.md.
+/// Schema that this node was built for. Its *schema gate* keeps clients out until all members have
+/// the same schema: see docs/upgrades.md.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Schema {
@@ -199,7 +199,7 @@ pub struct Schema {
     /// True if a node that waits for others first tries its updates on a private copy. Default
     /// true.
     pub rehearse: bool,
-    /// True when the program around the node has given it the updates.
+    /// True when the embedding application has supplied the updates.
     #[doc(hidden)]
     #[serde(skip)]
     pub is_embedded: bool,
@@ -242,9 +242,9 @@ pub struct Timeouts {
     /// same length. Default 450 ms.
     #[serde(with = "text::duration")]
     pub election_max: Duration,
-    /// Time that a node listens for the calls of an existing cluster, before it founds one alone or
-    /// leads alone from a copy. `none` means three times `election_max`, or no time for a node of
-    /// `Node::start_on` outside of libdqlite. Default none.
+    /// Time that a node waits for an existing cluster to connect, before it founds one alone or
+    /// leads alone from a copied directory. `none` means three times `election_max`, or no time for
+    /// a node of `Node::start_on` outside of libdqlite. Default none.
     #[serde(with = "text::optional_duration")]
     pub bootstrap: Option<Duration>,
     /// Longest wait of a writer for the write slot, before `database is locked`. Default 5 s.

@@ -12,8 +12,8 @@ use tokio::net::UnixStream;
 pub const IDENTITY_FILE: &str = "node.toml";
 pub const CONTROL_SOCKET: &str = "control.sock";
 
-/// First bytes of a tunnel. One byte with a length follows, and then the address of a member. The
-/// node answers with one byte when it is connected.
+/// First bytes of a tunnel through the control socket to another member. One byte with a length
+/// follows, and then the address of a member. The node answers with one byte when it is connected.
 pub const TUNNEL: [u8; 8] = *b"QUIREVIA";
 
 /// Returns the data directory of the node whose control socket is in `dir`. In the container image,
@@ -26,7 +26,7 @@ pub fn data_dir(dir: &Path) -> PathBuf {
 /// Reads the address at which the directory's node last started, if possible.
 pub fn last_address(dir: &Path) -> Option<String> {
     let text = std::fs::read_to_string(dir.join(IDENTITY_FILE)).ok()?;
-    // A table of TOML could not hold an id from 2^63.
+    // A struct, because `toml::Table` cannot hold an id of 2^63 or more.
     #[derive(serde::Deserialize)]
     struct Identity {
         address: String,

@@ -112,7 +112,7 @@ pub(crate) mod id {
     #[serde(untagged, expecting = "it must be a whole number from 0 to 18446744073709551615")]
     enum IdForm {
         Number(u64),
-        /// TOML has no numbers from 2^63.
+        /// TOML's integers end below 2^63, so a larger id is a string.
         Digits(String),
     }
 

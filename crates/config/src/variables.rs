@@ -46,7 +46,7 @@ pub(crate) fn key_of(name: &str) -> Option<String> {
     is_meant.then_some(key)
 }
 
-/// Reads the value of a switch, in any letter case.
+/// Parses a boolean such as `on` or `0`, in any letter case.
 pub fn parse_bool(text: &str) -> Option<bool> {
     quire_base::text::parse_switch(text.trim())
 }
@@ -66,7 +66,7 @@ fn resembles(key: &str, known: &str) -> bool {
     lacks_end || lacks_section || is_in_section || is_typo_of(key, known)
 }
 
-/// Separators do not count. A short word allows fewer slips: `uid` and `ip` do not mean `id`.
+/// Separators do not count. A short word allows fewer typos: `uid` and `ip` do not mean `id`.
 fn is_typo_of(given: &str, known: &str) -> bool {
     let [given, known] = [given, known].map(|text| text.replace(['_', '.'], ""));
     osa_distance(&given, &known) <= (known.len() / 3).min(2)

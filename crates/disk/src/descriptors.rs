@@ -1,7 +1,7 @@
 //! Waits for a free file descriptor, in work that must not fail.
 //!
 //! A process can run out of descriptors for a moment, because its sockets and the application that
-//! embeds the node use them too. That says nothing about the disk or its files.
+//! embeds the node use them too. That is no sign of a failing disk or a damaged file.
 
 use std::io;
 

@@ -24,8 +24,8 @@ const CHANGE_CREATE: u8 = 1;
 const CHANGE_RENAME: u8 = 2;
 const CHANGE_DROP: u8 = 3;
 
-/// A discard for this id, which no database has, is a *stamp*: its sequence is the leader's time.
-/// So every release can apply it.
+/// A discard for this id, which no database has, is a timestamp entry: its sequence number is the
+/// leader's clock. Encoding it as a discard lets older releases apply it, as a no-op.
 pub(crate) const STAMP: DatabaseId = 0;
 
 /// Bytes that a command adds to each delta.
@@ -83,7 +83,7 @@ pub fn discard(database: DatabaseId, id: DeltaId) -> Command {
     Command(out.into())
 }
 
-/// `ms` counts from 1970.
+/// Encodes a timestamp entry. `ms` is Unix time.
 pub(crate) fn stamp(ms: u64) -> Command {
     discard(STAMP, DeltaId { term: 0, sequence: ms })
 }

@@ -75,11 +75,12 @@ pub enum Channel {
     Requests = 2,
     /// Transfer of snapshots, one at a time.
     Snapshot = 3,
-    /// A client's protocol, for a member's schema gate and for forwarded HTTP requests. A node
-    /// trusts this channel, and serves it even while its gate still keeps clients out.
+    /// The client protocol, for forwarded HTTP requests and for a member's schema gate, which keeps
+    /// clients out until all members have the same schema. A node trusts this channel, and serves
+    /// it even while its gate is closed.
     Client = 4,
-    /// A client's protocol, for the application that embeds a member. That is an ordinary client,
-    /// which is trusted until it shows a token.
+    /// The client protocol, for the application that embeds a member. It is an ordinary client, but
+    /// is trusted unless it presents a token.
     Application = 5,
 }
 
@@ -131,7 +132,6 @@ impl FrameBuilder {
         FrameBuilder { kind, parts: vec![first], shared: Vec::new() }
     }
 
-    /// Buffer for the next fields.
     pub fn fields(&mut self) -> &mut BytesMut {
         // The first part holds the header and always exists.
         let last = self.parts.len() - 1;
@@ -261,7 +261,6 @@ pub enum ListedRole {
 /// First frame of a connection, from the connecting node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// Protocol version of the sender.
     pub version: u32,
     /// Cluster id of the sender; 0 until the sender joins a cluster.
     pub cluster: u64,
@@ -345,11 +344,9 @@ pub enum HelloAnswer {
     Refused(HelloRejection),
 }
 
-/// Refusal of a hello.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HelloRejection {
     pub cause: RejectionCause,
-    /// Text for the operator.
     pub reason: String,
 }
 

@@ -188,13 +188,13 @@ pub enum PeerQuestion {
     Stop = 50,
     /// Reports whether the sender has SQLite's preupdate hook. The answer is the receiver's report.
     Build = 56,
-    /// The leader allows a follower to end its lease early, for a fast failover, or revokes that.
+    /// Grants or revokes a follower's permission to end its lease early, for a fast failover.
     Waiver = 57,
     /// Asks for the last log index that the receiver's checkpoint covers.
     Checkpoint = 58,
     /// Asks for the first log index that an archive may lack, and for the alarm about archives.
     Archive = 59,
-    /// Reports the state of the sender's disk. The receiver tests its own, and answers the same.
+    /// Reports the state of the sender's disk. The receiver tests its own disk, and reports it too.
     Disk = 62,
     /// Asks the receiver to open a new connection to a member. The body is that member's id. The
     /// answer is a text that says how it failed, and is empty after a success.
@@ -272,13 +272,11 @@ pub(crate) fn decode_entries(bytes: Bytes) -> Result<Vec<Entry>, Malformed> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct PeerRefusal {
-    /// Reason, as text for the operator.
     pub reason: String,
     pub fate: Fate,
 }
 
 impl PeerRefusal {
-    /// Creates a refusal with the fate [`Fate::Reject`].
     pub fn new(reason: impl ToString) -> PeerRefusal {
         PeerRefusal { reason: reason.to_string(), fate: Fate::Reject }
     }
@@ -314,8 +312,8 @@ pub fn encode_request(id: u64, request: &PeerRequest) -> PeerFrame {
     frame.finish()
 }
 
-/// Vote of the leader that hands over to `candidate`, who campaigns in the next term. The frame
-/// does not name that leader, so its node is 0.
+/// Returns the vote of the leader that hands over to `candidate`, which campaigns in the next term.
+/// The frame does not name that leader, so the node id is 0.
 fn leader_before(candidate: &RaftVote) -> RaftVote {
     raft_vote(Vote { term: log_vote(candidate).term.saturating_sub(1), node: 0, committed: true })
 }

@@ -1,10 +1,10 @@
 //! Watch channel for openraft, which sends on about twenty of them for each write.
 //!
-//! tokio's channel spreads its waiters over eight locks, and each send takes all of them. That pays
-//! for many threads. These channels have a few waiters, nearly all on the consensus thread.
+//! tokio's channel spreads its waiters over eight locks, and each send takes all of them. That
+//! suits many threads. These channels have a few waiters, nearly all on the consensus thread.
 //!
-//! *Invariant*: `version` changes only under the write lock, so it fits the value that a reader
-//! has.
+//! *Invariant*: `version` changes only under the write lock, so it matches the value that a reader
+//! sees.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -95,8 +95,8 @@ impl<T: Send + Sync> watch::WatchSender<Watch, T> for Sender<T> {
 impl<T: Send + Sync> watch::WatchReceiver<Watch, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // The wait begins before the checks, so it misses no later send. A last send comes
-            // before the end of its sender, so the version is read after the number of senders.
+            // The wait begins before the checks, so it misses no later send. A sender's last send
+            // precedes its drop, so the version is read after the number of senders.
             let notified = self.shared.changed.notified();
             let is_closed = self.shared.senders.load(SeqCst) == 0;
             let version = self.shared.version.load(SeqCst);
@@ -161,8 +161,8 @@ mod tests {
         Suite::<Runtime>::test_all();
     }
 
-    /// A sender on another thread sends and ends at once. The receiver gets that value in each
-    /// case.
+    /// A sender on another thread sends and is dropped at once. The receiver always gets that
+    /// value.
     #[tokio::test]
     async fn no_last_value_is_missed() {
         for _ in 0..2000 {

@@ -109,7 +109,7 @@ pub struct ReadySnapshot(pub Box<dyn Any + Send>);
 
 /// Snapshot data that openraft passes on.
 pub enum SnapshotHandle {
-    /// A snapshot without pages. It stands for the last checkpoint on this node's disk.
+    /// A snapshot without pages. It represents the last checkpoint on this node's disk.
     Record,
     Source(Arc<dyn SnapshotSource>),
     Ready(ReadySnapshot),

@@ -338,7 +338,6 @@ struct Receiver<'a> {
     connection: &'a mut PeerConnection,
     sink: Option<Box<dyn SnapshotSink>>,
     executor: Executor,
-    /// The offered databases.
     databases: BTreeMap<DatabaseId, DatabaseOffer>,
 }
 

@@ -110,7 +110,7 @@ impl IncomingSink {
         self.incoming.as_mut().ok_or_else(none)
     }
 
-    /// Reports the error that ends this transfer, in the log and in the node's health.
+    /// Reports the error that ends this transfer, in the logs and in the node's health.
     fn refusal(&self, error: PagesError) -> io::Error {
         let error = io_error(error);
         tracing::warn!(%error, "cannot receive a snapshot; the sender will try again");
@@ -135,8 +135,8 @@ impl SnapshotSink for IncomingSink {
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()> {
         let description = offer.databases.iter().map(description_of);
         let (databases, changes): (Vec<_>, Vec<_>) = description.collect::<io::Result<_>>()?;
-        // A snapshot without databases names no change. That is safe: it has no unfinished delta,
-        // so its receiver replays no entry that the snapshot includes.
+        // A snapshot without databases cannot carry `last_change`. That is safe: it has no
+        // unfinished delta, so its receiver replays no entry that the snapshot includes.
         let last_change = changes.into_iter().flatten().max();
         let pages: u64 = offer.databases.iter().map(|offer| u64::from(offer.page_count)).sum();
         tracing::info!(

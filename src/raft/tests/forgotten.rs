@@ -2,8 +2,8 @@
 //! acknowledgements. One of three voters, called *the copy*, is restarted once from an older copy
 //! of its data. The test tries every order of steps, up to a limit of terms and entries. Violations
 //! are two leaders in one term, a leader that lacks a committed entry, and two different entries at
-//! one index. Messages are not modelled: an answer comes at once or never. [`unverified`] checks the
-//! rules for a copy that no member can expose.
+//! one index. Messages are not modelled: an answer comes at once or never. [`unverified`] checks
+//! the rules for a copy that no member detects as stale.
 
 mod unverified;
 

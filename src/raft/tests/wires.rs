@@ -1,4 +1,4 @@
-//! Both sides of the peer protocol over pipes in memory. The test plays the part of consensus.
+//! Both sides of the peer protocol over pipes in memory. The test replaces consensus with a fake.
 
 mod appends;
 mod core;
@@ -50,7 +50,7 @@ struct FakeRaft {
     handed: Mutex<Vec<u64>>,
     /// Number of appends with the first entries of a log.
     firsts: AtomicU64,
-    /// Index of the last entry, if the log is behind. The next append that fits ends that.
+    /// Index of the last entry, if the log is behind. The next matching append clears it.
     log_end: Mutex<Option<u64>>,
     held: Mutex<Option<Vec<oneshot::Sender<AppendAnswer>>>>,
     installed: Mutex<Option<Vec<u8>>>,

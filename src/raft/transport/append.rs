@@ -54,8 +54,8 @@ const LEFTOVER_BYTES_MAX: usize = 256 << 10;
 /// reads. A smaller queue may fit into the socket's buffer even if the peer does not read.
 const PROGRESS_BYTES_MIN: usize = 64 << 10;
 
-/// A large request gets a second more for each of these many bytes. They may wait unseen in the
-/// socket's buffer, and on a new connection TCP needs many round trips to reach its speed.
+/// A request's timeout grows by a second per this many bytes. They may wait in the socket's buffer,
+/// and on a new connection TCP needs many round trips to reach its speed.
 const BYTES_PER_SECOND_MIN: usize = 64 << 10;
 
 /// Time that a request without entries waits for a request with entries.
@@ -295,7 +295,7 @@ impl AppendLink {
                     Some(deadline) if deadline <= Instant::now() => {
                         return Err(io::ErrorKind::TimedOut.into());
                     }
-                    // A later, smaller request may have an earlier deadline.
+                    // Wakes up in time for a later, smaller request, whose deadline may be earlier.
                     Some(deadline) => {
                         let next_look = Instant::now() + limits::PEER_UNANSWERED_MAX;
                         self.timeout_timer.as_mut().reset(deadline.min(next_look));

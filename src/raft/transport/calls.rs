@@ -5,9 +5,9 @@
 //! One task owns the connection and opens it when there is a request. The task tries once to
 //! connect. If that fails, all waiting requests fail. The next request starts a new attempt.
 //!
-//! A caller's time limit is for the answer alone, and is never shorter than the longest round trip.
-//! A request that needs a new connection gets more time, unless the peer was unresponsive at the
-//! last attempt.
+//! A caller's timeout does not include connecting, and is never shorter than the longest round
+//! trip. A request that needs a new connection gets more time, unless the peer was unresponsive at
+//! the last attempt.
 //!
 //! *Invariant*: each request gets one answer or one error. After an error with unknown outcome the
 //! peer may have executed the request.
@@ -69,7 +69,7 @@ impl WaitingCaller {
 #[derive(Clone)]
 pub(crate) struct CallClient {
     asked: mpsc::Sender<PendingCall>,
-    /// The lease, because no cluster can write with a longer round trip.
+    /// Longest expected round trip. It equals the lease, because a slower cluster could not write.
     round_trip_max: Duration,
     /// True while there is no connection, and no reason to believe that the peer is frozen or gone.
     expects_handshake: Arc<AtomicBool>,

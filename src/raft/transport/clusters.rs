@@ -1,6 +1,6 @@
 //! Contacts with other clusters: the cluster that a recovery has replaced by this one, the cluster
-//! that has replaced this one, a cluster that takes this node for its member, and the cluster that
-//! an empty node seeks.
+//! that has replaced this one, a cluster that wrongly lists this node as a member, and the cluster
+//! that an empty node should join.
 //!
 //! *Invariant*: only a node that was recovered from a cluster says that this cluster has ended. A
 //! plain `wrong cluster` proves nothing, because any node can run at a member's address.
@@ -19,15 +19,15 @@ use quire_backup::owner::cluster_name;
 use quire_base::NodeId;
 use quire_base::phrases::CLUSTER_ENDED;
 
-/// Time after its last call for which another cluster counts as running.
+/// Another cluster counts as running for this long after its last connection to this node.
 const CALLER_ALIVE_FOR: Duration = Duration::from_secs(10);
 
 /// Refusal by a *descendant*: a cluster that was recovered or restored from the caller's. The
 /// caller's cluster need not have ended, because a restore may be a rehearsal.
 const DESCENDANT: &str = "wrong cluster: this one was recovered or restored from yours";
 
-/// Tells clusters apart without giving their ids away. Members before 0.18 send none, which counts
-/// as 0.
+/// Hash of a cluster's id, which identifies the cluster without revealing the id. Members before
+/// 0.18 send none, which counts as 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Fingerprint(pub u64);
 
@@ -36,7 +36,7 @@ impl Fingerprint {
         cluster_name(cluster).and_then(|name| Fingerprint::parse(&name)).unwrap_or(Fingerprint(0))
     }
 
-    /// Reads the name that backups and `_quire` have for a cluster.
+    /// Parses the hexadecimal form, which backups and the database `_quire` store.
     pub(crate) fn parse(name: &str) -> Option<Fingerprint> {
         u64::from_str_radix(name, 16).ok().map(Fingerprint)
     }
@@ -100,7 +100,7 @@ impl OtherClusters {
         }
     }
 
-    /// Records the hello of a node of another cluster. Fails if this cluster comes from that one.
+    /// Records the hello of another cluster's node. Fails if that cluster is one of `ancestors`.
     pub(super) fn record_call(&self, own: NodeId, hello: &Hello) -> Result<(), HelloRejection> {
         if let Some((clusters, address)) = self.replaced.get()
             && clusters.contains(&hello.cluster)
@@ -118,7 +118,7 @@ impl OtherClusters {
         Ok(())
     }
 
-    /// True if a cluster that comes from this node's cluster has refused this node.
+    /// True if a cluster that was recovered or restored from this one has refused this node.
     pub(crate) fn has_met_descendant(&self) -> bool {
         self.has_met_descendant.load(Ordering::Acquire)
     }
@@ -128,7 +128,7 @@ impl OtherClusters {
         self.was_called.load(Ordering::Acquire)
     }
 
-    /// Time since another cluster last called this node as its member.
+    /// Time since another cluster that lists this node as a member last connected.
     pub(crate) fn listed_ago(&self) -> Option<Duration> {
         self.listed_at.lock().map(|(at, _)| at.elapsed())
     }
@@ -155,7 +155,6 @@ impl OtherClusters {
         }
     }
 
-    /// Address of the successor: the cluster that has replaced this node's cluster.
     pub(crate) fn successor(&self) -> Option<&str> {
         self.successor.get().map(String::as_str)
     }

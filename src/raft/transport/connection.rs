@@ -445,8 +445,8 @@ pub enum ConnectError {
     Refused { address: String, reason: String },
 }
 
-/// Further attempts after a relay has closed a connection. With Go 1.19, go-dqlite's relay fails at
-/// each TLS handshake that resumes a session.
+/// Retries after a relay (the host program's proxy, in libdqlite) has closed a connection. With Go
+/// 1.19, go-dqlite's relay fails at each TLS handshake that resumes a session.
 const RELAY_REPEATS: u32 = 3;
 
 /// Connects to node `to` at `address`, within five seconds. If `to` is 0, any node may answer. The
@@ -596,7 +596,7 @@ impl Dial for MemberDial {
     }
 }
 
-/// Start of a refusal. 0.17 has the same words.
+/// Start of a refusal. Callers match it, and release 0.17 sends the same words.
 pub(crate) const UNKNOWN_CHANNEL: &str = "unknown channel";
 
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
@@ -637,7 +637,8 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     if hello.cluster != 0 && local != 0 && hello.cluster != local {
         return Err(RejectionCause::WrongCluster.with_reason(WRONG_CLUSTER));
     }
-    // The caller may remember a dead member at this address. Founders name no receiver.
+    // An empty node may have a dead member's address, and must not join that member's cluster by
+    // accident. Nodes that found a cluster send `to == 0`.
     let is_sought = || identity.other_clusters.is_sought(Fingerprint::of(hello.cluster));
     if local == 0 && hello.cluster != 0 && hello.to != 0 && !is_sought() {
         return Err(not_listed_yet());

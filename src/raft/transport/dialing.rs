@@ -1,7 +1,7 @@
 //! How long a new connection to a peer may take, and what happens if its caller gives up.
 //!
-//! A distant peer needs a long limit. But TCP repeats a lost packet after ever longer pauses, so
-//! one long attempt would notice late that a cut has healed. Therefore attempts overlap.
+//! A distant peer needs a long limit. But TCP retransmits with exponential backoff, so one long
+//! attempt would notice late that a partition has healed. Therefore attempts overlap.
 //!
 //! *Invariant*: a dial ends within [`CONNECT_MAX`]. An address has at most one dial without a
 //! caller.
@@ -25,7 +25,7 @@ pub(crate) const CONNECT_MAX: Duration = Duration::from_secs(5);
 
 const NEXT_ATTEMPT_AFTER: Duration = Duration::from_secs(1);
 
-/// Time for which a connection waits for its next caller. The peer soon closes an idle one.
+/// Time for which an abandoned connection is kept for the next caller. The peer soon closes it.
 const UNCLAIMED_MAX: Duration = Duration::from_secs(2);
 
 /// Begins an attempt each second, until one of them ends. The caller limits the time.
@@ -96,7 +96,7 @@ struct DialGuard<'a> {
 impl Drop for DialGuard<'_> {
     fn drop(&mut self) {
         let Some(mut running) = self.running.take() else { return };
-        // Under this lock, the task of an unfinished dial has yet to remove its entry.
+        // An unfinished dial's task removes its entry later, under this lock, so none leaks.
         let mut dials = self.dials.0.lock();
         if matches!(running.outcome.try_recv(), Err(TryRecvError::Empty)) {
             dials.entry(self.address.to_owned()).or_insert(running);
@@ -118,7 +118,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// A peer with TLS. An attempt that begins during the cut is never answered.
+    /// A peer with TLS. An attempt that begins during the partition is never answered.
     struct Peer {
         round_trip: Duration,
         cut_until: Instant,

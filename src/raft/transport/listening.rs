@@ -4,7 +4,7 @@
 //! The host program may open its port only after the node's start has returned. So the time begins
 //! with the first request of a client, and requests wait for its end.
 //!
-//! *Invariant*: a node listens at most once after each start.
+//! *Invariant*: this period occurs at most once after each start.
 
 use tokio::sync::watch;
 
@@ -29,13 +29,13 @@ impl ListeningPeriod {
         *self.0.borrow() == Phase::Serves
     }
 
-    /// Returns when a client has come. Returns at once if the node does not listen.
+    /// Returns at the first request of a client, or at once if there is no listening period.
     pub(crate) async fn wait_for_client(&self) {
         // The wait fails only without a sender, and `self` is one.
         let _ = self.0.subscribe().wait_for(|phase| *phase != Phase::WaitsForClient).await;
     }
 
-    /// Begins the time, if it has not begun, and waits for its end.
+    /// Begins the period, if it has not begun, and waits for its end.
     pub(crate) async fn wait_for_end(&self) {
         self.0.send_if_modified(|phase| {
             let is_first = *phase == Phase::WaitsForClient;

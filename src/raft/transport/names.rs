@@ -1,7 +1,7 @@
-//! The IP addresses of other nodes' host names.
+//! DNS cache: the IP addresses of other nodes' host names.
 //!
 //! A lookup can take seconds, and an election cannot wait that long. So each name has a task that
-//! looks it up again and again, and a connection uses the last answer. The names of all members are
+//! refreshes it periodically, and a connection uses the last answer. The names of all members are
 //! kept, also on a follower that connects to none of them until its leader dies.
 //!
 //! A stale address only delays a connection, because the hello checks the node's id and cluster.
@@ -33,7 +33,7 @@ pub(crate) use dial::NamedDial;
 /// Pause between the lookups of a name to which nothing connects.
 const REFRESH_EVERY: Duration = Duration::from_secs(10);
 
-/// Each new connection asks for a lookup, because the node may have moved. This limits their rate.
+/// Shortest time between lookups. Each new connection triggers one, as the node may have moved.
 const REFRESH_MIN: Duration = Duration::from_secs(1);
 
 /// Longest wait for a lookup. By default, the C library gives each unresponsive name server 5 s,
@@ -43,13 +43,13 @@ pub(crate) const LOOKUP_MAX: Duration = Duration::from_secs(12);
 /// A first lookup that has run this long is reported as a failure.
 const LATE_AFTER: Duration = Duration::from_secs(2);
 
-/// A name of no member is forgotten when it was not used for this long.
+/// A name that belongs to no member is evicted when it was unused for this long.
 const UNUSED_MAX: Duration = Duration::from_secs(60);
 
 /// Limit of the names, and so of the threads for lookups. A member's name is never refused.
 const NAMES_MAX: usize = 256;
 
-/// A name service.
+/// Resolver of host names.
 pub trait NameService: Send + Sync {
     /// Resolves `address`, which is `host:port`.
     fn look_up(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
@@ -127,7 +127,7 @@ fn needs_lookup(address: &str) -> bool {
 }
 
 impl HostNames {
-    /// The tasks of the names run on the current runtime.
+    /// The refresh tasks run on the current runtime.
     pub(crate) fn new(lookup: Arc<dyn NameService>) -> HostNames {
         HostNames { lookup, runtime: Handle::current(), table: Arc::default() }
     }
@@ -136,7 +136,7 @@ impl HostNames {
         HostNames::new(Arc::new(SystemNameService))
     }
 
-    /// Keeps the names of these members, in place of the earlier members' names.
+    /// Pins the names of these members in the cache, and unpins those of former members.
     pub(crate) fn keep(&self, members: &[MemberInfo]) {
         let addresses = members.iter().map(|member| for_members(&member.address));
         let named = addresses.filter(|address| needs_lookup(address));
@@ -155,7 +155,7 @@ impl HostNames {
     }
 
     /// Waits for the first lookups of `listed`, for up to [`LOOKUP_MAX`]. Call it before a check
-    /// that takes a node for absent if it does not answer quickly.
+    /// that treats a node as absent if it does not answer quickly.
     pub(crate) async fn wait_for(&self, listed: &[String]) {
         let lookups = listed.iter().map(|listed| self.addresses(for_members(listed)));
         let _ = timeout(LOOKUP_MAX, join_all(lookups)).await;
@@ -266,7 +266,7 @@ impl HostName {
             let began = Instant::now();
             self.record(lookup.look_up(&self.address).await);
 
-            // The failure of any other name reaches the one who has asked for it.
+            // Only failures of members' names are logged. Others are returned to the caller.
             let is_member = table
                 .upgrade()
                 .is_some_and(|table| table.lock().of_members.contains(&self.address));

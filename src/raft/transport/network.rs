@@ -90,10 +90,10 @@ struct PeerState {
     log_end: Arc<LogEnd>,
 }
 
-/// The last entry that a peer has named with its vote, until the peer stores or refuses an entry.
+/// The last log entry that a peer reported in its vote response, until it answers an append.
 ///
-/// If the peer lacks an entry, a new leader continues there. Otherwise openraft would bisect the
-/// whole log, with a round trip and up to a megabyte for each step. It checks the hint.
+/// After a conflict, a new leader resumes replication there. Otherwise openraft would bisect the
+/// whole log, with a round trip and up to a megabyte for each step. openraft verifies this hint.
 #[derive(Default)]
 struct LogEnd(Mutex<Option<RaftLogId>>);
 
@@ -270,7 +270,8 @@ impl Network {
 }
 
 impl Shared {
-    /// Yields each request when it may be sent. A delay only shortens the lease that it gets.
+    /// Holds each request back during a quiet period, and records its commit index. The delay is
+    /// safe: it only shortens the lease that the request earns.
     fn let_out(
         self: Arc<Self>,
         requests: impl Stream<Item = AppendRequest> + Unpin,
@@ -344,7 +345,7 @@ fn append_error(error: AppendError) -> RpcError {
 
 impl PeerClient {
     /// Sends a request that belongs to an election. openraft's own time limit is too short for a
-    /// distant or slow peer. It also takes a late answer, if that campaign still runs.
+    /// distant or slow peer. openraft still accepts a late answer, if that campaign still runs.
     async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, RpcError> {
         let Shared { identity, lease, .. } = &*self.shared;
         identity.check_election(lease, &request).map_err(NetworkError::from_string)?;
@@ -450,7 +451,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         self.check_may_campaign()?;
         let request = PeerRequest::PreVote(request);
         let answer = self.ask_for_vote(request, limits::PEER_UNANSWERED_MAX).await?;
-        // Another candidate's request may have crossed this one.
+        // Another candidate's request may have arrived meanwhile.
         self.check_may_campaign()?;
         Ok(answer)
     }

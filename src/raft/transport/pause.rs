@@ -1,4 +1,4 @@
-//! Lets a follower that the quorum does not need get its entries in groups.
+//! Batches the entries for a follower that the quorum does not need.
 //!
 //! The [append client](super::append) of such a follower *pauses*: it takes no request from
 //! openraft. So the next entries share one request, and one sync on the follower. A pause lasts
@@ -19,7 +19,7 @@ use crate::raft::types::RaftLogId;
 /// reader waits there, that is the longest delay.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// Longest pause, and so the age of the newest entry that a paused follower has.
+/// Longest pause, and so the greatest lag that pausing causes.
 const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 /// What the append clients of one node share.

@@ -103,7 +103,8 @@ where
         let raft = self.clone();
         Box::pin(async move {
             let mut answer = raft.pre_vote(request).await.map_err(stopped)?;
-            // openraft's leader helps to replace itself whenever its lease has lapsed.
+            // An openraft leader grants pre-votes whenever its lease has lapsed, even briefly.
+            // Refuse them while a quorum still answers.
             let answer_age = quorum_answer_age(&raft.metrics().borrow_watched());
             let has_quorum =
                 answer_age.is_some_and(|answer_age| answer_age < answer_age_max(raft.config()));
@@ -196,7 +197,6 @@ pub struct PeerHandler {
     pub lease: Arc<LeaseGuard>,
     pub campaigns: Arc<Campaigns>,
     pub hooks: Arc<dyn PeerHooks>,
-    /// Runs blocking calls.
     pub executor: Executor,
     /// Reason of the last refusal, so that a repeated reason is logged once.
     pub refused: Mutex<String>,

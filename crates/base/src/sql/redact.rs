@@ -8,7 +8,7 @@ use super::lexer::{is_any, offset, tokens};
 use super::{Verb, pieces};
 
 /// Returns the statements of `sql` in one line, with `?` for each value. A list of values becomes
-/// one `?`, and a repeated statement stands once, so their lengths make no difference.
+/// one `?`, and a repeated statement appears once, so their lengths make no difference.
 pub fn redact(sql: &str) -> String {
     // SQLite does not read what follows a NUL.
     let sql = sql.split('\0').next().unwrap_or_default();
@@ -114,7 +114,7 @@ fn demands_name(before: &[&str]) -> bool {
     }
 }
 
-/// Removes a last value or row that follows another one.
+/// Collapses a list: removes the last `?` or `(?)` if it follows another one.
 fn shorten_list(text: &mut String) {
     for item in ["?", "(?)"] {
         if let Some(before) = text.strip_suffix(item)

@@ -1,12 +1,12 @@
-//! Says in SQL which rows break a foreign key.
+//! Builds the SQL condition for rows that violate a foreign key.
 //!
 //! `PRAGMA foreign_key_check` names such rows by their rowid. This condition also finds them in a
 //! table without one, and lets a query read their values.
 
 use super::lexer::quoted;
 
-/// Returns the condition for a row of the table with the alias `child` that `parent` has no row
-/// for. `key` has each column of the child, with that of the parent if it exists.
+/// Returns a condition that is true for a row of the alias `child` without a match in `parent`.
+/// `key` pairs each child column with its parent column, if that exists.
 pub fn lacks_parent(parent: &str, key: &[(&str, Option<&str>)]) -> String {
     let mut conditions = Vec::new();
     let mut matches = Vec::new();

@@ -69,6 +69,7 @@ pub(super) struct EntryLookup {
     pub cached: Vec<Entry>,
 }
 
+/// State that the callers of the log share with its writer thread.
 #[derive(Default)]
 pub(super) struct Front {
     pub state: LogState,

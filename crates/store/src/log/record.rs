@@ -41,7 +41,7 @@ pub(super) const COUNT_END: u64 = 1 << 63;
 const FORMAT: u32 = 1;
 const SEGMENT_MAGIC: [u8; 8] = *b"QUIRELOG";
 const RECORD_MAGIC: [u8; 2] = *b"QR";
-/// Position of the magic in a record's header.
+/// Position of the magic number in a record's header.
 const MAGIC_AT: Range<usize> = 24..26;
 const LAST_OF_GROUP: u8 = 1;
 
@@ -78,7 +78,6 @@ pub(super) enum Record<'a> {
 }
 
 impl Record<'_> {
-    /// Returns a copy of the entry, if this record is one.
     pub(super) fn to_entry(self) -> Option<Entry> {
         let Record::Entry { id, kind, payload } = self else { return None };
         Some(Entry { id, kind, payload: Bytes::copy_from_slice(payload) })
@@ -86,7 +85,6 @@ impl Record<'_> {
 }
 
 impl LogState {
-    /// Changes the state as `record` says.
     pub(super) fn apply(&mut self, record: &Record<'_>) {
         match *record {
             Record::Entry { id, .. } => self.last = Some(id),

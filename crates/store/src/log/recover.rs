@@ -70,7 +70,7 @@ pub(super) struct RecoveredLog {
     pub group: u64,
     /// Number of the new segment: higher than any existing one.
     pub next_segment: u64,
-    /// True when the log had no entries before the oldest segment in `segments`.
+    /// True when no entry precedes the oldest segment in `segments`.
     pub from_the_start: bool,
     /// Last entry that the checkpoint covers. Entries up to this one are not needed.
     covered: Option<LogId>,
@@ -442,12 +442,12 @@ impl LogReplay {
         LogReplay { state: header.state, index: Index::default(), chain: header.chain }
     }
 
-    /// Applies the records of a segment, as far as they are valid and fit.
+    /// Applies the records of a segment, up to the first that is invalid or out of sequence.
     fn apply_segment(&mut self, header: &SegmentHeader, bytes: &[u8]) -> Result<Tail, LogError> {
         scan(header, bytes, &mut |at, decoded| self.apply(decoded, header.segment, at as u64))
     }
 
-    /// Applies one record. `false` if it does not fit the records before it.
+    /// Applies one record. `false` if it is out of sequence with the records before it.
     fn apply(&mut self, decoded: &DecodedRecord<'_>, segment: u64, offset: u64) -> bool {
         let LogState { purged, last, .. } = self.state;
         let fits = match decoded.record {

@@ -38,7 +38,7 @@ use quire_disk::{self, Disk};
 /// Directory for copies of damaged segments.
 pub(crate) const KEPT_DIR: &str = "log/damaged";
 
-/// Number of kept copies. Beyond it, the copies with the lowest segment numbers are removed.
+/// Limit of the kept copies. Beyond it, those with the lowest segment numbers are removed.
 const KEPT_MAX: usize = 8;
 
 /// Longest gap that is searched for a single changed byte.

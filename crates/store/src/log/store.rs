@@ -81,7 +81,7 @@ impl Drop for Inner {
 impl Inner {
     fn stop(&self) {
         self.front.lock().stopped = true;
-        // Wakes the lane to write the calls that are still queued. `stopped` refuses new calls.
+        // Wakes the writer for the calls that are still queued. `stopped` refuses new calls.
         self.lane.poke();
         self.lane.stop();
     }
@@ -189,14 +189,14 @@ impl Log {
         &self.inner.metrics
     }
 
-    /// Lets a simulation, which cannot block in a sync, play a slow disk. Calls with a higher
-    /// number than `last` stay unwritten. `None` holds no call.
+    /// Imitates a slow disk in a simulation, which cannot block in a sync. Calls with a higher
+    /// number than `last` stay queued. `None` releases all calls.
     pub fn hold_calls_after(&self, last: Option<u64>) {
         self.inner.front.lock().held_after = last;
         self.inner.lane.poke();
     }
 
-    /// Number of the newest call that the lane has not taken.
+    /// Number of the newest call that is still in the queue.
     pub fn last_queued_call(&self) -> Option<u64> {
         self.inner.front.lock().queue.last().map(|call| call.number)
     }

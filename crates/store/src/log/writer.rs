@@ -340,6 +340,7 @@ impl Writer {
     /// Writes and syncs the group, then runs the callbacks of its calls. If the log has already
     /// failed, writes nothing and passes the error to the callbacks.
     fn end_group(&mut self) {
+        // `front` is the state that this thread shares with the log's callers.
         let mut ended = self.front.lock().failed.clone();
         if ended.is_none()
             && let Err(error) = self.write_group()
@@ -369,7 +370,7 @@ impl Writer {
     fn write_group(&mut self) -> io::Result<()> {
         let bytes = self.building.bytes();
         if bytes > 0 {
-            // Without entries, the log needs only one file. It goes on in the spare.
+            // After a purge of all entries, switch to the spare, so that this file can go.
             let Group { purges, state, .. } = self.building;
             let is_emptied = purges && state.purged == state.last && self.spare.is_some();
             if is_emptied || self.offset + bytes > self.segment.bytes {

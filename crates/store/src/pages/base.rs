@@ -94,7 +94,7 @@ impl Base {
         let disk = &*self.node.disk;
         let open = || BaseFile::open_at(disk, *dir, paths, *page_size, !is_made);
         let file = match open() {
-            // Only this error is tried again. A second attempt would hide a failed sync.
+            // Retries only this error. Retrying any other could hide a failed sync.
             Err(error) if error.lacks_descriptor() => {
                 self.node.close_bases(0);
                 open()?

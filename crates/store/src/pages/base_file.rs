@@ -130,7 +130,6 @@ impl BaseFile {
         self.pages.read_at(out, self.offset(first))
     }
 
-    /// Returns the hash of a page from `NAME.sum`.
     pub(crate) fn hash(&self, page: PageNo) -> io::Result<Option<u128>> {
         let mut bytes = [0; HASH_BYTES as usize];
         match read_exact_at(&*self.sums, &mut bytes, (u64::from(page) - 1) * HASH_BYTES) {

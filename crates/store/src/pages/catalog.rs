@@ -48,9 +48,9 @@ pub struct Catalog {
     pub(super) recorded: Mutex<AppliedState>,
     pub(super) checkpointing: Arc<Mutex<()>>,
     pub(super) claims: Arc<TransferClaims>,
-    /// Plan of an install of received databases that stopped at a disk error (see `install.rs`).
+    /// Plan of a snapshot or repair install that stopped at a disk error (see `install.rs`).
     pub(super) unfinished: Mutex<Option<Arc<install::InstallPlan>>>,
-    /// Moves of files that the durable checkpoint record names, and that are not durable yet.
+    /// File renames and removals in the durable checkpoint record that are not durable yet.
     moving: Mutex<Vec<StoreMove>>,
     /// Set if opening the catalog completed the install of a snapshot of all databases. The value
     /// is the last log entry that the snapshot covers.
@@ -61,7 +61,7 @@ pub struct Catalog {
 pub(super) struct DatabaseMap {
     pub(super) by_id: BTreeMap<DatabaseId, Arc<Store>>,
     pub(super) ids: BTreeMap<DatabaseName, DatabaseId>,
-    /// Log entry of the last change: see `changes.rs`.
+    /// Log entry of the last [`super::CatalogChange`].
     pub(super) last_change: Option<LogId>,
     /// Dropped and replaced databases that still have files.
     pub(super) removed: Vec<Arc<Store>>,
@@ -142,6 +142,7 @@ impl Catalog {
         let installed = install::recover(&*disk)?;
         let record = read_record(&*disk)?;
         if !record.moves.is_empty() {
+            // Repeats the file renames and removals that follow a renamed or dropped database.
             settle_record(&*disk, &record)?;
             record.moves.iter().try_for_each(|unfinished| unfinished.make(&*disk))?;
             disk.sync_dir("databases")?;
@@ -150,6 +151,7 @@ impl Catalog {
         let mut databases =
             DatabaseMap { last_change: record.last_change, ..DatabaseMap::default() };
         for entry in &record.databases {
+            // The stem is the name of the database's files, without their extension.
             let (stem, mut entry) = (record.stem_of(entry), entry.clone());
             let damage = match redo(&*disk, &entry, &stem) {
                 Ok(redone) => {
@@ -225,7 +227,7 @@ impl Catalog {
         self.databases.read().by_id.values().cloned().collect()
     }
 
-    /// Returns the databases with hidden names.
+    /// Returns the databases that no client can name: the node's own, and unfinished imports.
     pub fn hidden(&self) -> Vec<Arc<Store>> {
         let databases = self.databases.read();
         // A hidden name begins with `_`, and `_0` sorts before all others.
@@ -279,7 +281,7 @@ impl Catalog {
             point: Point::default(),
             log_position: LogPosition { index: id, ordinal: 0 },
         };
-        // After a change of the catalog, files of another database may still have this name.
+        // After a rename or a drop, another database's files may still have this name.
         let stem = self.last_change().map_or(name.clone(), |_| DatabaseName::hidden(id));
         let described = DatabaseDescription { id, name, page_size, position };
         let store = Store::open(&self.node, described, stem);
@@ -298,7 +300,7 @@ impl Catalog {
         &self.node.spill
     }
 
-    /// [Scales](limits::scaled) the buffers for hashes and new deltas to this `limits.memory`.
+    /// [Scales](limits::scaled) the hash cache and the delta buffer to the setting `limits.memory`.
     pub fn fit_to_memory(&self, memory: u64) {
         self.node.hashes.fit_to_memory(memory);
         self.node.spill.set_delta_bytes_max(limits::scaled(limits::ENTRY_BYTES_MAX, memory));
@@ -391,7 +393,7 @@ impl Catalog {
             let stores = self.all();
             let dirty = stores.iter().filter(|store| store.is_dirty());
             let targets: Vec<DatabaseCheckpoint> = dirty.map(Store::begin_checkpoint).collect();
-            // A damaged database has skipped entries that the others have applied.
+            // A damaged database has skipped entries, so the record must not advance past them.
             let behind = stores.iter().any(|store| store.damage().is_some());
             (self.replay_floor(&applied), self.listing(), targets, behind)
         };
@@ -427,7 +429,7 @@ impl Catalog {
             return Err(error);
         }
 
-        // The new record covers `cut` only if no database stayed behind.
+        // The new record covers `cut` only if every base has reached it.
         let covered = if behind || failed.is_some() { self.recorded() } else { cut };
         loop {
             // A move may free the file name that another one waits for, so there can be several
@@ -465,8 +467,8 @@ impl Catalog {
         }
     }
 
-    /// Makes the moves of the durable checkpoint record, unless that is done. Must succeed before
-    /// the next record is written. The caller holds the `checkpointing` lock.
+    /// Renames and removes the files that the durable checkpoint record lists, if any are left.
+    /// Must succeed before the next record is written. The caller holds the `checkpointing` lock.
     pub(super) fn finish_moves(&self) -> io::Result<()> {
         let mut moving = self.moving.lock();
         if moving.is_empty() {

@@ -42,8 +42,8 @@ impl OpenError for PagesError {
     }
 }
 
-/// Ends the node if the thread panics while this guard lives. For work whose caller would take a
-/// panic for an ordinary failure, and go on although an invariant is broken.
+/// Stops the node if the thread panics while this guard lives. Needed where the caller would treat
+/// the panic as an ordinary error, and continue with a broken invariant.
 pub struct EndOnPanic<'a>(pub &'a NodeEnd);
 
 impl Drop for EndOnPanic<'_> {

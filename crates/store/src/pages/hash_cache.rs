@@ -1,5 +1,5 @@
-//! Parts of the files `NAME.sum` in memory, so that reading a page of a base takes one system call.
-//! All databases of a node share a fixed number of slots. A block replaces the one in its slot.
+//! Direct-mapped cache of the page hashes in the files `NAME.sum`, so that reading a page of a base
+//! takes one system call. All databases of a node share its slots. Each holds one block of hashes.
 //!
 //! *Invariant*: a cached hash never rejects a page. A page that does not match it is compared with
 //! the hash in the file. A database takes a new [`Edition`] before it reads the pages that a
@@ -17,7 +17,7 @@ use super::page::PageNo;
 
 const BLOCK_PAGES: u32 = 256;
 
-/// Together at most 16 MiB, which are the hashes of 4 GiB.
+/// The slots hold at most 16 MiB: the hashes of 4 GiB of pages.
 const SLOTS: usize = 4096;
 
 /// Cache key of one database's hashes, unique on this node. A new one invalidates its cached
@@ -52,7 +52,7 @@ impl HashCache {
         self.editions.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Returns the hash of `page`. Reads its block from `base` if the slot has another one.
+    /// Returns the hash of `page`. Reads its block from `base` after a cache miss.
     pub(super) fn hash(
         &self,
         base: &BaseFile,

@@ -49,7 +49,6 @@ impl NodeResources {
         })
     }
 
-    /// Returns the databases in `outgoing`, and clears that list.
     pub(super) fn take_outgoing(&self) -> BTreeSet<DatabaseId> {
         std::mem::take(&mut self.outgoing.lock())
     }

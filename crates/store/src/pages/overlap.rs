@@ -28,7 +28,7 @@ pub(super) fn overlap<T: Sync, R: Send>(
     };
 
     let mut results = thread::scope(|scope| {
-        // This thread works too. So all gets done even if the system starts no further thread.
+        // This thread works too, so the work gets done even if no further thread can be started.
         let start = |_| {
             let builder = thread::Builder::new().name("quire-sync".to_owned());
             builder.spawn_scoped(scope, take_turns).ok()

@@ -1,8 +1,8 @@
 //! Reads several pages of a base with one system call, for a reader that goes through them in
 //! order.
 //!
-//! *Invariant*: a page that was read ahead is served only if it has the hash that its reader
-//! expects then. So a checkpoint need not invalidate these bytes.
+//! *Invariant*: a page that was read ahead is served only if it matches the page's current hash. So
+//! a checkpoint need not invalidate these bytes.
 
 use std::io;
 
@@ -13,14 +13,13 @@ use super::page::{PageNo, page_hash};
 
 const WINDOW_BYTES: usize = 64 << 10;
 
-/// A scan of a table skips the pages that its indexes have taken in between.
+/// Largest forward step that counts as sequential. A table scan skips interleaved index pages.
 const STEP_PAGES_MAX: PageNo = 8;
 
-/// After this many steps forward, the reader is taken to scan. A search in a small database has
-/// fewer.
+/// Sequential reads in a row that count as a scan. A lookup in a small database makes fewer.
 const STEPS_OF_SCAN: u32 = 8;
 
-/// What one reader has read ahead. It has no memory until that reader scans.
+/// Read-ahead buffer of one reader. It is allocated when a scan is detected.
 #[derive(Default)]
 pub struct ReadAhead {
     last: PageNo,

@@ -1,5 +1,5 @@
-//! What a database remembers of its recent versions, so that an embedded replica gets only the
-//! pages that it lacks. It is kept in memory only. After a start, it begins at the base.
+//! History of a database's recent versions, so that an embedded replica (a client's local copy)
+//! gets only the pages that it lacks. It is in memory only, and begins at the base after a restart.
 //!
 //! *Invariant*: the digests and the page versions grow with the database, not with the number of
 //! its commits.
@@ -12,7 +12,7 @@ use super::position::Point;
 /// Limit of the remembered digests, and of the remembered pages.
 const ENTRIES_MAX: usize = 1 << 20;
 
-/// Digests for each page of the database. A small database is cheap to send whole.
+/// Digests kept for each page of the database. A small one is cheap to send whole.
 const DIGESTS_PER_PAGE: usize = 16;
 
 /// The low half of the digest of each version before the applied one, the oldest first.
@@ -20,7 +20,7 @@ const DIGESTS_PER_PAGE: usize = 16;
 pub(super) struct Digests(VecDeque<u64>);
 
 impl Digests {
-    /// Records that the applied version moves on from `left`.
+    /// Records the digest of `left`, the applied version that is being superseded.
     #[inline]
     pub(super) fn push(&mut self, left: &Point) {
         let max = (left.page_count as usize + 1).saturating_mul(DIGESTS_PER_PAGE);

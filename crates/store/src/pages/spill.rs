@@ -45,11 +45,11 @@ pub struct SpillSpace {
     heap_bytes_max: AtomicUsize,
     /// Bytes of pending deltas, over all databases.
     ahead_bytes: AtomicUsize,
-    /// Files for images that wait for their checkpoint.
+    /// Files for overlay images that no checkpoint has written to the base yet.
     waiting: SharedSpill,
     /// Files for pages that a checkpoint has overwritten and that older snapshots still read. They
-    /// are apart from `waiting`, so that a long reader does not keep the files of images that the
-    /// base has.
+    /// are separate from `waiting`, so that a long reader does not pin files of checkpointed
+    /// images.
     preserved: SharedSpill,
 }
 
@@ -80,7 +80,7 @@ impl Drop for HeapPage {
     }
 }
 
-/// Counts memory in `heap_bytes` for pages that are held outside of the store, until it is dropped.
+/// Reserves `heap_bytes` for pages outside of the store, such as a journal's, until it is dropped.
 pub struct HeapLoan {
     bytes: usize,
     space: Arc<SpillSpace>,
@@ -152,7 +152,6 @@ impl SpillSpace {
         &self.end
     }
 
-    /// Returns the [`DiskRoom`] that knows the free space of the disk.
     pub fn room(&self) -> &Arc<DiskRoom> {
         &self.room
     }
@@ -182,7 +181,7 @@ impl SpillSpace {
         self.heap_bytes.load(Ordering::Relaxed)
     }
 
-    /// Lets that many bytes stay in memory, instead of [`limits::PAGES_HEAP_BYTES_MAX`].
+    /// Sets the memory limit for pages. The default is [`limits::PAGES_HEAP_BYTES_MAX`].
     pub fn set_heap_bytes_max(&self, bytes: usize) {
         self.heap_bytes_max.store(bytes, Ordering::Relaxed);
     }
@@ -195,7 +194,7 @@ impl SpillSpace {
         self.ahead_bytes.load(Ordering::Relaxed)
     }
 
-    /// Stores an image that must not be refused, until its checkpoint.
+    /// Spills an image until its checkpoint. Ignores the space limit, and cannot fail.
     pub(crate) fn keep_waiting(self: &Arc<Self>, content: &[u8]) -> PageBody {
         self.waiting.keep(self, content)
     }
@@ -271,7 +270,6 @@ struct SharedSpill {
 }
 
 impl SharedSpill {
-    /// Returns the file for the next page.
     fn file(&self, space: &Arc<SpillSpace>) -> io::Result<Arc<SpillFile>> {
         let bytes_max = SHARED_BYTES_MAX.max(space.used_bytes() / SHARED_PART_MAX);
         let mut current = self.current.lock();
@@ -283,7 +281,7 @@ impl SharedSpill {
         Ok(file)
     }
 
-    /// Stores a page that must not be refused. Uses memory if no file can be written.
+    /// Stores a page regardless of the space limit. Falls back to memory if no file can be written.
     fn keep(&self, space: &Arc<SpillSpace>, content: &[u8]) -> PageBody {
         let in_file = self.file(space).and_then(|file| {
             let offset = file.append_beyond_limit(content)?;

@@ -115,7 +115,7 @@ pub(super) struct State {
     pub(super) log_position: LogPosition,
     pub(super) head: Point,
     digests: Digests,
-    /// Counts openings and rewinds. A connection's page cache is valid for one epoch only.
+    /// Counts rewinds and openings of the write slot. A connection's cache is valid for one epoch.
     epoch: u64,
     /// Term in which transactions may publish, or `None` while they must not.
     open: Option<u64>,
@@ -215,7 +215,7 @@ impl State {
     /// Removes and returns the waiters for applied versions. The caller must release the state's
     /// lock before it notifies the waiters.
     pub(super) fn take_resolved(&mut self) -> Waiters {
-        // Each move of applied ends here, so the order of the versions is checked here.
+        // Runs whenever applied advances, so it also checks the order of the three versions.
         let is_base_applied = self.base.version <= self.applied.version;
         assert!(is_base_applied || planted(Bug::FoldOfHead), "base <= applied");
         assert!(self.applied.version <= self.head.version, "applied <= head");

@@ -1,7 +1,7 @@
 //! A model of the rules in [`crate::raft::trust`], with several copies and changing voters. No
 //! member remembers another one's high-water mark here.
 //!
-//! Node 0 leads at first. A restore takes a node back to any shorter log. It may not remove the
+//! Node 0 leads at first. A restore takes a node back to any shorter log. It must not remove the
 //! last copy of a committed entry from a set of voters that has committed the entry. Nor may all
 //! old voters, or all new ones, forget the term of another node's entries. No rule can help in
 //! these two cases. An election is one step, and so is a round of answers.
@@ -28,7 +28,7 @@ struct Bounds {
     goal: u8,
 }
 
-/// Rule that an unverified node leaves out.
+/// Rule that an unverified node skips, to show that the rule is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flaw {
     AcknowledgesEarly,

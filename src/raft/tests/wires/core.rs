@@ -47,7 +47,7 @@ fn first_append() -> AppendRequest {
 }
 
 /// A follower restarts without entries that it has acknowledged. A heartbeat finds that out, while
-/// a success from before the restart is on its way. That success must commit nothing.
+/// a successful answer from before the restart is in flight. That success must commit nothing.
 #[tokio::test]
 async fn answers_from_before_a_reversion_do_not_count() {
     let (raft, fake_raft) = start(1, &FakeDisk::unrecorded()).await;
@@ -68,7 +68,7 @@ async fn answers_from_before_a_reversion_do_not_count() {
     until(|| !fake_raft.handed.lock().is_empty()).await;
     raft.write(Command(Bytes::from_static(b"lost"))).await.unwrap();
     until(|| fake_raft.handed.lock().contains(&2)).await;
-    // The report of the last commit may be among them. It precedes the entry on its connection.
+    // They may include the report of the last commit, which precedes the entry.
     let handed = std::mem::take(&mut *fake_raft.handed.lock());
     let held = fake_raft.held.lock().replace(Vec::new()).unwrap();
     let (late, empty): (Vec<_>, Vec<_>) = held.into_iter().zip(handed).partition(|it| it.1 == 2);

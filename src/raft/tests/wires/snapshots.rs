@@ -85,7 +85,7 @@ async fn a_snapshot_goes_over_and_goes_on_after_a_cut() {
     let vote = transfer(&pipes, &source).await.unwrap();
     assert_eq!(vote.leader_id.term, 5);
     let received = hooks.received.load(Ordering::SeqCst);
-    // Only pages that were in flight at the cut may come twice.
+    // Only pages that were in flight when the connection broke may come twice.
     assert!(received <= 9041 + 8 * 1024, "{received}");
     assert!(received < 9041 + first, "{received}");
     let mut expected = Vec::new();
@@ -110,8 +110,8 @@ async fn a_receiver_that_refuses_says_why() {
     assert!(error.contains("this disk is too small"), "{error}");
 }
 
-/// The receiver's last answer is lost. If the quorum needs that member, all writes wait as long as
-/// the leader does.
+/// The receiver's last answer is lost. If the quorum needs that member, all writes wait until the
+/// leader times out.
 #[tokio::test(start_paused = true)]
 async fn an_unresponsive_receiver_of_a_snapshot_is_given_up_soon() {
     let (near, _unresponsive) = tokio::io::duplex(1 << 20);

@@ -14,10 +14,10 @@ use tokio::time::sleep;
 use super::{HostName, HostNames, needs_lookup};
 use quire_client::{Dial, Stream};
 
-/// Time after which the next address of a name is tried beside the earlier ones.
+/// Time after which the next address of a name is tried in parallel with the earlier ones.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
-/// Gives `plain` IP addresses in place of host names.
+/// Dialer that resolves host names through the cache, and passes IP addresses to `plain`.
 pub(crate) struct NamedDial {
     pub names: HostNames,
     pub plain: Arc<dyn Dial>,
@@ -73,7 +73,7 @@ impl NamedDial {
                     name.order.lock().record_connected(addresses[index], &addresses[..index]);
                     return Ok(stream);
                 }
-                // A refusal shows that the node is down. That says more than a missing IPv6 route.
+                // A refusal shows that the node is down. Report it, not a missing IPv6 route.
                 Some((_, Err(_))) if error.kind() == io::ErrorKind::ConnectionRefused => {}
                 Some((_, Err(last))) => error = last,
                 None => return Err(error),

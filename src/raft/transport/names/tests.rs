@@ -129,7 +129,7 @@ async fn all_addresses_of_a_name_are_tried() {
     assert_eq!(*world.last_dialed.lock(), LIVE);
 }
 
-/// A leader's refusal lets an election begin early.
+/// A refused connection to the leader lets an election begin early.
 #[tokio::test(start_paused = true)]
 async fn a_missing_route_does_not_hide_a_refusal() {
     for records in [[CLOSED, NO_ROUTE], [NO_ROUTE, CLOSED]] {

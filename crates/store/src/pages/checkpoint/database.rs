@@ -134,7 +134,7 @@ impl Store {
 
         // The pages become durable in `NAME.ckpt` before the first one is overwritten in the base.
         if let Err(error) = self.write_ckpt(&target.position, &pages) {
-            // Frees the space, because the disk may be full.
+            // Frees the space, as the disk may be full. The stem is `NAME` in the file names.
             let _ = self.node.disk.remove(&temporary_path(self.stem().as_str()));
             return Err(error);
         }
@@ -214,7 +214,7 @@ impl Store {
             })
             .and_then(|()| copying.finish(point.page_count));
         if written.is_ok() {
-            // An old hash would accept the old page, if the disk has lost the write.
+            // A stale cached hash would accept the old page, if the disk has lost the write.
             if !planted(Bug::OldHashKept) {
                 self.forget_cached_hashes();
             }
@@ -334,7 +334,8 @@ pub(crate) fn redo(
     base.lock(SqliteLock::Exclusive)?;
     base.allocate(position.point.page_count)?;
     written.copy_into(&base, name)?;
-    // A second attempt at this checkpoint may have left the file, and no further one may be due.
+    // A retry of this checkpoint may have left its temporary file, and an idle database gets no
+    // further checkpoint that would replace it.
     remove(disk, &temporary_path(stem.as_str()))?;
     Ok(Some(position))
 }

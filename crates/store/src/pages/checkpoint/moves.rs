@@ -94,7 +94,7 @@ pub(crate) fn choose(
         return moves;
     }
     // Databases have exchanged their names, so each waits for the stem of another one. They first
-    // move to their hidden stems, which no other database can use.
+    // move to the temporary stem `_ID`, which no other database can use.
     let hidden = misplaced().map(|(store, _)| (store, DatabaseName::hidden(store.id())));
     let hidden = hidden.filter(|(store, hidden)| store.stem() != *hidden);
     hidden.map(|(store, hidden)| to(store, Some(hidden))).collect()

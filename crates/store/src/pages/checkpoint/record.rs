@@ -34,7 +34,7 @@ pub(crate) struct CheckpointRecord {
     pub(crate) databases: Vec<DatabaseDescription>,
     /// Log entry of the last change of the catalog that `databases` includes.
     pub(crate) last_change: Option<LogId>,
-    /// Stems of file names that differ from the database's name, after `moves` are made.
+    /// Stems (file names without extension) that differ from the database's name, after `moves`.
     pub(crate) stems: BTreeMap<DatabaseId, DatabaseName>,
     pub(crate) moves: Vec<FileMove>,
 }

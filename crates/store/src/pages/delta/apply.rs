@@ -85,15 +85,16 @@ impl Store {
 
     // ANCHOR: apply
     /// Applies a committed delta, on the leader and on followers. Nearly all calls come from
-    /// [`Store::apply`], which skips a damaged copy. Only a repair and a salvage call this
-    /// directly: a repaired copy counts as damaged until it has replayed the log.
+    /// [`Store::apply`], which skips a damaged copy. Only a repair and the offline salvage of a
+    /// stopped node's data call this directly: a repaired copy counts as damaged until it has
+    /// replayed the log.
     pub fn apply_committed(
         &self,
         header: &DeltaHeader,
         bytes: &[u8],
         position: LogPosition,
     ) -> Result<ApplyOutcome, PagesError> {
-        // A large delta whose parts have not all arrived was abandoned, because this one follows.
+        // The stage buffers the parts of a large delta. If another delta follows, it was abandoned.
         *self.stage.lock() = None;
         if !self.fence(header) {
             return Ok(ApplyOutcome::Refused);
@@ -147,7 +148,7 @@ impl Store {
     /// other members apply them.
     fn mark_apply_failure(&self, error: PagesError) -> PagesError {
         match error {
-            // The copy is sound, and no repair could open a file either. The node stops.
+            // A lack of file descriptors is no damage, and would fail a repair too. The node stops.
             _ if error.lacks_descriptor() => error,
             PagesError::Io(_) | PagesError::SnapshotTooOld => {
                 self.set_damaged(format!("cannot apply a delta: {error}"))
@@ -393,8 +394,8 @@ impl Store {
             )));
         }
         // Drops transactions that this node has executed on the old version since the first part.
-        // The permit is kept until the pages are linked: a session with an outdated term could
-        // otherwise open the slot of a new database, and publish the same version in between.
+        // The publish permit is held until the pages are in the overlay: a session with a stale
+        // term could otherwise open a new database's write slot, and publish the same version.
         let _permit = self.take_permit();
         if self.may_be_ahead() {
             self.rewind_and_warn();

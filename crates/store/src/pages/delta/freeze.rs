@@ -150,7 +150,7 @@ impl Store {
                 self.check_first_page(new, page_count)?;
             }
 
-            // The digest loses the old page's hash, and gains the new one's.
+            // XOR removes the old page's hash from the digest. The new hash is added below.
             if page <= before.page_count {
                 digest ^= match self.read_page(page, before.version, still_valid, &mut old) {
                     // The old page is damaged. Storing the whole new page repairs it.
@@ -175,7 +175,7 @@ impl Store {
             images.push((page, Image { body: body.clone(), hash }));
         }
 
-        // Pages that the transaction has cut off leave the digest.
+        // Removes the hashes of truncated pages from the digest.
         for page in page_count + 1..=before.page_count {
             digest ^= self.hash_of(page, before.version, still_valid)?;
         }

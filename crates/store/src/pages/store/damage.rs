@@ -75,8 +75,9 @@ impl Store {
     }
 
     /// Marks a repaired copy as catching up with the log, until [`Store::finish_catching_up`].
-    /// Meanwhile the copy serves nothing, and only [`Store::apply_committed`] and its twin for
-    /// parts apply deltas to it. [`Store::damage`] returns `why`, though the copy is intact.
+    /// Meanwhile the copy serves nothing, and only [`Store::apply_committed`] and
+    /// [`Store::apply_committed_part`] apply deltas to it. [`Store::damage`] returns `why`, though
+    /// the copy is intact.
     pub(in crate::pages) fn begin_catching_up(&self, why: &str) {
         self.catching_up.store(true, Ordering::Release);
         *self.damage.lock() = Some(why.to_owned());
@@ -109,7 +110,7 @@ impl Store {
         self.state.lock().sequence = used;
     }
 
-    /// Ends all readers and closes the files, which another store is about to use. Blocks.
+    /// Invalidates all snapshots and closes the files, which another store is about to use. Blocks.
     pub(in crate::pages) fn leave_files(&self) {
         self.give_up_below(u64::MAX);
         self.base.end();

@@ -1,4 +1,4 @@
-//! Name of a database, and the end of a database that was dropped or replaced.
+//! Name of a database, and the cleanup after a database was dropped or replaced.
 //!
 //! *Invariant*: a removed database takes no transaction and no new reader. Its memory and its disk
 //! space are freed when its files are removed and its last reader has ended.
@@ -37,7 +37,7 @@ impl Store {
         self.names_lost.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Ends the database after a log entry has removed it from the catalog.
+    /// Retires the store after a log entry has removed it from the catalog.
     pub(in crate::pages) fn mark_removed(&self, removal: Removal) {
         self.removal.set(removal).expect("a store leaves the catalog only once");
         if removal == Removal::Dropped {

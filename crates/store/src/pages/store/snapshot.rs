@@ -121,7 +121,7 @@ impl Store {
         }
     }
 
-    /// Lets the next reads take their hashes from `NAME.sum` again.
+    /// Invalidates this database's cached hashes, so that the next reads load them from `NAME.sum`.
     pub(in crate::pages) fn forget_cached_hashes(&self) {
         self.hash_edition.store(self.node.hashes.new_edition(), Ordering::Release);
     }

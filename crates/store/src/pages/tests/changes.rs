@@ -69,7 +69,7 @@ impl Script {
         self.feed(member);
         let expected = self.leader.state();
         assert_eq!(member.state(), expected);
-        // A checkpoint without news does nothing, and would leave the `NAME.ckpt` of a crash.
+        // A checkpoint without new commits does nothing, and would leave a crash's `NAME.ckpt`.
         member.catalog.applied().membership.push(0);
         assert_eq!(member.catalog.checkpoint().unwrap().last, self.leader.catalog.applied().last);
         assert!(!member.catalog.has_files_to_remove());
@@ -270,7 +270,7 @@ fn names_that_differ_in_case_move_in_different_rounds() {
     );
 }
 
-/// A damaged database holds the record back, so the replay begins before the changes.
+/// A damaged database keeps the record from advancing, so the replay begins before the changes.
 #[test]
 fn a_replay_skips_the_changes_that_the_record_includes() {
     let (mut script, follower) = cluster(&["a", "b", "hurt"], FakeDisk::unrecorded());
@@ -579,7 +579,7 @@ fn random_histories_end_in_the_state_of_the_leader() {
         for _ in 0..30 {
             model.step();
         }
-        // The start also ends the pretended damage.
+        // The restart also clears the simulated damage.
         model.cut_power();
         model.script.check(&model.member);
     }

@@ -1,5 +1,5 @@
-//! The right to write under `incoming/`, and the progress and last failure of the transfer that has
-//! it.
+//! Exclusive access to the directory `incoming/` for one transfer, with its progress and last
+//! failure.
 //!
 //! *Invariant*: there is one transfer at a time.
 
@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::pages::Catalog;
 
-/// Guard of `incoming/`. `state` is locked during file writes, so the other fields are apart.
+/// Guard of `incoming/`. `state` is locked during file writes, so the other fields are outside it.
 #[derive(Default)]
 pub(crate) struct TransferClaims {
     state: Mutex<ClaimState>,
@@ -47,8 +47,8 @@ impl Catalog {
         *self.claims.failure.lock() = Some((why, applied));
     }
 
-    /// Returns why the last snapshot failed, unless the member has got further since. `applied` is
-    /// the index of its last applied entry.
+    /// Returns why the last snapshot failed, unless the member has applied more entries since.
+    /// `applied` is the index of its last applied entry.
     pub fn incoming_failure(&self, applied: Option<u64>) -> Option<String> {
         let (why, applied_then) = self.claims.failure.lock().clone()?;
         (applied <= applied_then).then_some(why)

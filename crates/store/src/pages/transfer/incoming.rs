@@ -48,7 +48,7 @@ fn incoming_paths(id: DatabaseId) -> [String; 2] {
 
 struct IncomingDatabase {
     description: DatabaseDescription,
-    /// The files in `incoming/`. `None` for a kept database.
+    /// The files in `incoming/`. `None` if this member already has the database (`kept.rs`).
     file: Option<Base>,
     /// This member's own copy, from which pages can be taken.
     own: Option<Arc<Store>>,
@@ -91,7 +91,7 @@ pub enum TransferScope {
 /// Received databases: complete, verified and durable. Dropping this value allows another transfer.
 pub struct ReadyTransfer {
     pub(crate) scope: TransferScope,
-    /// All offered databases, also the kept ones.
+    /// All offered databases, including those that this member already had.
     pub(crate) databases: Vec<DatabaseDescription>,
     pub(super) kept: KeptDatabases,
     _claim: TransferClaim,
@@ -119,7 +119,7 @@ impl IncomingTransfer {
         disk.sync_dir("")?;
         check_offer(catalog, &scope, &databases)?;
 
-        // A repair replaces a copy that only seems to be the same.
+        // A repair keeps no files: a damaged copy may have the offered version and digest.
         let kept = KeptDatabases::choose(catalog, if whole { &databases } else { &[] });
         let differing: Vec<_> = databases.iter().filter(|it| !kept.contains(it.id)).collect();
         if whole {

@@ -59,7 +59,7 @@ pub(crate) struct InstallPlan {
     /// The received databases. The install renames their files into place. A whole snapshot keeps
     /// the files of the record's other databases.
     moved: BTreeSet<DatabaseId>,
-    /// Stems of the files that the install removes.
+    /// Stems (names without extension) of the files that the install removes.
     dropped: Vec<DatabaseName>,
     record: CheckpointRecord,
 }
@@ -194,7 +194,7 @@ impl Catalog {
             }
             return Err(PagesError::Refused(REMOVED));
         };
-        // Even a failed write may leave the install record, so the plan counts from now on.
+        // Even a failed write may leave the install record, so the plan is saved first.
         *self.unfinished.lock() = Some(plan.clone());
         let stores = self.carry_out(&plan, covered)?;
         *self.unfinished.lock() = None;
@@ -229,7 +229,7 @@ impl Catalog {
     /// Finishes the install of a [`TransferScope::Part`] that stopped at a disk error. Returns an error if
     /// a whole snapshot is unfinished, because only a restart can finish that.
     ///
-    /// Also finishes the moves of files that a checkpoint has left.
+    /// Also finishes the file renames and removals that a checkpoint has left.
     ///
     /// Must run before each checkpoint. Otherwise the next start would find the install record, and
     /// would overwrite the new checkpoint record with the older one in the install record.

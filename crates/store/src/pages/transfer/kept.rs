@@ -1,8 +1,9 @@
 //! The databases of a snapshot that the receiver already has. It *keeps* their files, so they need
 //! no room for a second copy, and no write.
 //!
-//! The receiver compares three times: at the offer, to choose what to keep; when all pages have
-//! arrived, where a difference only fails the transfer; and before the install's commit point.
+//! The receiver compares its files with the offer three times: first, to choose what to keep; when
+//! all pages have arrived, where a difference only fails the transfer; and before the install's
+//! commit point.
 //!
 //! *Invariant*: from the second comparison until the install, no checkpoint runs. Only a checkpoint
 //! could change or rename the files.
@@ -54,8 +55,8 @@ impl KeptDatabases {
         Ok(())
     }
 
-    /// Checks that the files are still the offered ones. Only that counts for the install: it opens
-    /// the databases again, so damage that was found meanwhile is found again.
+    /// Checks that the files are still the offered ones. A damage flag set meanwhile is ignored:
+    /// the install reopens the databases, so reads will detect that damage again.
     pub(super) fn check_files(&self) -> Result<(), PagesError> {
         let mut databases = self.databases.values();
         if databases.all(|(store, offered)| store.has_base_of(offered)) {
@@ -69,7 +70,7 @@ impl KeptDatabases {
 const CHANGED: PagesError = PagesError::Refused("a database has changed during the transfer");
 
 impl Store {
-    /// True if this copy is sound, and its files are those of `offered`.
+    /// True if this copy is undamaged, and its files are those of `offered`.
     fn has_files_of(&self, offered: &DatabaseDescription) -> bool {
         self.is_sound() && self.applied() == offered.position.point && self.has_base_of(offered)
     }
