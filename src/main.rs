@@ -12,11 +12,10 @@ use tikv_jemallocator::Jemalloc;
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
-/// Options that the allocator reads at its start. By default it manages each page image as a region
-/// of its own. With many images in one region, transactions are 5 % faster. It would also read
-/// the clock, and may trim its caches, after each 64 KiB: more than once for each small commit.
-/// And it would keep freed memory for ten seconds, so large requests could add up far beyond
-/// `limits.memory`.
+/// jemalloc's options. `slab_sizes` puts many page images in one slab, which makes transactions 5 %
+/// faster. `tcache_gc_incr_bytes` avoids reading the clock and trimming caches after each 64 KiB,
+/// more than once for each small commit. `dirty_decay_ms` returns freed memory sooner than after
+/// ten seconds, in which large requests could add up far beyond `limits.memory`.
 #[allow(unsafe_code, reason = "jemalloc looks for this name, and reads it as a C string")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static ALLOCATOR_OPTIONS: &[u8; 72] =

@@ -1,6 +1,6 @@
 //! The metrics of a node, for Prometheus. docs/metrics.md explains each.
 //!
-//! Counters and histograms change where their event happens. Gauges are set when Prometheus asks.
+//! Counters and histograms are updated where their event happens. Gauges are set at each scrape.
 //!
 //! *Invariant*: no label holds a user, an address or SQL. The number of series is bounded.
 
@@ -29,7 +29,7 @@ fn durations() -> Series<Histogram> {
     Family::new_with_constructor(seconds)
 }
 
-/// Returns the series with these labels. A caller on a busy path keeps the result.
+/// Returns the series with these labels. A caller on a hot path should cache the result.
 pub(crate) fn series<M: Clone>(of: &Series<M>, labels: &[(&'static str, &str)]) -> M {
     let labels = labels.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
     of.get_or_create(&labels).clone()

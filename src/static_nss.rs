@@ -1,4 +1,4 @@
-//! Keeps a static program from loading the host's modules for names (NSS).
+//! Keeps a statically linked program from loading the host's Name Service Switch (NSS) modules.
 //!
 //! Static glibc still loads each module that `/etc/nsswitch.conf` lists, such as `myhostname`. The
 //! module brings the host's glibc into the process, and that can crash it. The sources `files` and

@@ -20,7 +20,7 @@ const COPIED: &str = "all voters have started from copies of their directories, 
     deleted at the destinations of archives and schedules. If the original cluster is gone for \
     good, run `quire cluster confirm-copy`. Otherwise turn off this copy's archives and schedules";
 
-/// `replaced` has the clusters that this node itself was recovered from.
+/// Runs the background task. `replaced` has the clusters that this node was recovered from.
 pub(super) async fn keep(member: Arc<Member>, replaced: Vec<u64>) {
     tokio::join!(settle(&member), follow(&member, replaced));
 }
@@ -30,7 +30,7 @@ async fn settle(member: &Arc<Member>) {
     let mut leadership = member.watch_leadership();
     while !trust.is_settled() {
         leadership.mark_unchanged();
-        // A node that has begun to lead during the questions may have asked too early.
+        // Read this first: answers from before this node became leader may be stale.
         let leads = member.leading_term().is_ok();
         if is_vouched_for(member).await || leads && copies::record(member).await.is_ok() {
             return trust.set_settled(true);
@@ -65,7 +65,7 @@ async fn follow(member: &Arc<Member>, mut replaced: Vec<u64>) {
     }
 }
 
-/// Ends early on a new leader, so that its records come before any new member.
+/// Wakes early on a change of leader, so that the leader writes its records before a member joins.
 async fn pause(leadership: &mut watch::Receiver<Leadership>) {
     tokio::select! {
         biased;

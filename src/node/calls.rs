@@ -317,7 +317,7 @@ impl Hooks {
 
     /// Answers [`PeerQuestion::Progress`].
     async fn answer_progress(&self, member: &Member) -> Result<Bytes, PeerRefusal> {
-        // Such a node may have voted for or acknowledged more than its log shows.
+        // Such a node may have forgotten votes, or entries that it has acknowledged.
         if member.network().is_recovering() || !self.has_history() {
             return Err(PeerRefusal::new("this node has lost data"));
         }
@@ -529,7 +529,7 @@ async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, 
     if id != from {
         return Err(PeerRefusal::new(format!("node {from} asked to join as node {id}")));
     }
-    // The pings below must not take a slow name server for an absent node.
+    // Resolve the name first, so that the pings below do not mistake slow DNS for a dead node.
     member.network().identity().wait_for_name(address).await;
     if past != JoinerHistory::Fresh {
         // The caller may have a new address. Every node records it, not only the leader. If all

@@ -25,8 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time without writes after which a checkpoint is due.
 const IDLE: Duration = Duration::from_secs(3);
 
-/// A checkpoint writes a record of all databases. So one that is due only to a pause or a drop
-/// waits [`IDLE`] after the last one for each this many databases: 6 s with 10,000.
+/// A checkpoint writes a record of all databases. So checkpoints that are not urgent are spaced by
+/// [`IDLE`] for every this many databases: 6 s with 10,000.
 const DATABASES_PER_WAIT: usize = 5000;
 
 /// Time after which failed or blocked checkpoints raise an alarm.
@@ -72,7 +72,7 @@ impl Failures {
             let text = format!("its checkpoints fail, so its log grows: {error}");
             member.alarms().report(Alarm::Checkpoints, Some(text));
         } else if let Some(store) = blocked {
-            // The node itself is sound, and the same program may run on every member's machine.
+            // Only a warning: the node is healthy, and all members may have the same problem.
             let text = format!(
                 "another program reads the file of the database {} and blocks its checkpoints, so \
                  the log grows: close that program",

@@ -4,8 +4,8 @@
 //!
 //! The program has files of its own in the directory that it names. The node's are below `quire/`.
 //!
-//! *Invariant*: neither Quire nor dqlite starts empty beside the other's data. A node
-//! founds no cluster in a directory that shows that it was a member of one.
+//! *Invariant*: neither Quire nor dqlite starts an empty node in a directory with the other's data.
+//! A node founds no cluster if its directory shows that it was a member of one.
 
 pub(super) mod emptied;
 pub(super) mod founder;
@@ -36,8 +36,7 @@ const DATA: &str = "quire";
 /// go-dqlite's list of the members. A new founder has only itself there.
 const MEMBERS_FILE: &str = "cluster.yaml";
 
-/// A host program does not retry a transaction that the node has ended, so it gets all the time it
-/// wants.
+/// Transaction timeout that never expires in practice: host programs do not retry an aborted one.
 const PATIENCE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The clients of a host program all come from one address: its own.
@@ -49,8 +48,8 @@ const DATABASES_MAX: u32 = 100_000;
 /// Has room for SQLite's largest value. `limits.memory` still applies.
 const FRAME_BYTES_MAX: u64 = 1 << 30;
 
-/// Returns the milliseconds since 1970, between a set bit and 21 random ones. Host programs expect
-/// the members in the order in which they have joined, and a node lists them by their ids.
+/// Returns a node id: the top bit, the Unix time in ms, and 21 random bits. A node lists members by
+/// id, and host programs expect them in the order in which they joined.
 pub fn new_id() -> NodeId {
     let env = Env::real();
     let now = u64::try_from(env.clock.unix().as_millis()).unwrap_or_default();
@@ -141,7 +140,7 @@ impl HostDir {
         }
         self.write_guard()?;
 
-        // In dqlite a single voter leads at once, and host programs do not wait for that.
+        // In dqlite a single voter leads at once, so host programs do not wait for an election.
         let members = member.core().view().members;
         let is_founding = members.is_empty() && member.config().bootstrap;
         if is_founding || members.iter().filter(|it| it.votes()).map(|it| it.id).eq([member.id()]) {

@@ -57,7 +57,7 @@ struct InProcessDial {
 
 impl InProcessDial {
     async fn dial_other(&self, address: &str) -> io::Result<Box<dyn Stream>> {
-        // A dialer of the application may show a certificate, which must limit the client.
+        // The application's own dialer may present a certificate, whose roles must then apply.
         let Some(member) = self.member.upgrade().filter(|_| self.given.is_default()) else {
             return self.given.dial(address).await;
         };
@@ -68,7 +68,7 @@ impl InProcessDial {
         drop(member);
         match connect(network.dialer(), network.identity(), 0, to, Channel::Application).await {
             Ok(connection) => connection.into_stream(),
-            // A member of 0.17 takes it as a client from the network.
+            // A member of release 0.17 lacks this channel, so connect as an ordinary client.
             Err(ConnectError::Refused { reason, .. }) if reason.starts_with(UNKNOWN_CHANNEL) => {
                 self.given.dial(address).await
             }

@@ -1,8 +1,8 @@
 //! Finds the memory that this node may use, and fits its buffers to that. It is the machine's
 //! memory, or the limit of the process's control group (cgroup) if that is smaller.
 //!
-//! *Invariant*: a limit that cannot be read or understood is ignored. No size from here refuses
-//! what a leader has committed.
+//! *Invariant*: a limit that cannot be read or parsed is ignored. No size that is computed here
+//! makes a follower refuse a committed entry.
 
 use std::path::Path;
 
@@ -18,8 +18,8 @@ const OVERLAY_PART: u64 = 8;
 const OVERLAY_BYTES_MIN: usize = 64 << 20;
 const OVERLAY_BYTES_MAX: u64 = 512 << 20;
 
-/// Each page in a temporary file needs some memory too. So uncommitted transactions may fill files
-/// of this many times the node's memory, in which each page is twice: as an image, and in its
+/// Uncommitted transactions may spill this many times the node's memory to files, since each
+/// spilled page still needs some memory. The files hold each page twice: as an image, and in its
 /// delta.
 const SPILL_TIMES: u64 = 6;
 
@@ -34,7 +34,7 @@ pub(crate) fn fit(settings: &mut Limits, catalog: &Catalog) -> OverlayLimits {
     let overlay = OverlayLimits::of(settings, default_memory);
     catalog.fit_to_memory(memory);
     catalog.spill_space().set_heap_bytes_max(overlay.heap_bytes_max);
-    // This limit refuses, so a low `limits.memory` on a large machine does not lower it.
+    // Transactions fail at this limit, so a low `limits.memory` must not lower it.
     let spill_max = default_memory.max(memory).saturating_mul(CLIENTS_PART * SPILL_TIMES);
     catalog.spill_space().set_bytes_max(spill_max.min(limits::SPILL_BYTES_MAX));
 
@@ -44,21 +44,21 @@ pub(crate) fn fit(settings: &mut Limits, catalog: &Catalog) -> OverlayLimits {
     overlay
 }
 
-/// How much may wait for a checkpoint.
+/// How large the overlay and the log may grow between checkpoints.
 #[derive(Clone, Copy)]
 pub(crate) struct OverlayLimits {
     /// A checkpoint is due when the page images in memory exceed this.
     pub checkpoint_bytes: u64,
     /// The same for the log since the last checkpoint, which a start has to apply again.
     pub log_bytes: u64,
-    /// Further images go to files.
+    /// Page images beyond this size spill to files.
     pub heap_bytes_max: usize,
 }
 
 impl OverlayLimits {
-    /// A page that many commits change is written once by a checkpoint. So a larger overlay saves
-    /// most writes of an index with random keys. An operator who has set a limit has sized the
-    /// machine, which then has nothing to spare.
+    /// A checkpoint writes a page once, however many commits have changed it. So a larger overlay
+    /// saves most writes of an index with random keys. It grows only if the operator has set no
+    /// memory limit.
     pub(crate) fn of(settings: &Limits, default_memory: u64) -> OverlayLimits {
         let log_bytes = settings.log_keep_bytes;
         let memory = settings.memory.unwrap_or(default_memory);
@@ -76,7 +76,7 @@ impl OverlayLimits {
         OverlayLimits {
             checkpoint_bytes,
             log_bytes: if is_disk_sized { log_bytes } else { log_bytes.max(checkpoint_bytes) },
-            // Writers go on during a checkpoint.
+            // Twice as much, because writes continue during a checkpoint.
             heap_bytes_max: usize::try_from(2 * checkpoint_bytes).unwrap_or(usize::MAX),
         }
     }

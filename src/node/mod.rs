@@ -281,7 +281,7 @@ impl Node {
         // running node, or belong to a cluster that was replaced.
         let before = known.as_ref().map(|known| known.address.clone());
         if let Some(names) = &names {
-            // The next checks must not take a slow name server for an absent node.
+            // Resolve names first, so that the checks below do not take slow DNS for a dead node.
             let mut asked = config.known_addresses();
             asked.extend(before.clone().filter(|before| *before != config.address));
             names.wait_for(&asked).await;
@@ -331,7 +331,7 @@ impl Node {
             "applying the log entries after the last checkpoint again"
         );
 
-        // The directory has passed its checks, and now gets this address and this release.
+        // The directory has passed its checks. Record the node's address and release in it.
         if has_directory || tls.is_some() {
             marks::store(&*disk, tls.as_deref()).map_err(failed(marks::FILE))?;
         }
@@ -377,11 +377,11 @@ impl Node {
         let timeouts = RaftTimeouts::from(&config.timeouts);
         let is_hosted = config.hosted.is_some();
         if is_hosted && reconfigure::has_recovered(&log.state()) {
-            // An operator has listed this node, so its cluster is no second one by mistake.
+            // An operator's recovery has listed this node, so its cluster is intended.
             config.bootstrap = false;
         }
         let listen = match 3 * timeouts.election_max {
-            // The host program's first request waits that long.
+            // The host program's first request is delayed by this time, so cap it.
             listen if is_hosted => listen.min(founder::LISTEN_MAX),
             listen if has_directory => listen,
             _ => Duration::ZERO,
@@ -484,7 +484,7 @@ impl Node {
             clients: clients.clone(),
         };
         let (in_process, arriving) = InProcess::new(&config);
-        // Only a listener that the node has bound itself may move.
+        // Only a listener that the node has bound itself follows its host name to a new IP address.
         let at = security::widened_address(&config).unwrap_or(config.listens_at());
         let name = NameWatcher::watch(at, names.filter(|_| has_directory));
         let listeners =
@@ -669,7 +669,7 @@ impl Node {
     }
 
     /// Waits until this node knows a leader, and its schema gate is open if it has one. During an
-    /// upgrade that lasts until all members have this build, and a failed update does not end it.
+    /// upgrade, it waits until all members have this build. It keeps waiting if an update fails.
     ///
     /// # Errors
     ///
@@ -690,7 +690,7 @@ impl Node {
     }
 
     /// Waits until the schema gate fails in a way for which `quire serve` would exit, and returns
-    /// the reason. The node itself goes on: it votes, and tries again.
+    /// the reason. The node itself keeps running: it votes, and retries.
     pub async fn wait_gate_failed(&self) -> String {
         match &self.gate {
             Some(gate) => gate.wait_failed().await,

@@ -1,7 +1,7 @@
-//! Members that run a release before [`Release::OLDEST`]. They may ignore what this node relies on.
+//! Detects members that run a release before [`Release::OLDEST`], which this node cannot work with.
 //!
-//! *Invariant*: only a directory's first start with this release fails for such a member. Later
-//! the node only reports it. Otherwise one returning spare could end the quorum.
+//! *Invariant*: such a member fails only a directory's first start with this release. Later it only
+//! raises an alarm. Otherwise an old spare that comes back could keep the voters from restarting.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -114,7 +114,7 @@ async fn is_outdated(calls: &CallClient) -> Option<bool> {
         return Some(false);
     }
 
-    // Earlier releases describe themselves like 0.17, but do not know this question.
+    // Releases before 0.17 also report 0.17 here, but do not know `PeerQuestion::Disk`.
     match ask(PeerQuestion::Disk).await {
         Ok(_) => Some(false),
         // A node that is stopping refuses each question.

@@ -56,7 +56,7 @@ fn has_tls(config: &Config) -> bool {
     has_peer_files(config) || has_secret || generates_secret(config)
 }
 
-/// True in a container whose operator has chosen no address. No published port reaches the default.
+/// True in a container with the default address, which is loopback and so cannot be published.
 fn needs_all_addresses(config: &Config) -> bool {
     config.in_container && config.listen.is_none() && config.address == Config::default().address
 }
@@ -87,8 +87,8 @@ pub(super) fn check(config: &Config) -> Result<(), NodeError> {
     }))
 }
 
-/// Gives a node without files for its peers the secret in its data directory. A founder generates
-/// that secret, and an invited node fetches it.
+/// Without `secret_file` or `peer_cert_file`, uses the secret in the data directory. A founder
+/// generates that secret, and an invited node fetches it.
 pub(super) async fn with_secret(
     config: Config,
     disk: &dyn Disk,
@@ -205,8 +205,7 @@ pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {
     }
 }
 
-/// Warns about each way in which an unknown client can become an admin, or is kept out for that
-/// reason.
+/// Warns if unknown clients can become admins, or if the node stays on loopback to prevent that.
 pub(super) fn warn_if_open(config: &Config, access: &Access) {
     if config.hosted.is_some() {
         return;

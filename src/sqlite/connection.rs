@@ -4,9 +4,9 @@
 //! One thread at a time uses a connection. A connection is not a session: `member` decides which
 //! connection a session uses.
 //!
-//! A statement enters by [`Connection::execute`]. This file has its further path: `step_numbered`,
-//! `prepare` and `step`. The modules below it add one job each, such as request ids (`once`) or the
-//! recording of a transaction (`transcript`).
+//! A statement enters by [`Connection::execute`], and continues here in `step_numbered`, `prepare`
+//! and `step`. Each submodule adds one feature, such as idempotent requests (`once`) or the
+//! recording of a transaction for its replay (`transcript`).
 //!
 //! *Invariant*: before a call returns, its statement is stepped to its end or reset. The exception
 //! is a query from [`Connection::open_query`]. So a lock outlives a call only while a transaction
@@ -134,7 +134,7 @@ pub struct Connection {
     counters: Arc<SeededCounters>,
     /// Counters after the last statement. `None` if that statement was read-only or did not run.
     last_write: Cell<Option<ExecSummary>>,
-    /// Set once a client's statement has gone through a table or an index without a key.
+    /// Set once a client's statement has made a full scan of a table or an index.
     has_scanned: Cell<bool>,
     commit_veto: CommitVeto,
     statistics: statistics::PlannerStatistics,
@@ -308,8 +308,8 @@ impl Connection {
         self.begin_statement();
         self.last_write.set(None);
 
-        // After a rewind, SQLite may remember a schema that was never committed. In this order, a
-        // rewind either fails the check, or drops the version that the answer will wait for.
+        // After a rewind, SQLite may have cached an uncommitted schema. The read is recorded first,
+        // so a rewind either fails the check or drops the version that the answer waits for.
         self.link.read_schema_for(sql);
         self.check_valid()?;
         if self.is_autocommit() {
@@ -474,8 +474,7 @@ impl Connection {
         }
     }
 
-    /// Runs a statement. First gives it reserved rowids and a step in the transcript, as far as it
-    /// needs them.
+    /// Runs a statement. First assigns its rowids and adds it to the transcript, if needed.
     fn step_numbered(
         &self,
         sql: SqlText<'_>,

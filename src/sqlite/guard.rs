@@ -90,8 +90,8 @@ pub(crate) fn defines_reserved(sql: &str) -> bool {
     let mut before = "";
     sql::lexer::tokens(sql).any(|token| {
         let before = std::mem::replace(&mut before, token);
-        // A virtual table finds names within its strings. After the sign of a parameter, SQLite may
-        // divide the text into other tokens. In both cases the prefix counts anywhere.
+        // A virtual table can name tables inside strings. After a parameter's prefix, SQLite may
+        // tokenize differently than we do. In both cases any reserved word in `sql` counts.
         let is_unclear = is_any(before, &["VIRTUAL"]) && is_any(token, &["TABLE"])
             || token.starts_with(['?', ':', '@', '$', '#']);
         // SQLite takes a string as the name of a table, except where only a value can stand.
@@ -101,9 +101,9 @@ pub(crate) fn defines_reserved(sql: &str) -> bool {
     })
 }
 
-/// If `sql` could read a reserved table unnoticed, returns it with other reserved names, which no
-/// table has. SQLite reads columns without asking the authorizer in a join by USING or NATURAL.
-/// Older versions also do so in `INSERT INTO t SELECT * FROM u`.
+/// If `sql` could read a reserved table unnoticed, returns it with each reserved name changed to
+/// one that does not exist. SQLite reads columns without asking the authorizer in a join by USING
+/// or NATURAL. Older versions also do so in `INSERT INTO t SELECT * FROM u`.
 fn with_unused_reserved_names(sql: &str, is_readonly: bool) -> Option<String> {
     reserved_words(sql).next()?;
     let upper = sql.to_ascii_uppercase();
@@ -178,7 +178,7 @@ fn written_table<'a>(context: &AuthContext<'a>) -> Option<&'a str> {
     (context.database_name == Some("main") && table_name != "sqlite_master").then_some(table_name)
 }
 
-/// True for the table in which `quire_events::erasure` keeps its keys.
+/// True for the table in which `quire_events::erasure` stores its encryption keys.
 pub(super) fn is_key_table(name: &str) -> bool {
     name.eq_ignore_ascii_case("ev_key")
 }
@@ -283,7 +283,7 @@ impl Guard {
             _ => Permission::Read,
         };
         let needed = needed.max(self.needed.get());
-        // A statement that is also valid with other names uses no reserved table.
+        // If the statement still compiles with those names changed, it uses no reserved table.
         if needed < Permission::Admin
             && let Some(renamed) = with_unused_reserved_names(sql.text, is_readonly)
             && !is_valid(&renamed)?
@@ -417,9 +417,9 @@ impl Guard {
         }
     }
 
-    /// With IF NOT EXISTS, a statement may create nothing. SQLite reports a new table before it
-    /// looks for the name, so the role is needed only when it goes on to fill the table's row in
-    /// `sqlite_master`.
+    /// With IF NOT EXISTS, a statement may create nothing. SQLite authorizes the CREATE before it
+    /// checks whether the table exists. So the schema role is required only for the update of
+    /// `sqlite_master` that follows.
     fn needed_to_create(&self, context: &AuthContext<'_>) -> Option<Permission> {
         let names_new_table = &self.names_new_table;
         match context.action {

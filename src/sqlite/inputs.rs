@@ -1,5 +1,5 @@
 //! What a statement takes from outside of its database: the time, random bytes, and new rowids.
-//! A replay gives the statement the same again. It may also give the present time.
+//! A replay repeats them, except that it may use the current time.
 //!
 //! *Invariant*: outside of [`Inputs::supply`], the time and the random functions are SQLite's own.
 #![allow(unsafe_code)]
@@ -14,14 +14,13 @@ use super::SqlError;
 /// SQL function that returns the rowid for the row with this index.
 pub(super) const ROWID_FUNCTION: &CStr = c"quire_rowid";
 
-/// Later random bytes of a statement differ in its replay. That is a conflict if the client saw
-/// them.
+/// Random bytes beyond this limit differ in a replay. That is a conflict if the client saw them.
 const RANDOM_BYTES_MAX: usize = 64 << 10;
 
 /// The time that a statement gets when it reads the clock in a replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplayTime {
-    /// Its original time, which no other writer can contradict.
+    /// Its original time, because no other writer has come in between.
     Original,
     /// Its original time, although other writers came later. The transaction then seems older than
     /// those writers, so it counts as overtaken: see `concurrent/recent.rs`.
@@ -31,7 +30,7 @@ pub(super) enum ReplayTime {
 
 #[derive(Default)]
 pub(super) struct Inputs {
-    /// In SQLite's unit.
+    /// Unix time in milliseconds.
     now: Option<i64>,
     /// The time of the first run, once a replay has begun.
     original: Option<Option<i64>>,
@@ -50,8 +49,8 @@ impl Inputs {
         Inputs { first_rowid, ..Inputs::default() }
     }
 
-    /// Runs a statement, or the next slice of it. It gets the inputs that are known, and adds
-    /// others.
+    /// Runs `work`, which steps a statement. It gets the recorded inputs, and new ones are
+    /// recorded.
     pub(super) fn supply<T>(&mut self, work: impl FnOnce() -> T) -> T {
         struct SupplyGuard<'a>(&'a mut Inputs);
         impl Drop for SupplyGuard<'_> {
@@ -80,7 +79,7 @@ impl Inputs {
         self.random.len()
     }
 
-    /// Replaces fresh random bytes by those of an earlier run, and keeps the others.
+    /// Overwrites the start of `fresh` with the bytes of an earlier run, and records the rest.
     fn repeat_random(&mut self, fresh: &mut [u8]) {
         let earlier = self.random.get(self.random_used..).unwrap_or_default();
         let (repeated, new) = fresh.split_at_mut(earlier.len().min(fresh.len()));

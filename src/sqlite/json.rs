@@ -54,7 +54,7 @@ pub(crate) fn put(out: &mut Vec<u8>, value: &(impl serde::Serialize + ?Sized)) {
     let _ = serde_json::to_writer(out, value);
 }
 
-/// Appends a number. JSON has no infinity, so it is a number that is too large, as in SQLite.
+/// Appends a number. JSON has no infinity, so that is written as `9e999`, as in SQLite.
 pub(crate) fn put_float(out: &mut Vec<u8>, float: f64) {
     match float {
         f64::INFINITY => out.extend_from_slice(b"9e999"),

@@ -60,24 +60,24 @@ struct VfsLinkState {
     schema: Option<ReadVersion>,
     published: Vec<PublishedDelta>,
     error: Option<PagesError>,
-    /// Snapshot on its way out of a transaction or into one: see `VfsLink::moves_snapshot`.
+    /// Snapshot that a replay takes from one transaction, or gives to the next.
     moved: Option<Snapshot>,
 }
 
 pub struct VfsLink {
     store: Arc<Store>,
-    /// Value of [`Store::names_lost`] when the connection was opened.
+    /// [`Store::names_lost`] at opening. That counter grows if the database is dropped or renamed.
     names_lost: u64,
     view: DatabaseView,
     may_write: AtomicBool,
     is_private: AtomicBool,
-    /// Set while a connection of the head runs a query outside of a transaction.
+    /// Set while a connection with the view `Head` runs a query outside of a transaction.
     reads_applied: AtomicBool,
     /// Set while the file takes its snapshot from `VfsLinkState::moved`, and leaves it there. So a
     /// replay can return to the snapshot of a transaction that it has rolled back.
     moves_snapshot: AtomicBool,
     transaction_bytes_max: u64,
-    /// Set when a transaction has passed that limit, until its error is made.
+    /// Set when a transaction has exceeded that limit, until the error is reported.
     is_too_large: AtomicBool,
     state: Mutex<VfsLinkState>,
     /// Copy of the epoch of `VfsLinkState::held`, or 0. Each statement checks it without a lock.
@@ -145,7 +145,7 @@ impl VfsLink {
         self.is_too_large.swap(false, Ordering::Relaxed)
     }
 
-    /// True while the connection holds the write slot, or its private copy is still wanted.
+    /// True while the connection holds the write slot, or has a `Copy` view that is not abandoned.
     pub fn may_write(&self) -> bool {
         self.may_write.load(Ordering::Acquire)
     }
@@ -270,8 +270,8 @@ impl VfsLink {
         schema_cookie(&self.take_snapshot()?)
     }
 
-    /// True if this connection of the head reads the applied version, with the schema `cookie`,
-    /// while the head may have another schema.
+    /// True if this connection has the view `Head` but now reads the applied version, and the
+    /// head's schema cookie may differ from `cookie`.
     pub(super) fn has_schema_beyond(&self, cookie: i64) -> bool {
         let of_head = || self.store.snapshot_head().and_then(|head| schema_cookie(&head));
         self.view == DatabaseView::Head && !self.reads_head() && of_head().ok() != Some(cookie)

@@ -7,8 +7,7 @@
 //! *Invariant*: only `vfs`, `heap`, `query`, `preupdate`, `functions`, `inputs`, `reporter` and
 //! `vtab` have unsafe code. A client's SQL cannot open a file by name, for example with ATTACH.
 
-/// Name and columns of the table by which a database makes each plain BEGIN concurrent. It is
-/// empty.
+/// Name and columns of an empty marker table. If it exists, each plain BEGIN is concurrent.
 pub(crate) const CONCURRENT_TABLE: (&str, &str) = ("_quire_concurrent", "(unused INTEGER)");
 
 /// Prefix of the statements that the node itself runs.

@@ -231,7 +231,7 @@ impl OptimizePragma {
         format!("{} = {}", self.head, self.mask)
     }
 
-    /// Returns the statement that answers with each ANALYZE that this one would run.
+    /// Returns the variant that only lists the ANALYZE statements that it would run.
     pub(super) fn listing(&self) -> String {
         format!("{} = {}", self.head, self.mask | OptimizePragma::ONLY_LISTS)
     }

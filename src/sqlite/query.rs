@@ -36,7 +36,7 @@ fn error_of(db: *mut ffi::sqlite3, code: c_int) -> SqlError {
     }
 }
 
-/// A vector index can only fail by passing its message as a wrong JSON path. Returns that message.
+/// A vector index raises its errors as a "bad JSON path" error. Unwraps the real message.
 fn without_json_path(message: &str) -> &str {
     let path = message.strip_prefix("bad JSON path: '").and_then(|rest| rest.strip_suffix('\''));
     path.filter(|path| path.starts_with("vector index(insert): ")).unwrap_or(message)
@@ -108,8 +108,7 @@ impl Statement {
         unsafe { ffi::sqlite3_stmt_isexplain(self.0) != 0 }
     }
 
-    /// Returns true if SQLite has stepped through a table or an index without a key to search for,
-    /// since the last call.
+    /// Returns true if the statement has made a full scan since the last call.
     pub(crate) fn take_has_scanned(&mut self) -> bool {
         let steps = ffi::SQLITE_STMTSTATUS_FULLSCAN_STEP;
         // SAFETY: the statement is open, because it is not null.

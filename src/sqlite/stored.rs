@@ -55,7 +55,7 @@ pub enum StoredResult {
 }
 
 impl StoredResult {
-    /// Stands for the fingerprint in the `Failure` that replaces a transaction's large outcome.
+    /// Placeholder fingerprint of the `Failure` that replaces a transaction's evicted outcome.
     pub(crate) const OF_TRANSACTION: u64 = 0;
 
     pub fn statement(fingerprint: u64, ran: &ExecSummary, rows: Vec<u8>) -> StoredResult {

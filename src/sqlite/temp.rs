@@ -37,7 +37,7 @@ pub struct TempSpace {
     bytes_max: u64,
     room: Arc<DiskRoom>,
     measured: Mutex<SpaceMeasurement>,
-    /// Lends its memory to large journals.
+    /// The memory budget for page images, from which large journals may borrow.
     pages: Option<Arc<SpillSpace>>,
 }
 
@@ -130,8 +130,8 @@ impl TempFile {
         TempFile { space, content, size: 0, heap_bytes_max: heap_bytes_max as u64, loan: None }
     }
 
-    /// Creates a rollback journal. It holds old page images, so it may use their memory. In a file,
-    /// each page would cost three system calls.
+    /// Creates a rollback journal. It may borrow from the memory budget for page images, because on
+    /// disk each page would cost three system calls.
     pub(crate) fn journal() -> TempFile {
         let mut file = TempFile::new(limits::JOURNAL_HEAP_BYTES_MAX);
         file.loan = file.space.as_ref().and_then(|space| space.pages.as_ref()).map(HeapLoan::new);

@@ -246,7 +246,7 @@ impl MainFile {
         if self.level < ffi::SQLITE_LOCK_RESERVED || self.link.is_private() || within != 0 {
             return Err(ffi::SQLITE_IOERR_WRITE);
         }
-        // This also spares an abandoned copy its rollback, which could take as long as its work.
+        // An abandoned copy fails all writes, so it also skips its rollback, which could be slow.
         if self.link.view() == DatabaseView::Copy && !self.link.may_write() {
             return Err(ffi::SQLITE_IOERR_WRITE);
         }
@@ -366,7 +366,7 @@ impl MainFile {
             self.synced = true;
             return Ok(());
         }
-        // After a renaming, sessions of the new name have a write slot of their own.
+        // After a rename, the new name has another write slot, so this session must not commit.
         if self.link.is_ended() {
             return Err(self.fail(PagesError::NotLeader));
         }

@@ -1,7 +1,7 @@
 //! What a waiting gate learns about the members that it waits for.
 //!
 //! A failed update changes nothing in the database, not even its node's schema level. So that node
-//! tells the others, which would otherwise say that it lacks the update.
+//! broadcasts the error. The others would otherwise report it as not yet upgraded.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -43,7 +43,7 @@ impl NodeGate {
                     for awaited in notice.awaited.iter_mut().filter(|it| it.member == Some(id)) {
                         awaited.is_unreachable = said.is_none();
                     }
-                    // A member that accepts clients runs its old build again.
+                    // A member that accepts clients again has been rolled back to its old build.
                     if said.is_some_and(|said| said.admits_clients) {
                         notice.failed_elsewhere.remove(&id);
                     }
@@ -58,7 +58,7 @@ impl NodeGate {
         let network = self.member.network();
         let members = self.member.leadership().members;
         let others = members.iter().filter(|member| member.id != self.member.id());
-        // A member that misses this still names the member that it waits for.
+        // A member that misses this call only lacks the error's text in its notice.
         let told = others.map(|to| {
             network.call(
                 to.id,

@@ -65,7 +65,7 @@ pub(crate) use program::BuildSchema;
 /// Pause after which a closed gate checks again, although no row has changed.
 const RECHECK: Duration = Duration::from_secs(30);
 
-/// A failing update blocks all writers. So the pause after it is at least this many times as long.
+/// A failing update blocks all writers. So the retry waits at least this many times its duration.
 const PAUSE_PER_FAILURE: u32 = 100;
 
 /// Shortest pause between two reads of this replica's table of nodes.
@@ -91,9 +91,9 @@ pub(crate) struct NodeGate {
     /// Wakes the waiting gate, so that it checks the schema levels again. `follow` and
     /// `wake_for_upgrade` send this signal.
     signal: Arc<Signal>,
-    /// True once the node has served, or has stayed up behind its closed gate.
+    /// True once the gate has opened, or a check has left it closed without stopping the node.
     has_started: AtomicBool,
-    /// Why the program around the node should exit.
+    /// Why the process that runs the node should exit.
     failed: watch::Sender<Option<String>>,
 }
 
@@ -199,8 +199,7 @@ impl NodeGate {
         self.state.subscribe()
     }
 
-    /// Waits until the gate fails in a way for which the settings stop the node. Returns the
-    /// reason.
+    /// Waits for a failure of the gate that is configured to stop the node. Returns the reason.
     pub(crate) async fn wait_failed(&self) -> String {
         let mut failed = self.failed.subscribe();
         let why = failed.wait_for(Option::is_some).await.map(|why| why.clone());
@@ -221,7 +220,7 @@ impl NodeGate {
         ]
     }
 
-    /// Passes the gate. Closes it and passes it again after an import or a restore has replaced the
+    /// Runs the gate. Closes it and checks again after an import or a restore has replaced the
     /// database, because the new database may have another schema.
     async fn guard(&self) {
         let mut was_replaced = false;
@@ -345,7 +344,7 @@ impl NodeGate {
                     if self.cluster.has_update_failed() {
                         self.broadcast_failure(&error.to_string()).await;
                     }
-                    // A library cannot exit, so the gate goes on in either case.
+                    // A library cannot exit the process, so the gate keeps retrying in either case.
                     if !was_replaced && self.exits_for(error).await {
                         tracing::error!(node, %error, "the schema gate stays closed");
                         self.failed.send_replace(Some(error.to_string()));
@@ -401,7 +400,7 @@ impl NodeGate {
         if waits || self.has_started.load(Ordering::Relaxed) {
             return false;
         }
-        // After the loss of a cluster, a restore brings a database on which no old update runs.
+        // Stay up if the database is empty: an operator may be about to restore a backup into it.
         let tables = self.read_here::<i64>(ReadLevel::Linearizable, ANY_TABLE).await;
         tables.is_none_or(|tables| !tables.is_empty())
     }
@@ -491,7 +490,7 @@ async fn with_present_names(database: &quire_client::Database, sql: &str) -> Opt
     Some(if old == [1] { sql.replace("quire_", "") } else { sql.to_owned() })
 }
 
-/// Returns a remark for the log, if the cause of an error ends without an operator.
+/// Returns a log message if the error is transient, and `None` if it needs an operator.
 fn transient_remark(error: &Error) -> Option<&'static str> {
     match error.root() {
         // That row may belong to a member that was removed or has a new address: see `keep_rows`.
@@ -505,7 +504,7 @@ fn transient_remark(error: &Error) -> Option<&'static str> {
     }
 }
 
-/// Says what a node behind its closed gate needs, where the error alone would mislead.
+/// Returns advice for the operator, where the error alone would mislead.
 fn explain(error: &Error, was_replaced: bool) -> Option<String> {
     match error.root() {
         Error::UpdateEdited { update, .. } => Some(format!(

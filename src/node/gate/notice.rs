@@ -1,4 +1,4 @@
-//! What a node says about its closed gate: to clients, to probes, and to the program around it.
+//! The status of a closed schema gate, as reported to clients, probes and the embedding program.
 //!
 //! *Invariant*: this module does no I/O. The readiness probe for rollouts (`/readyz?rollout`)
 //! passes only while the gate waits for others, and no rehearsal is due, running or failed.
@@ -13,13 +13,13 @@ const NOT_READY: &str = "Database is not ready yet";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RehearsalState {
-    /// It begins when the gate waits.
+    /// The rehearsal (a dry run of the updates) is running, or begins once the gate waits.
     Unfinished,
     /// It has passed, or it is turned off.
     Passed,
     /// An update has failed with this error.
     Failed(String),
-    /// It has ended for this reason, which says nothing about the updates.
+    /// It was abandoned for this reason, such as low disk space. The updates may still be fine.
     GivenUp(String),
 }
 
@@ -71,7 +71,7 @@ impl GateNotice {
         matches!(self.verdict.gate, Gate::Waiting(_))
     }
 
-    /// Returns the state for the program around the node.
+    /// Returns the state that the embedding program sees.
     pub(super) fn gate(&self) -> Gate {
         self.failure_while_waiting().map_or_else(|| self.verdict.gate.clone(), Gate::Failed)
     }

@@ -1,4 +1,4 @@
-//! The updates and the API extensions that this node was built for.
+//! The schema updates and API extensions that this node's build expects.
 
 use std::fmt::Display;
 

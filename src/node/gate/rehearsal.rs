@@ -1,6 +1,6 @@
-//! A node that waits for others runs its updates on a [private copy](PrivateCopy) of its replica.
-//! So an update that fails on the data stops a rollout at its first node, while the old nodes
-//! serve.
+//! A *rehearsal* is a dry run of the schema updates on a [private copy](PrivateCopy) of the
+//! replica, while the gate waits for other nodes. So an update that fails on the data stops a
+//! rollout at its first node, while the old nodes still serve.
 //!
 //! *Invariant*: a rehearsal lasts only while the gate waits. It takes at most a quarter of the free
 //! space, and gives up when half of that space is gone, whoever has taken it.
@@ -20,7 +20,7 @@ use quire_base::planted::{Bug, planted};
 use quire_schema::{Gate, RehearsalReport};
 use quire_store::pages::Store;
 
-/// The changed pages may take this part of the free space, and so may SQLite's temporary files.
+/// The changed pages may use the free space divided by this, and so may SQLite's temporary files.
 const ROOM_PART: u64 = 8;
 
 /// Interval between two measurements of the free space.
@@ -106,7 +106,7 @@ impl NodeGate {
         let pages = self.member.catalog().spill_space();
         let account = self.member.memory().open_account();
         let time_limit = |max| TimeLimit { clock: env.clock.clone(), max };
-        // Writers share the node's limit for pages in files.
+        // Clients' writes share the node's limit for spilled pages, so leave them half.
         let room_bytes = bytes_max.min(pages.bytes_max() / 2);
         let options = ConnectionOptions {
             view: DatabaseView::Copy,

@@ -47,7 +47,7 @@ impl NodeGate {
         }
     }
 
-    /// Writes in the background, so that a heartbeat never ends a client's transaction.
+    /// Writes at background priority, so that a heartbeat never aborts a client's transaction.
     async fn write_heartbeats(&self, ids: &[i64]) {
         let now = self.member.env().clock.unix().as_secs();
         let ids = ids.iter().map(i64::to_string).collect::<Vec<_>>().join(", ");
@@ -63,7 +63,7 @@ impl NodeGate {
         }
     }
 
-    /// Writes like a client, because an outdated row can keep a gate closed.
+    /// Writes at a client's priority, because an outdated row can keep a gate closed.
     async fn correct_nodes(&self) {
         let removed = self
             .cluster

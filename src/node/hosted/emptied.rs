@@ -1,9 +1,9 @@
 //! Lets a member in libdqlite catch up after its directory was emptied.
 //!
-//! A member that has lost its data takes no entries until it has asked the leader to remove its
-//! vote. Under `quire serve` it has addresses from `--join` or `--cluster`. A hosted node has none,
-//! so the leader tells its own address to each member that refuses its connections. An old copy
-//! from the time when its node was alone learns of the other members in the same way.
+//! A member that has lost its data accepts no entries until it has asked the leader to remove its
+//! vote. A hosted node has no `--join` or `--cluster` to find the leader. So the leader sends its
+//! address to each member that refuses its connections. A node that starts from a backup of the
+//! time when it was alone learns of the other members in the same way.
 //!
 //! *Invariant*: only the member's own request changes its role.
 
@@ -32,7 +32,7 @@ pub(crate) async fn invite(member: Arc<Member>) {
             FoundingStatus { state, cluster: 0, id: 0, address, list: Vec::new() }.encode();
         let refusing =
             leadership.members.iter().filter(|it| network.identity().is_refused_by(it.id));
-        // An emptied voter refuses each call that has its id, so these have none.
+        // An emptied voter refuses calls that are addressed to its id, so these use the id 0.
         let calls = refusing.map(|other| {
             network.call_address(0, &other.address, PeerQuestion::Found, status.clone(), ANSWER_MAX)
         });

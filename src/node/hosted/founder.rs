@@ -26,8 +26,8 @@ use quire_base::{NodeId, limits};
 /// A node with one of these ids founds a cluster, as in dqlite.
 pub(crate) const FOUNDERS: [NodeId; 2] = [1, 0x2dc1_7185_8c31_55be];
 
-/// Longest default of `timeouts.bootstrap`. A leader calls an absent member more than twice a
-/// second, whatever the latency is.
+/// Upper limit for the default of `timeouts.bootstrap`, the time for which a founder listens. A
+/// leader calls an absent member more than twice a second, whatever the latency is.
 pub(crate) const LISTEN_MAX: Duration = Duration::from_secs(3);
 
 /// Time for which a start waits until the only voter leads.
@@ -39,11 +39,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Time limit for consensus to report the members that the log has.
 const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Pause between two calls of the first member. It hears several while it listens.
+/// Pause between two calls to the first member, so that several arrive while it listens.
 const CALL_PAUSE: Duration = Duration::from_millis(400);
 
-/// Makes clients wait, and returns true, if the node would lead alone and must listen first. It
-/// cannot listen within its start, because other members may reach it only afterwards.
+/// Returns true, and makes clients wait, if the node would lead alone and must first listen for
+/// calls from an existing cluster. Such calls may arrive only after the start has returned.
 pub(crate) async fn prepare(member: &Member, is_copy: bool, listen: Duration) -> bool {
     let identity = member.network().identity();
     let has_cluster = identity.cluster() != 0;
@@ -79,7 +79,7 @@ impl Founder {
         listening.wait_for_client().await;
 
         if !is_new {
-            // The verification of the copy listens meanwhile.
+            // For a copied directory, `CopyVerification` does the listening.
             self.member.wait_for_leader(self.listen + ELECTION_MAX).await;
         } else if let Err(why) = self.found_unless_called().await {
             self.member.catalog().node_end().fail(&why);
@@ -125,25 +125,24 @@ impl Founder {
 
 const STOPPING: &str = "this node is stopping";
 
-/// Calls the first member as a member of this node's cluster, and waits a moment for its answer.
-/// If it has founded a second cluster while this node was down, it serves no more from then on.
+/// Pings the first member, and waits briefly for its answer. If that member has founded a second
+/// cluster while this node was down, the ping makes it stop serving.
 pub(crate) async fn call(member: &Member) {
     let members = member.core().view().members;
     let network = member.network();
-    // The call says that this cluster lists the founder only if the network knows the members.
+    // The handshake tells the founder that this cluster lists it, which needs the member list.
     network.learn(&members);
     for founder in members.iter().filter(|it| FOUNDERS.contains(&it.id) && it.id != member.id()) {
         let limit = limits::PEER_CONNECT_TIMEOUT;
-        // The call has its effect there, so the answer does not matter.
+        // Only the call's arrival matters, not its answer.
         let _ = network
             .call(founder.id, &founder.address, PeerQuestion::Ping, Bytes::new(), limit)
             .await;
     }
 }
 
-/// The task of each member. The leader calls the first member anyway. But a host program dials one
-/// address at a time, so the leader's call can wait for seconds behind a machine that is switched
-/// off.
+/// Pings the first member periodically, on every member. The leader's calls are not enough: a host
+/// program dials one address at a time, so they can wait for seconds behind a dead machine.
 pub(crate) async fn keep_calling(member: Arc<Member>) {
     loop {
         sleep(CALL_PAUSE).await;
@@ -151,8 +150,8 @@ pub(crate) async fn keep_calling(member: Arc<Member>) {
     }
 }
 
-/// Lets a node that still listens decide, before it stops. A host program may stop a new node that
-/// no client has used, and then recover its directory.
+/// Delays a stop until the node has decided whether to found a cluster. A host program may stop a
+/// new node that no client has used, and then recover its directory.
 pub(crate) async fn finish_listening(member: &Member) {
     let listening = member.network().identity().other_clusters().listening();
     tokio::select! {

@@ -79,7 +79,7 @@ pub(crate) fn load_history(
     let content = if disk.exists(TERMS)? { quire_disk::read_all(disk, TERMS)? } else { Vec::new() };
     let spans = checked_content(&content).unwrap_or_default();
     let history = TermHistory::open(log.clone(), executor, spans);
-    // Spans that the log has lost must not return at a later start.
+    // Rewrite the file, so that a later start does not load spans that the log no longer has.
     if history.encode() != spans && store(disk, &history).is_err() {
         disk.remove(TERMS)?;
     }
@@ -102,8 +102,8 @@ impl LossWatch {
     pub(crate) async fn keep(self) {
         let (mut learned, mut read, mut recorded, mut said) = (None, None, Vec::new(), None);
         loop {
-            // In libdqlite an alarm is not enough: the host programs of all members would go on
-            // using this node.
+            // In libdqlite an alarm is not enough, because the host programs would keep using this
+            // node.
             if self.member.config().hosted.is_some() && losses::is_second_cluster(&self.member) {
                 return self.end_second_cluster().await;
             }
@@ -174,7 +174,7 @@ impl LossWatch {
     }
 
     fn alarm(&self, recorded: &[NodeId]) -> Option<String> {
-        // A leader without a quorum can record nothing, but it can tell what it has seen.
+        // A leader without a quorum cannot record a loss, so its suspects are reported too.
         let mut holders = recorded.to_vec();
         holders.extend(self.history.suspects(self.member.core().leads_in()).into_keys());
         holders.sort_unstable();

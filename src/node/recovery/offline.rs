@@ -150,7 +150,7 @@ impl OfflineNode {
     }
 
     /// Makes the directory that of node `id` in `cluster`, and opens its log for the new
-    /// membership. Old members are told that their cluster has ended, unless they stay.
+    /// membership. Old members will be told that their cluster has ended, unless `stays` is true.
     pub(super) fn enter_cluster(
         self,
         cluster: u64,

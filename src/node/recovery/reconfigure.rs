@@ -28,9 +28,9 @@ const PATH: &str = "recovery";
 
 const FORMAT: u8 = 1;
 
-/// The list's entry has the term of the log's last entry plus this. So no leader has used that
-/// term. The next election begins half of this above that term, so that no later leader uses the
-/// term of the list's entry in another node's log.
+/// The new membership entry gets the term of the log's last entry plus this, which no leader has
+/// used. The next election starts higher by half of this again, so that no later leader reuses the
+/// term of such an entry in another node's log.
 const TERMS_SKIPPED: u64 = 2_000_000_000;
 
 /// Content of the file `recovery`.
@@ -75,12 +75,12 @@ pub(crate) fn pending(
     read.and_then(with_members).map(Some).ok_or(NodeError::Configuration(why.to_owned()))
 }
 
-/// True when the log has the entry of a list. No election reaches its term.
+/// True if this kind of recovery has appended to the log. Elections alone never reach such a term.
 pub(crate) fn has_recovered(log: &LogState) -> bool {
     log.last.is_some_and(|last| last.term >= TERMS_SKIPPED)
 }
 
-/// Stores the list for the next start. It replaces a list that still waits.
+/// Stores the member list for the next start, in place of any pending one.
 pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), NodeError> {
     let wrong = |why: &str| NodeError::Configuration(format!("the list of members: {why}"));
     let ids: BTreeSet<_> = members.iter().map(|it| it.id).filter(|id| *id != 0).collect();
@@ -91,14 +91,14 @@ pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), No
     addresses.iter().try_for_each(|it| address::check_opaque(it)).map_err(|why| wrong(&why))?;
     let membership = encode_listed(members).ok_or_else(|| wrong("it has no voter"))?;
     let offline = OfflineNode::look_at(disk.clone())?;
-    // Each member arrives at the same new id, and the members of other clusters do not.
+    // All members compute the same new cluster id, and members of other clusters another one.
     let cluster = xxhash_rust::xxh3::xxh3_64_with_seed(&membership, offline.cluster()).max(1);
     let term = offline.last().map_or(0, |last| last.term) + TERMS_SKIPPED;
     quire_disk::replace(&**disk, PATH, &PendingRecovery { cluster, term, membership }.encode())
         .map_err(failed)
 }
 
-/// Appends a waiting list to the log. After a power cut, the next start goes on with that.
+/// Appends the pending member list to the log. After a power cut, the next start resumes this.
 pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), NodeError> {
     let Some((PendingRecovery { cluster, term, membership }, members)) = pending(&**disk)? else {
         return Ok(());
@@ -131,14 +131,14 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), Nod
     log.stop();
 
     losses::unmark(&**disk).map_err(failed)?;
-    // A node that starts from a copy waits for all voters.
+    // With other voters, mark the directory as a copy, so that the node waits for all of them.
     match members.iter().all(|it| it.id == own.id || !it.votes()) {
         true => stamp::renew(&**disk).map(drop),
         false => stamp::mark_recovered(&**disk),
     }
     .map_err(failed)?;
 
-    // The file goes last, so that a start that is interrupted before repeats all steps.
+    // Delete the file last, so that an interrupted start repeats all steps.
     quire_disk::discard(&**disk, PATH).map_err(failed)
 }
 

@@ -71,7 +71,7 @@ async fn bind(config: &Config, names: &HostNames) -> Result<Listener, NodeError>
     let lasting = |error| {
         NodeError::Configuration(format!("{key} {at}: {error}: choose another with --{key}"))
     };
-    // After a power cut, a name or an interface that worked before may come later than the node.
+    // After a reboot, a name or an interface that worked before may not be up yet.
     let has_worked = || last_address(&config.data_dir).is_some_and(|it| it == at);
     let candidates = match has_host_name(at) {
         false => vec![at.to_owned()],
@@ -87,7 +87,7 @@ async fn bind(config: &Config, names: &HostNames) -> Result<Listener, NodeError>
     for candidate in candidates {
         match Listener::bind(&candidate).await {
             Ok(listener) => return Ok(listener),
-            // A name may also have addresses of other machines. Their errors say less.
+            // A name may also resolve to other machines. Keep "address in use" over their errors.
             Err(_) if error.kind() == io::ErrorKind::AddrInUse => {}
             Err(last) => error = last,
         }
@@ -192,8 +192,8 @@ pub(crate) fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
     }
 }
 
-/// With a `cluster` list, the id comes from the list or from the other nodes. So a stored id is
-/// ignored until the node belongs to a cluster.
+/// True if the stored id is binding. With a `cluster` list, the id comes from the list or from the
+/// other nodes until the node belongs to a cluster.
 fn binds(known: &StoredIdentity, config: &Config) -> bool {
     config.cluster.is_empty() || known.cluster.is_some()
 }

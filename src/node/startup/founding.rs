@@ -248,7 +248,7 @@ pub(crate) async fn check_not_called(
         return Ok(());
     }
     tokio::time::sleep(time).await;
-    // A member without a vote has joined again by now.
+    // If this node was a non-voting member, its cluster has taken it back by now.
     if identity.cluster() != 0 || !identity.other_clusters().was_called() {
         return Ok(());
     }

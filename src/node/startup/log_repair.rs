@@ -5,7 +5,7 @@
 //! entries. If no peer can help, the node waits until a leader has removed its vote, and then
 //! starts with an empty log. While the node waits, it sends its readable entries to peers that ask.
 //! If only the log's end is lost, the node continues without the lost entries, as a recovering
-//! member, which has no say until a leader has removed its vote.
+//! member: it neither votes nor acknowledges until a leader has removed its vote.
 //!
 //! *Invariant*: this node gives no vote and no acknowledgement before [`open_log`] returns.
 //! Consensus does not run yet, and peers can only ask for log entries.

@@ -43,7 +43,7 @@ const ARRIVAL_MAX: Duration = Duration::from_secs(5);
 const CALL_PAUSE: Duration = Duration::from_millis(500);
 const CALLERS_MAX: usize = 64;
 
-/// Lets the next start choose any address. The new cluster has no other member to mislead.
+/// Lets the next start use any address. After a recovery, there is no other member to mislead.
 pub(crate) fn allow_next(disk: &dyn Disk) -> io::Result<()> {
     quire_disk::replace(disk, RECOVERED, &[])
 }
@@ -130,8 +130,8 @@ pub(crate) async fn check_no_twin(
             }
         }
     };
-    // Behind a proxy the question reaches this node, which does not answer yet. So only a copy
-    // waits long.
+    // Behind a proxy, the probe reaches this node itself and times out. So the long timeout is used
+    // only if the directory is a copy.
     let is_copy = stamp::is_copy(disk).map_err(failed("stamp"))?;
     match timeout(if is_copy { ANSWER_MAX } else { limits::JOIN_CHECK_MAX }, find).await {
         Ok(Some(at)) => Err(still_runs(stored, &at.to_string())),
@@ -173,9 +173,9 @@ pub(crate) async fn check_copy_has_address(
     )))
 }
 
-/// Calls `address` until that call arrives at `listener`. The other callers will try again.
+/// Calls `address` until the call arrives at `listener`. Other callers are dropped, and will retry.
 async fn hear_own_call(listener: &tokio::net::TcpListener, address: &str) {
-    // Any other node takes this for a probe.
+    // To any other node, this is a harmless health check.
     let call = &format!("GET /livez?{:016x} HTTP/1.0\r\n\r\n", RandomState::new().hash_one(0));
     let send = async {
         loop {

@@ -20,12 +20,11 @@ use super::identity::StoredIdentity;
 use crate::node::NodeError;
 use crate::node::offline::OfflineNode;
 
-/// A node that has answered.
+/// The result of connecting to one address.
 struct ClusterProbe {
     address: String,
     is_foreign: bool,
-    /// The identity that has asked. It has recorded what a node of another cluster said about this
-    /// one.
+    /// The identity used for the probe. It records whether the other cluster descends from ours.
     asker: Arc<LocalIdentity>,
 }
 
@@ -66,7 +65,7 @@ pub(crate) async fn check(start: Startup<'_>, stored: &StoredIdentity) -> Result
     Ok(())
 }
 
-/// True if `known` has no member of the directory's cluster, and none of those answers.
+/// True if no address in `known` is a member of the directory's cluster, and no member answers.
 async fn is_misplaced(start: Startup<'_>, known: &[String], stored: &StoredIdentity) -> bool {
     let Startup { disk, dialer, .. } = start;
     // A damaged log is repaired later, from the members.

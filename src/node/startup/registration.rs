@@ -105,8 +105,8 @@ impl MembershipTask {
                 _ = stopping.wait_for(|stopping| *stopping) => return,
                 () = high_water_marks.wait_until_recovering(), if !is_recovering => {}
                 () = self.catch_up(), if self.hooks.entries_needed().is_some() => {}
-                // A node that was just added may get a vote at once, and cannot campaign with it
-                // before the leader has answered.
+                // Retry on a change of leadership: a node that was just added may become a voter at
+                // once, but cannot campaign until the leader has answered it.
                 Ok(()) = leadership.changed(), if !listed => {}
                 () = tokio::time::sleep(pause) => {}
             }
@@ -196,7 +196,7 @@ impl MembershipTask {
         Err(what)
     }
 
-    /// True if this node is empty, and has a list through which to find its cluster.
+    /// True if this node has no cluster id yet, and has addresses from `cluster` or `join` to ask.
     fn is_seeking(&self) -> bool {
         self.member.network().cluster() == 0 && !self.member.config().known_addresses().is_empty()
     }
@@ -216,7 +216,8 @@ impl MembershipTask {
         found.map(|found| found.is_some())
     }
 
-    /// An empty node names no cluster in its request, so the leader of any cluster would act on it.
+    /// Checks that `address` is in the cluster that the search has found. An empty node's request
+    /// names no cluster, so the leader of any cluster would act on it.
     async fn check_cluster_at(&self, address: &str) -> Result<(), String> {
         if !self.is_seeking() {
             return Ok(());

@@ -19,7 +19,7 @@ use quire_config::Config;
 
 use super::founding::{FoundingState, FoundingStatus};
 
-/// No member has this id.
+/// Node id under which the search connects. No member has it.
 const ASKER: NodeId = u64::MAX;
 
 /// A cluster that an empty node has found.

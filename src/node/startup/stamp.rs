@@ -1,11 +1,11 @@
-//! File `stamp`: tells a data directory from its copies.
+//! File `stamp`: detects that a data directory is a copy, such as a restored backup.
 //!
 //! The file holds its own birth time. No program can set that time, so the two differ in a copy. A
 //! restore that overwrites the file keeps the birth time of the newer file. So a node replaces the
 //! file whenever its log has changed.
 //!
-//! *Invariant*: only a node that knows its directory to be current renews the file. So a copy stays
-//! a copy over restarts.
+//! *Invariant*: only a node that knows its directory to be current renews the file. So a copy is
+//! still detected after a restart.
 
 use std::io;
 

@@ -1,10 +1,10 @@
 //! Start from an *unverified copy*: a data directory that may be older than what this node has
 //! acknowledged. The node asks all voters how far their logs are. Their answers give the *floor*:
-//! the most that it can have acknowledged ([`crate::raft::trust`]). Afterwards keeps the
-//! directory's stamp new ([`super::stamp`]).
+//! the most that it can have acknowledged ([`crate::raft::trust`]). Afterwards this task renews the
+//! directory's stamp whenever the log changes ([`super::stamp`]).
 //!
 //! If a voter does not answer but a leader has a quorum, the node marks itself as recovering
-//! instead. The leader then removes its vote. Without either, the node waits and says for whom.
+//! instead. The leader then removes its vote. Otherwise the node waits, and logs who is missing.
 //!
 //! *Invariant*: the stamp is renewed only after the log has durably reached the floor, or after the
 //! vote of this node was removed. A copy must also be settled ([`crate::node::ancestry`]).
@@ -75,7 +75,7 @@ pub(crate) fn examine(
         true => Some(COPY),
         false => config.member.wait_for_voters.then_some(ALWAYS),
     };
-    // The other members notice a voter without a log.
+    // An empty log needs no verification: the other members detect that loss themselves.
     let cause = cause.filter(|_| !log.state().is_empty());
     if let Some(cause) = cause {
         let waits = format!("{cause}: it neither votes nor acknowledges until all voters answer");
@@ -110,7 +110,7 @@ impl CopyVerification {
     pub(crate) async fn keep(self, mut stopping: watch::Receiver<bool>) {
         let mut stamped = Some(HighWaterMark::of(&self.member.log().state()));
         if let Some(cause) = self.cause {
-            // Until then, other members may be unable to call a node in libdqlite.
+            // In libdqlite, other members may be unable to call this node before its first client.
             self.member.network().identity().other_clusters().listening().wait_for_client().await;
             if let Some(floor) = self.find_floor(cause).await {
                 self.reach(floor, cause).await;
@@ -241,7 +241,7 @@ impl CopyVerification {
         }
     }
 
-    /// Ends a recovering node that knows no other node, because no leader can hear of it.
+    /// Ends a recovering node that knows no other node, because it cannot reach a leader.
     fn end_if_alone(&self, addresses: &BTreeSet<String>) {
         if addresses.is_empty() {
             self.member.catalog().node_end().fail(

@@ -37,7 +37,7 @@ const CLOCKS: [&str; 11] = [
     "uuidv7",
 ];
 
-/// The instructions of an UPDATE that neither compares nor shows a value.
+/// The only opcodes of an UPDATE that neither compares nor returns a value.
 const BLIND_UPDATE: &str = "Add Affinity Close Column Copy DeferredSeek Delete FinishSeek Halt \
     HaltIfNull IdxDelete IdxGT IdxInsert IdxRowid Init Insert Int64 IntCopy Integer IsNull \
     MakeRecord Noop NotExists Null OpenWrite Real RealAffinity Rowid SCopy SeekGE SeekRowid \
@@ -67,7 +67,7 @@ pub(crate) struct Footprint {
     /// The table of an UPDATE that only adds to one row. It depends on whether that row exists.
     pub added_to: Option<TableId>,
     pub may_read_clock: bool,
-    /// Set if it uses a function such as `json_each` or `pragma_user_version` as a table.
+    /// Set if it uses a table-valued function, such as `json_each` or `pragma_user_version`.
     pub has_virtual_table: bool,
     /// Set for a write that takes values from other rows, or changes rows that SQLite's update hook
     /// does not report.
@@ -79,16 +79,15 @@ pub(crate) enum Rowid {
     Literal(i64),
     /// The value of the parameter with this number.
     Parameter(i64),
-    /// That of the row which the transaction has just inserted.
+    /// The value of `last_insert_rowid()`.
     LastInserted,
 }
 
-/// What the schema says about the pages that a program opens.
+/// Maps the root pages that a program opens to their tables.
 pub(crate) struct Roots {
-    /// By the root page of the table or of one of its indexes.
+    /// The key is the root page of the table, or of one of its indexes.
     tables: BTreeMap<i64, TableId>,
-    /// The code of a virtual table may read any other table. With a vector index, `vector_top_k`
-    /// does.
+    /// Set if the schema has a virtual table or a vector index. Their code may read any table.
     has_virtual_table: bool,
 }
 
@@ -113,7 +112,7 @@ impl Roots {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Program {
     Statement,
-    /// Also the action of a foreign key.
+    /// A trigger, or the action of a foreign key.
     Trigger,
 }
 
@@ -190,8 +189,7 @@ impl Footprint {
             // EXISTS and IN learn of a row without reading any of its columns.
             reads_other_rows |= !cursor.may_write && is_probe(instruction, next);
             match instruction.opcode.as_str() {
-                // The leader reserves no rowid for a trigger's row, so that row goes behind the
-                // last.
+                // A trigger's row gets no reserved rowid, so it depends on the table's largest.
                 "NewRowid" if kind == Program::Trigger => {
                     self.scanned.insert(table);
                 }
@@ -267,10 +265,10 @@ fn explain(raw: &rusqlite::Connection, sql: &str) -> rusqlite::Result<Option<Vec
     Ok((!is_too_long).then_some(program))
 }
 
-/// Leaves out two scans that SQLite makes for itself, and in which order cannot matter: the search
-/// for AUTOINCREMENT's sequence, and that for rows with a deferred foreign key to a new row.
+/// Leaves out two internal scans for which row order cannot matter: the lookup of AUTOINCREMENT's
+/// sequence, and the search for a new row's deferred child rows.
 fn without_bookkeeping(program: &[Instruction]) -> Vec<&Instruction> {
-    // The first instruction jumps to the set-up, which stands at the end.
+    // The first instruction jumps to the prologue, which is at the program's end.
     let set_up = program.first().map(|init| init.p2).filter(|address| *address > 1);
     let mut skips_until = 0;
     let mut kept = Vec::new();

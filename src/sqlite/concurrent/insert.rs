@@ -22,7 +22,7 @@ pub(crate) struct InsertOutline<'a> {
     pub schema: Option<String>,
     pub table: String,
     columns: Option<List>,
-    /// Where the text goes on after the table and its columns.
+    /// Offset of the text after the table and its columns.
     source_at: usize,
     source: InsertSource,
 }
@@ -38,7 +38,7 @@ enum InsertSource {
 pub(crate) enum InsertRewrite {
     /// The client has given the rowids, as far as the text tells.
     Needless,
-    /// SQLite will choose rowids.
+    /// The statement cannot be rewritten, so SQLite will choose the rowids.
     Impossible,
     Done {
         sql: String,
@@ -178,7 +178,7 @@ impl InsertOutline<'_> {
         }
     }
 
-    /// Replaces ranges of the text. They come in their order.
+    /// Replaces ranges of the text. `edits` must be in ascending order.
     fn edited(
         &self,
         edits: impl IntoIterator<Item = (Range<usize>, String)>,

@@ -1,10 +1,9 @@
 //! The pages that SQLite has loaded since it last emptied its cache, in their order.
 //!
 //! The VFS does not see which cached pages a query uses. But the query can have used only those
-//! that were loaded by its end. If none of them has changed, a replay of the query has nothing to
-//! find.
+//! that were loaded when it ended. If none of them has changed, a replay can skip the query.
 //!
-//! *Invariant*: while the list is known, it has each stored page that is in SQLite's cache.
+//! *Invariant*: unless the list is `None`, it has each stored page that is in SQLite's cache.
 
 use parking_lot::Mutex;
 
@@ -13,7 +12,7 @@ use quire_store::pages::{PageNo, Snapshot};
 
 const PAGES_MAX: usize = 1024;
 
-/// `None` while the list is not known.
+/// `None` before the first `clear`, and after the list has overflowed.
 #[derive(Default)]
 pub(crate) struct LoadedPages(Mutex<Option<Vec<PageNo>>>);
 
@@ -42,8 +41,8 @@ impl LoadedPages {
         self.0.lock().as_ref().map_or(usize::MAX, Vec::len)
     }
 
-    /// Returns how many of the first pages are still as `snapshot` has them. The caller compares
-    /// the schema, because each commit changes page 1, on which the schema begins.
+    /// Counts the pages at the list's start that are unchanged since `snapshot`. Page 1 is ignored,
+    /// because each commit changes it, so the caller must compare the schema.
     pub(crate) fn count_unchanged(&self, snapshot: &Snapshot) -> usize {
         if snapshot.is_head() || planted(Bug::ChangedReadSkipped) {
             return usize::MAX;

@@ -1,4 +1,4 @@
-//! What concurrent transactions must know of statements and of each other.
+//! The state that concurrent transactions (`BEGIN CONCURRENT`) need to detect conflicts.
 //!
 //! | file | content |
 //! |---|---|

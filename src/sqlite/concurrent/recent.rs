@@ -1,14 +1,14 @@
 //! How the holders of the write slot have recently used a database's tables and rows.
 //!
 //! A concurrent transaction is *overtaken* if a higher rowid was committed before its own. Its rows
-//! then seem older than rows that were committed earlier. The same holds if it keeps a time that it
-//! has read before their commit. This record tells if that can matter.
+//! then seem older than rows that were committed earlier. The same holds if it keeps a timestamp
+//! from before that commit. This record shows whether the order can matter.
 //!
 //! Each use is recorded with the version that its transaction would make. Uses that were rolled
 //! back stay in the record.
 //!
-//! *Invariant*: the record may show a use that never was, but a use that it lacks is no later than
-//! `unknown_until`.
+//! *Invariant*: the record may have false positives. A use that is missing from it has a version of
+//! at most `unknown_until`.
 
 mod keys;
 
@@ -19,7 +19,7 @@ use crate::sqlite::{Value, ValueRef};
 pub(crate) use keys::KeySearch;
 use keys::KeyUse;
 
-/// Limit of each of the two generations of rows.
+/// Size limit of `rows` and of `older_rows`.
 const ROWS_MAX: usize = 4096;
 
 const TABLES_MAX: usize = 1024;
@@ -28,7 +28,7 @@ const TABLES_MAX: usize = 1024;
 pub(crate) struct RecentUse {
     tables: BTreeMap<TableId, TableUse>,
     rows: Rows,
-    /// The rows before `rows` began, and the last version among them.
+    /// The previous generation of `rows`. `older_until` is the last version in it.
     older_rows: Rows,
     older_until: u64,
     unknown_until: u64,
@@ -218,7 +218,7 @@ impl RecentUse {
         }
         let Some(used) = self.tables.get(&table) else { return false };
 
-        // "The newest row" would be another one than the last that was committed.
+        // A scan for the newest row would not find the row that was committed last.
         let is_scanned = used.scanned > snapshot
             || used.searched > snapshot && !self.keys.is_whole_since(snapshot);
         // One transaction has seen a row that the other has changed, but in the opposite order.
@@ -264,7 +264,7 @@ fn integer(params: &[Value], number: i64) -> Option<i64> {
 mod tests {
     use super::*;
 
-    /// A bulk insert pushes the contested row out of the record.
+    /// A bulk insert evicts a row that two transactions use.
     #[test]
     fn a_forgotten_row_counts_as_shared() {
         let account = TableId::of("account");

@@ -1,8 +1,8 @@
 //! Reports what one connection writes and reads to its database's [`Rowids`], while concurrent
 //! transactions are open. SQLite's update hook calls this for each changed row.
 //!
-//! *Invariant*: a transaction that writes beside a concurrent one has reported all of its
-//! statements, or else that they are unknown.
+//! *Invariant*: a writer that overlaps a concurrent transaction reports each of its statements, or
+//! else reports that it may have used any table.
 #![allow(unsafe_code)]
 
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ struct Transaction {
     reported: ReportCoverage,
     /// The largest rowid that it has inserted into each table.
     inserted: BTreeMap<Box<str>, i64>,
-    /// Set once some of its statements were rolled back. Any of those rows may be gone.
+    /// Set once a statement was rolled back. Any row of `inserted` may then be gone.
     has_undone: bool,
 }
 

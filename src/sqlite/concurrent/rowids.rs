@@ -1,6 +1,6 @@
 //! New rowids for concurrent transactions. SQLite would give each of them the same one, the largest
-//! of its snapshot plus 1. So the leader counts for each table, and a transaction *reserves*
-//! numbers.
+//! of its snapshot plus 1. So the leader has a counter for each table, from which a transaction
+//! *reserves* numbers.
 //!
 //! Other writers can still take such a number, or a higher one. A [`super::reporter`] records their
 //! work here. All of this exists only while a concurrent transaction is open, so an idle database
@@ -44,8 +44,8 @@ struct State {
     recent: RecentUse,
 }
 
-/// Numbers a span of time in which at least one concurrent transaction was always open. All is
-/// forgotten at its end.
+/// Id of a span of time in which at least one concurrent transaction was always open. The counters
+/// and `recent` are reset at its end.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct BusyPeriod(u64);
 
@@ -53,8 +53,8 @@ pub(crate) struct BusyPeriod(u64);
 struct RowidCounter {
     /// Largest number that was given out or committed.
     last: i64,
-    /// Higher numbers that holders of the slot have written, and perhaps rolled back. They are left
-    /// out, but the counter does not jump to them: a huge number would then stay for good.
+    /// Higher numbers that holders of the slot have written, and perhaps rolled back. The counter
+    /// skips them, but does not jump to them: a huge rolled-back number would raise it for good.
     written: Vec<RangeInclusive<i64>>,
     /// Reserved numbers that no writer has taken.
     free: BTreeSet<i64>,
@@ -73,8 +73,8 @@ pub(crate) struct LargestRowids {
     pub own: Option<i64>,
 }
 
-/// Keeps the counters alive. A transaction has it until its commit is applied: a transaction that
-/// begins earlier does not see its rows.
+/// Keeps the counters alive. A transaction holds it until its commit is applied, because
+/// transactions that begin before then do not see its rows.
 pub(crate) struct RowidsGuard(Arc<Rowids>);
 
 pub(crate) struct ReservedRowids {
@@ -143,7 +143,7 @@ impl Rowids {
         RowidsGuard(self.clone())
     }
 
-    /// Returns the number of concurrent transactions, with those that wait for their quorum.
+    /// Returns the number of concurrent transactions, including those that wait for a quorum.
     #[inline]
     pub(crate) fn users(&self) -> usize {
         self.users.load(Ordering::SeqCst)
@@ -238,8 +238,8 @@ impl ReservedRowids {
     /// Returns true if the holder of the slot may use the numbers. `sequence` is AUTOINCREMENT's,
     /// or 0.
     pub(crate) fn claim(&mut self, sequence: i64) -> bool {
-        // A replay can start over, on another thread or with the present time. Its first attempt
-        // may have removed these numbers from `free`, but they are still ours.
+        // A replay can restart, on another thread or with the current time. Its first attempt may
+        // have removed these numbers from `free`, but they are still ours.
         if self.is_claimed {
             return true;
         }

@@ -1,6 +1,6 @@
-//! Records the changed rows of a database that asks for it. A database asks by having the tables of
-//! [`CHANGES_TABLES`]. Each statement writes its changes there, in its own transaction. So a change
-//! exists if and only if its transaction is committed, and ROLLBACK TO needs no care.
+//! Change data capture. It is on in a database that has the tables of [`CHANGES_TABLES`]. Each
+//! statement writes its changed rows there, within its own transaction. So a change exists if and
+//! only if its transaction is committed, and ROLLBACK TO needs no special handling.
 //!
 //! A change's `position` is the number of bytes of all changes up to and including this one. So a
 //! reader can prove that it has missed none, and the size of the table is known without a scan.
@@ -27,8 +27,8 @@ use super::{
 use quire_base::{Permission, sql};
 
 /// Names and columns of the two tables. A change is JSON in a blob, so that its length is the same
-/// in a database in UTF-16. The second table has one row: a random number that tells this recording
-/// from earlier ones, and how many changes are kept.
+/// in a database in UTF-16. The second table has one row: a random id that is new each time capture
+/// is turned on, and the retention in seconds and bytes.
 pub(crate) const CHANGES_TABLES: [(&str, &str); 2] = [
     ("_quire_changes", "(position INTEGER PRIMARY KEY, at INTEGER NOT NULL, change BLOB NOT NULL)"),
     ("_quire_changes_kept", "(recording INTEGER, seconds INTEGER, bytes INTEGER)"),
@@ -76,7 +76,7 @@ pub(super) struct ChangeRecorder {
     is_on: Cell<bool>,
     /// Cleared when another connection may have turned the recording on or off.
     is_checked: Cell<bool>,
-    /// Columns by table. They are empty for the inner tables of FTS and R-tree.
+    /// Cache of each table's columns. They are empty for the shadow tables of FTS and R-tree.
     tables: RefCell<BTreeMap<String, Arc<[TableColumn]>>>,
     /// Set while a rollback could undo a change of the schema, and make `tables` wrong.
     may_undo_schema: Cell<bool>,
@@ -88,7 +88,7 @@ struct TableColumn {
     /// Name as a JSON string.
     name: Vec<u8>,
     is_key: bool,
-    /// False for a virtual column, and for a secret that an erasure must remove.
+    /// False for a virtual column, and for the encryption keys in `ev_key`, which must be erasable.
     is_recorded: bool,
 }
 
@@ -248,8 +248,8 @@ impl Connection {
             Err(error) if self.raw.changes() > 0 => return Ok(Err(error)),
             Err(error) => error,
         };
-        // FAIL at the first row keeps the rows of triggers, and looks the same as ABORT. A second
-        // run tells them apart. Watching the first run would slow every statement down.
+        // FAIL at the first row keeps the rows of triggers, and looks the same as ABORT. So run it
+        // again under `watch_undo`, which is too slow to use for every statement.
         let may_fail = sql.text.to_ascii_lowercase().contains("fail")
             || self.run_own_statement(MENTIONS_FAIL, |it| it.exists([]))?;
         if !may_fail {
@@ -297,7 +297,7 @@ impl Connection {
                     // DROP TABLE deletes the rows first if foreign keys refer to them.
                     return Ok(());
                 }
-                // An inner table has the name of its virtual table, and a suffix.
+                // A shadow table has the name of its virtual table, and a suffix.
                 virtual_tables.extend(table.rsplit_once('_').map(|(name, _)| name.to_owned()));
                 return Ok(());
             }

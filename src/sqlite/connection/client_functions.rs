@@ -1,5 +1,5 @@
-//! Functions that a client's program has defined for itself. The node cannot call them, and must
-//! not put its own function of that name in their place.
+//! User-defined functions of a client's program. The node cannot call them, and must not silently
+//! use a built-in function of the same name instead.
 //!
 //! A client names each with `PRAGMA quire_client_function = 'NAME(ARGUMENTS)'`. A negative number
 //! of arguments stands for any.
@@ -41,8 +41,7 @@ impl Signature {
 }
 
 impl Connection {
-    /// If `sql` names a function of the client, remembers that, and returns the text to prepare
-    /// instead.
+    /// If `sql` declares a client's function, records it, and returns the text to prepare instead.
     pub(super) fn declare_client_function(
         &self,
         sql: &str,

@@ -20,13 +20,13 @@ pub(super) struct CommitVeto {
 }
 
 impl CommitVeto {
-    /// Returns the commit hook. Its answer true turns the commit into a rollback.
+    /// Returns the commit hook. If the hook returns true, SQLite rolls back instead.
     pub(super) fn hook(&self) -> impl Fn() -> bool + Send + use<> {
         let is_raised = self.is_raised.clone();
         move || is_raised.load(Ordering::Relaxed)
     }
 
-    /// Refuses each commit from now on, or none if there is no `reason`.
+    /// With a `reason`, refuses all commits from now on. With `None`, allows them again.
     pub(super) fn hold(&self, reason: Option<String>) {
         self.is_raised.store(reason.is_some(), Ordering::Relaxed);
         if let Some(reason) = reason {

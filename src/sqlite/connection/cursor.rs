@@ -1,4 +1,4 @@
-//! Queries that are read slice by slice, so that no thread waits for a slow client.
+//! Queries whose rows are fetched in *slices* (batches), so that no thread waits for a slow client.
 
 use std::time::Duration;
 

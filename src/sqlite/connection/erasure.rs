@@ -1,5 +1,5 @@
-//! Leaves no copies of the encryption keys in `ev_key`. An erasure overwrites a key in its row. But
-//! SQLite moves rows between pages, and keeps the old bytes unless `PRAGMA secure_delete` is on.
+//! Leaves no stale copies of the encryption keys in `ev_key`. Erasing events overwrites their key.
+//! But SQLite moves rows, and keeps the old bytes unless `PRAGMA secure_delete` is on.
 //!
 //! That PRAGMA makes deltas larger, because zeros are changes too. So a connection turns it on only
 //! before its first statement that may move keys, and again after a client has set it.

@@ -25,7 +25,7 @@ pub struct SqlError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorDetail {
     None,
-    /// The statement needs more than a short budget. No client sees this error.
+    /// The statement has exceeded [`super::StepBudget::Short`]. No client sees this error.
     OverBudget,
     /// The request's id belongs to another request.
     IdReused,

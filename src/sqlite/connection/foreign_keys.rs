@@ -47,7 +47,8 @@ impl NameHash {
     }
 }
 
-/// How an earlier session's OFF bears on the ON DELETE and ON UPDATE actions of a statement.
+/// What to do with ON DELETE and ON UPDATE actions, if the client may rely on a `PRAGMA
+/// foreign_keys = OFF` from an earlier session.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum KeyActions {
     /// The connection's setting decides.
@@ -57,7 +58,7 @@ pub(crate) enum KeyActions {
     Refused,
     /// The statement is a DROP TABLE, and runs with foreign keys off.
     Skipped,
-    /// The same, but only if one of these tables is a copy of the dropped one.
+    /// Like `Skipped`, but only if one of these tables is a copy of the dropped one.
     SkippedForCopy(Arc<[NameHash]>),
 }
 
@@ -65,10 +66,10 @@ pub(crate) enum KeyActions {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeyRules {
     pub actions: KeyActions,
-    /// The caller has asked for foreign keys, so a DROP TABLE may delete child rows.
+    /// The client has explicitly turned foreign keys on, so a DROP TABLE may delete child rows.
     pub are_chosen: bool,
     pub in_transaction: bool,
-    /// The gate or `quire migrate` runs the statement, and finds rebuilds by itself.
+    /// The schema gate or `quire migrate` runs the statement, and detects table rebuilds itself.
     pub is_migration: bool,
 }
 
@@ -140,8 +141,8 @@ impl Connection {
         self.key_rules.replace(rules);
     }
 
-    /// Runs `run`, which prepares and steps `sql`. If that is a DROP TABLE, child rows are kept in
-    /// a known rebuild. Otherwise they go only if the caller has asked for foreign keys.
+    /// Calls `run`, which prepares and steps `sql`. A DROP TABLE keeps its child rows in a table
+    /// rebuild. Otherwise it may delete them only if the client has turned foreign keys on.
     #[inline]
     pub(super) fn keeping_children<T>(
         &self,
@@ -227,7 +228,7 @@ impl Connection {
             self.last_write.set(None);
             (ran.and(Err(refusal)), true)
         });
-        // At the savepoint's end, FTS5 writes its index, and SQLite counts that instead.
+        // At the savepoint's end, FTS5 writes its index, which overwrites `changes()`.
         self.set_counters(&counters);
         ran
     }

@@ -186,8 +186,8 @@ impl Connection {
 }
 
 impl Definition {
-    /// True unless the only use of a reserved name is one of the node's own tables. A backup has
-    /// those tables.
+    /// True if the definition uses a reserved name, but is none of the node's own tables, which a
+    /// backup contains.
     fn misuses_reserved(&self) -> bool {
         let of_ids = ID_TABLES.map(|name| (name, COLUMNS));
         let mut own = CHANGES_TABLES.into_iter().chain(of_ids).chain([CONCURRENT_TABLE]);
@@ -224,7 +224,7 @@ fn explain(problem: &str) -> SqlError {
     SqlError::new(ffi::SQLITE_ERROR, &format!("{}: {remedy}{ADVICE_NO_CHECK}", shown(problem)))
 }
 
-/// Says that the file is at fault, if SQLite found it corrupt.
+/// Rewords a corruption error so that it blames the imported file.
 fn broken(error: SqlError) -> SqlError {
     let codes = [ffi::SQLITE_CORRUPT, ffi::SQLITE_NOTADB, ffi::SQLITE_ERROR];
     if error.cause.is_some() || !codes.contains(&error.primary()) {

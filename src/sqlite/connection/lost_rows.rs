@@ -1,10 +1,10 @@
-//! Keeps a DROP TABLE from deleting or changing child rows unasked.
+//! Keeps a DROP TABLE from unintentionally deleting or changing child rows.
 //!
 //! The ON DELETE actions fire as in SQLite, because some migrations save the child rows, rely on
 //! the actions, and insert the rows again. The rows that the actions have touched are *lost*. The
-//! transaction can commit only once each of them is back, or its table is dropped unread.
+//! transaction can commit only once each is restored, or its table is dropped without being read.
 //!
-//! The lost rows and their list are in temporary tables, so ROLLBACK TO needs no care.
+//! The lost rows and their list are in temporary tables, so ROLLBACK TO undoes them too.
 //!
 //! *Invariant*: while that list has an entry, the commit hook refuses each commit.
 
@@ -53,7 +53,7 @@ struct Loss {
 struct LossProgress {
     /// Set once a statement has read the table without its lost rows.
     is_read: bool,
-    /// The rows cannot be back before `total_changes()` has this value.
+    /// The rows cannot all be restored before `total_changes()` reaches this value.
     due: u64,
 }
 
@@ -86,8 +86,8 @@ impl Loss {
         )
     }
 
-    /// Takes the table's present columns. A new one that has come as another has gone is that
-    /// column under a new name.
+    /// Updates `columns` after an ALTER TABLE. If one column has appeared and another has
+    /// disappeared, that is taken as a rename.
     fn follow_columns(&mut self, present: Vec<String>) {
         let known = std::mem::take(&mut self.columns);
         let has = |name: &str| present.iter().any(|it| it.eq_ignore_ascii_case(name));
@@ -235,7 +235,7 @@ impl Connection {
             }
             self.hold_commit()
         });
-        // The statement has taken effect, and its client hears that it has failed.
+        // If the check fails, the client gets an error, so the statement's effect must be undone.
         followed.inspect_err(|_| self.roll_back()).map(|()| done)
     }
 
@@ -273,7 +273,7 @@ impl Connection {
         if count == 0 {
             return self.forget_loss(loss);
         }
-        // So a program that puts the rows back one by one does not pay a comparison for each.
+        // Delay the next comparison, so that restoring rows one by one is not quadratic.
         let due = self.raw.total_changes().saturating_add(count.cast_unsigned());
         self.progress_of(loss, |progress| progress.due = due);
 

@@ -1,5 +1,5 @@
-//! Lets a migration of the schema gate switch foreign keys within its transaction. SQLite ignores
-//! `PRAGMA foreign_keys` there, and a migration must be one transaction.
+//! Lets a schema migration switch foreign keys within its transaction. SQLite ignores `PRAGMA
+//! foreign_keys` there, and a migration must be one transaction.
 //!
 //! *Invariant*: a connection that has switched stays with its session, and serves no other client.
 
@@ -9,9 +9,8 @@ use super::{Connection, SqlError};
 pub(super) const NOTHING: &str = "PRAGMA synchronous = OFF";
 
 impl Connection {
-    /// Switches foreign keys if `sql` is the gate's statement for that, and returns the text to
-    /// prepare instead. Outside a transaction, the guard refuses the statement as an unknown
-    /// PRAGMA.
+    /// Switches foreign keys if `sql` is `quire_schema`'s PRAGMA for that, and returns the text to
+    /// prepare instead. Outside a transaction, the guard refuses it as an unknown PRAGMA.
     pub(super) fn switch_foreign_keys(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
         if sql == quire_schema::FIRE_ACTIONS {
             // The session has already acted on it: see `follow_choice_of_keys`.

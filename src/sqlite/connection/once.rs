@@ -1,7 +1,6 @@
-//! Requests with an id, which are executed at most once even if the client sends them again. The
-//! transaction of such a request also writes a row with the result to an internal table. Raft
-//! replicates this table like any other. So a later leader that has the request's changes also has
-//! the request's row.
+//! Requests with an id (an idempotency key) are executed at most once, even if the client retries.
+//! The request's transaction also writes its result to an internal table, which Raft replicates
+//! like any other. So a later leader that has the request's changes also has its row.
 //!
 //! ```sql
 //! CREATE TABLE _quire_requests(
@@ -15,8 +14,8 @@
 //! the limits of [`Retention`]. A request is refused if it is so old that its row may have
 //! been deleted. So no request runs twice.
 //!
-//! The ids that followers add are in `_quire_attempts`, which has the same columns and smaller
-//! limits. So they never push out the id of a client.
+//! A follower adds an id to a write that it forwards. Those ids are in `_quire_attempts`, which has
+//! the same columns and smaller limits. So they never evict the id of a client.
 //!
 //! *Invariant*: one transaction commits both the effect of a request and its row.
 
@@ -91,7 +90,7 @@ pub struct OnceRequest {
     pub id: RequestId,
     /// Upper bound of the time since the client first sent the request.
     pub age: Duration,
-    /// End of the table at some time before the first sending. If set, `age` is not used.
+    /// The table's next `position`, as read before the first attempt. If set, `age` is not used.
     pub after: Option<i64>,
     /// Time of arrival, on this node's monotonic clock.
     pub now: Duration,
@@ -128,7 +127,7 @@ struct Stopwatch {
     at: i64,
     /// Arrival of the last request, on the monotonic clock.
     seen: Duration,
-    /// The last count of the rows in this epoch.
+    /// Cached result of counting the table's rows in this epoch.
     excess: Option<retention::ExcessRows>,
 }
 
@@ -422,7 +421,7 @@ impl Connection {
             let read = || self.raw.pragma_query_value(None, "query_only", |row| row.get(0));
             self.unguarded(read).unwrap_or(false)
         };
-        // Asking only after a refusal keeps the question off the path of every other COMMIT.
+        // Check the PRAGMA only after a refusal, so that other COMMITs do not pay for it.
         match self.remember(request, stored) {
             Err(error) if error.code == ffi::SQLITE_READONLY && is_query_only() => {}
             remembered => return remembered,

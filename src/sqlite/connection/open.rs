@@ -94,8 +94,8 @@ impl Connection {
             options.cache_kib
         ))?;
         raw.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
-        // Views and triggers need this for MATCH, `bm25` and the like. The guard judges their
-        // actions as it judges those of any statement.
+        // Views and triggers need this for MATCH, `bm25` and the like. The authorizer still checks
+        // their actions.
         raw.set_db_config(DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, true)?;
         raw.set_limit(Limit::SQLITE_LIMIT_SQL_LENGTH, SQL_BYTES_MAX)?;
         functions::register(raw)?;

@@ -1,4 +1,4 @@
-//! What a connection is told about a statement, and what it reports afterwards.
+//! A statement's rule for extra parameters, its summary, and a session's counters.
 
 /// Rule for extra parameters, when a request has more than its statement takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

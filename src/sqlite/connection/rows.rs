@@ -82,7 +82,7 @@ pub trait RowSink {
 pub enum Delivery {
     /// All rows in one message. If they do not fit, the statement runs again as `Stream` or `Hold`.
     Quick,
-    /// The rows are read in slices. Each slice is sent before the next one is read.
+    /// The rows are read in batches. Each batch is sent before the next one is read.
     Stream,
     /// All rows together, after the statement has ended.
     Hold,

@@ -56,8 +56,8 @@ impl Connection {
         if self.raw.transaction_state(None::<&str>)? != TransactionState::Write {
             return self.forget_schema();
         }
-        // This transaction keeps its virtual tables, which may hold its changes in memory. But a
-        // query makes each of them look for the writes of others.
+        // A write transaction must keep its virtual tables, which may buffer its changes. A query
+        // on each makes FTS5 reload what other connections have written.
         self.unguarded(|| {
             let mut tables = self.raw.prepare(FULL_TEXT_TABLES)?;
             for table in tables.query_map([], |row| row.get::<_, String>(0))? {

@@ -95,7 +95,7 @@ impl Connection {
 
     fn plan_optimize(&self, optimize: &OptimizePragma) -> Result<Option<String>, SqlError> {
         if self.raw.pragma_query_value(None, "query_only", |row| row.get(0))? {
-            // For all tables, it would only fail more often.
+            // A read-only connection cannot ANALYZE, so adding tables would only cause more errors.
             return Ok(None);
         }
         if optimize.only_lists() || !self.link.may_write() {

@@ -82,7 +82,7 @@ impl Connection {
         let mut sink = WatchedSink { sink, refused: false };
         self.in_savepoint(|| {
             let stepped = step_all(statement, &mut sink);
-            // At the savepoint's end, FTS5 writes its index, and SQLite counts that instead.
+            // At the savepoint's end, FTS5 writes its index, which overwrites `changes()`.
             *changes = Some(self.raw.changes());
             let lacks_row = |error: &SqlError| error.undoes() || error.code == ffi::SQLITE_TOOBIG;
             let undo = sink.refused || stepped.as_ref().is_err_and(lacks_row);

@@ -80,7 +80,7 @@ fn zoned(context: &Context<'_>, at: usize) -> Result<Option<DateTime>> {
     let convert = || {
         let (shifted, to) = (value.checked_add(shift)?, if to.is_empty() { from } else { to });
         let source = TimeZone::get(from)?;
-        // The last day of the year 9999 is no timestamp. Rules repeat after 400 years.
+        // The last day of 9999 is beyond jiff's timestamps. The calendar repeats every 400 years.
         let years = Span::new().years(if shifted.year() > 9000 { 400 } else { 0 });
         let instant = source.to_timestamp(shifted.checked_sub(years)?)?;
         TimeZone::get(to)?.to_datetime(instant).checked_add(years)
@@ -177,7 +177,7 @@ fn duration_text(micros: i64) -> String {
 }
 
 fn micros_between(left: DateTime, right: DateTime) -> i64 {
-    // Twenty thousand years fit.
+    // The cast cannot truncate: dates are at most 20,000 years apart.
     left.duration_since(right).as_micros() as i64
 }
 

@@ -165,7 +165,7 @@ impl WindowAggregate<Spread, Option<f64>> for Variance {
     }
 }
 
-/// Combines integers. Without a way to combine, it keeps the first value.
+/// An aggregate that folds integers with this function. With `None`, it keeps the first value.
 struct Reduction(Option<fn(i64, i64) -> i64>);
 
 impl Aggregate<Value, Option<Value>> for Reduction {

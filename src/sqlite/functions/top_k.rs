@@ -132,7 +132,7 @@ impl Query {
         unsafe { copy_text(ffi::sqlite3_column_text(self.statement, column).cast()) }
     }
 
-    /// Keeps SQLite's code, because the node runs an interrupted short statement again.
+    /// Keeps SQLite's error code, so that a statement that exceeds its step budget is retried.
     fn check(&self, code: c_int) -> Result<(), SqlError> {
         if matches!(code, ffi::SQLITE_OK | ffi::SQLITE_ROW | ffi::SQLITE_DONE) {
             return Ok(());

@@ -20,9 +20,9 @@ const DIMENSIONS_MAX: usize = 65_536;
 enum VectorType {
     F32 = 1,
     F64 = 2,
-    /// Bits, the lowest first; a pad byte if their bytes are even; the number of unused bits.
+    /// Layout: bits, the lowest first; padding to an odd length; the number of unused bits.
     Bits = 3,
-    /// Bytes, padded to four; their scale and minimum as `f32`; 0; the number of pad bytes.
+    /// Layout: bytes, padded to four; their scale and minimum as `f32`; 0; the number of pad bytes.
     Bytes = 4,
     F16 = 5,
     Bf16 = 6,

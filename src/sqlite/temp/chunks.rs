@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
 
-    /// Often at the end of a chunk.
+    /// An offset or a length, often at a chunk boundary.
     fn position() -> impl Strategy<Value = usize> {
         prop_oneof![0..3 * CHUNK_BYTES, (0..4_usize).prop_map(|chunks| chunks * CHUNK_BYTES)]
     }

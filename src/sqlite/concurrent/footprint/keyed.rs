@@ -23,7 +23,7 @@ const MOVES: &str =
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct KeyedLookup {
     pub table: TableId,
-    /// A query that has a row if the rowid `?1` has the key `?2`.
+    /// SQL that returns a row if the row with rowid `?1` has the key `?2`.
     pub test: Arc<str>,
     source: KeySource,
 }
@@ -65,7 +65,7 @@ impl KeyedLookup {
         Ok(Some(KeyedLookup { table: TableId::of(&table), test: test.into(), source }))
     }
 
-    /// Returns the key of one run. `None` if that run counts as a scan.
+    /// Returns the key for these parameters. `None` if the query then counts as a scan.
     pub(in crate::sqlite) fn key(&self, params: &[Value]) -> Option<Key> {
         let value = match &self.source {
             KeySource::Integer(integer) => ValueRef::Integer(*integer),

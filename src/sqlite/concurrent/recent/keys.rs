@@ -1,7 +1,7 @@
 //! The keys that recent transactions have searched for, and the rows that they have written. Two
 //! customers who each count their own orders and add one cannot notice each other.
 //!
-//! *Invariant*: whatever this record lacks is no later than `forgotten_until`.
+//! *Invariant*: an evicted search or write has a version of at most `forgotten_until`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use super::super::footprint::TableId;
 /// Limit of the searches, of the writes, and of the pairs that one commit tests.
 const USES_MAX: usize = 1024;
 
-/// One run of a keyed query.
+/// One execution of a query that finds its rows by one key of an index.
 pub(crate) struct KeySearch {
     pub table: TableId,
-    /// A query that has a row if the rowid `?1` has the key `?2`.
+    /// SQL that returns a row if the row with rowid `?1` has the key `?2`.
     pub test: Arc<str>,
     pub key: rusqlite::types::Value,
     pub version: u64,
@@ -63,8 +63,8 @@ impl KeyUse {
     }
 
     /// Pairs the searches of the transaction of `version` with the rowids that others have inserted
-    /// since its `snapshot`, and their searches with its rowids. `None` if no test of such pairs
-    /// can show that the searches and the writes are apart.
+    /// since its `snapshot`, and their searches with its rowids. `None` means a conflict: there are
+    /// too many pairs, or a searched table had an update or a delete.
     pub(in crate::sqlite) fn pairs(
         &self,
         snapshot: u64,

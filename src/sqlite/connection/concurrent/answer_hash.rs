@@ -31,7 +31,7 @@ impl AnswerHash {
     }
 }
 
-/// Computes the [`AnswerHash`] of one statement, over all slices of its rows.
+/// Computes the [`AnswerHash`] of one statement, even if its rows are fetched in several calls.
 #[derive(Default)]
 pub(super) struct AnswerHasher {
     hash: Xxh3,
@@ -58,8 +58,8 @@ impl AnswerHasher {
         outcome: Result<&Option<ExecSummary>, &SqlError>,
         wrote: Option<ExecSummary>,
     ) -> AnswerHash {
-        // Of an answer without an end, the client knows only the first parts. The error of a read
-        // that was stopped is no end either, because it would not happen again in a replay.
+        // If the answer is incomplete, only the parts that the client got are compared. An
+        // interrupted read counts as incomplete, because its error would not recur in a replay.
         let has_end = match outcome {
             Ok(summary) => summary.is_some(),
             Err(error) => wrote.is_some() || !is_stop(error),

@@ -3,8 +3,8 @@
 //! [`Connection::assign_rowids`] rewrites the INSERT so that it names its rowids, and reserves them.
 //! Before a replay repeats the INSERT, [`Connection::check_claim`] checks that they are still free.
 //!
-//! A statement that runs as the client wrote it is always right: at worst its replay gets other
-//! rowids, and conflicts. So it is rewritten only where nothing but the numbers can differ.
+//! Running the client's text unchanged is always safe: at worst its replay gets other rowids, and
+//! conflicts. So an INSERT is rewritten only if that changes nothing but its rowids.
 //!
 //! *Invariant*: a number is free when its row is inserted. Otherwise REPLACE and upserts would
 //! overwrite another row, and still give the same answer.
@@ -71,9 +71,9 @@ impl Connection {
     ) -> Result<Option<NumberedInsert>, SqlError> {
         let Some(reporter) = &self.numbering.reporter else { return Ok(None) };
 
-        // The holder of the slot uses the counters only to keep out of the way of concurrent
-        // transactions: if the database makes each BEGIN concurrent, or if it was to be concurrent
-        // itself.
+        // The holder of the slot uses the counters only to avoid reserved rowids: if the database
+        // makes each BEGIN concurrent, or if this transaction began as concurrent and fell back to
+        // the slot.
         let spares_reserved = reporter.is_reporting()
             && (reporter.rowids.is_for_all() || self.numbering.spares_reserved.get());
         if self.link.is_private() || spares_reserved {
@@ -121,8 +121,8 @@ impl Connection {
         Ok(Some(NumberedInsert { sql, first_rowid, claim: Some(RowidClaim { table, reserved }) }))
     }
 
-    /// Checks the reserved numbers of `sql` before a replay inserts its rows. `schema_version`
-    /// keeps that version for the replay's later claims.
+    /// Checks the reserved numbers of `sql` before a replay inserts its rows. `schema_version` is a
+    /// cache that the replay's calls share.
     pub(super) fn check_claim(
         &self,
         sql: SqlText<'_>,
@@ -172,7 +172,7 @@ impl Connection {
             return self.make_plan(sql.text, params);
         }
 
-        // A plan holds only for the same NULLs among the parameters.
+        // A cached plan is valid only if the same parameters are NULL.
         let has_value = |it: &Value| !matches!(it.as_ref().stored(), ValueRef::Null);
         let given = params.iter().rev().fold(0, |bits, it| bits << 1 | u128::from(has_value(it)));
         let plans = &self.numbering.plans;
@@ -216,9 +216,8 @@ impl Connection {
             return Ok(RowidPlan::NeedsSlot);
         }
 
-        // The new text is longer, deeper and wider, so it can exceed a limit of SQLite that the
-        // client's text keeps. Then the client's text runs, and reports its own error if it has
-        // one.
+        // The rewritten text can exceed a limit of SQLite that the client's text does not. Then the
+        // client's text runs, and reports its own error if it has one.
         match self.with_prepared(SqlText::new(&sql), |_| Ok(())) {
             Err(error) if matches!(error.code, ffi::SQLITE_ERROR | ffi::SQLITE_TOOBIG) => {
                 return Ok(RowidPlan::AsWritten);
@@ -244,8 +243,8 @@ impl Connection {
         Ok(target)
     }
 
-    /// Runs a read of the node before a client's statement. The read does not use up the budget of
-    /// a short statement, and leaves the client's `PRAGMA defer_foreign_keys` as it is.
+    /// Runs an internal read before a client's statement. The read does not count against the step
+    /// budget, and leaves the client's `PRAGMA defer_foreign_keys` as it is.
     pub(crate) fn read_internal<T>(
         &self,
         read: impl FnOnce() -> Result<T, SqlError>,

@@ -4,7 +4,7 @@
 //! is committed first. Equal answers in the replay do not prove that this is harmless: a balance
 //! can return to its old value, and a write with a subquery tells the client nothing. So each
 //! holder of the slot reports the [`Footprint`] of its statements (how they use each table), and
-//! [`RecentUse`] judges.
+//! [`RecentUse`] decides if the order matters.
 //!
 //! *Invariant*: an overtaken transaction commits only if neither it nor a writer that overtook it
 //! can have noticed. The test errs on the side of a conflict.
@@ -60,7 +60,7 @@ fn uses_rows(sql: SqlText<'_>) -> bool {
     sql.verb == Verb::Select || sql.verb.counts_changes()
 }
 
-/// True if one of the rowids has the key of its search.
+/// True if, in any pair, the row with that rowid has the key that was searched for.
 fn finds_any(
     raw: &rusqlite::Connection,
     pairs: &[(Arc<KeySearch>, i64)],

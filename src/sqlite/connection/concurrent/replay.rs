@@ -1,11 +1,11 @@
 //! A *replay* runs the recorded statements of a transaction, its [`Transcript`], again at head. If
-//! the client would get the same answers, the transaction goes on there, as if it had begun there.
+//! the client would get the same answers, the transaction continues as if it had begun at head.
 //!
 //! `member/session/replay.rs` decides when that happens, and describes the whole path of a
 //! concurrent transaction. docs/decisions/0060-validate-by-replay.md has the reasons.
 //!
-//! *Invariant*: private pages are never published. A transaction that goes on after a replay has
-//! run each statement at head, with the same answer, except queries whose pages are the same there.
+//! *Invariant*: a concurrent transaction's private pages are never published. A replay succeeds
+//! only if each statement gives the same answer at head; queries on unchanged pages are skipped.
 //! After a conflict, nothing of a replay is kept.
 
 use rusqlite::ffi;
@@ -35,7 +35,7 @@ pub(crate) enum OtherWriters {
 /// Result of a replay.
 #[derive(Debug)]
 pub(crate) enum ReplayResult {
-    /// The client would get the same answers, so the transaction goes on at head.
+    /// The client would get the same answers, so the transaction continues at head.
     Equal,
     /// An answer has changed, a reserved rowid is lost, or the order of rowids or times is wrong.
     Conflict,
@@ -55,7 +55,7 @@ impl Connection {
     /// A concurrent transaction must hold the write slot. Afterwards it is a plain one without a
     /// transcript, or it is rolled back. A plain transaction stays at its snapshot if this fails.
     ///
-    /// Beyond a short budget, the caller must replay again, because the private writes are gone.
+    /// If the step budget runs out, the caller must replay again: the private writes are gone.
     pub(crate) fn replay(
         &self,
         writers: OtherWriters,
@@ -123,7 +123,7 @@ impl Replay<'_> {
             "only the holder of the slot replays writes"
         );
 
-        // Only the first replay finds the connection on the version that the client has read.
+        // Only at the first replay does the connection still hold the version that the client read.
         if self.transcript.snapshot.is_none() {
             self.transcript.snapshot = connection.link.held().map(|held| held.version);
         }
@@ -203,9 +203,9 @@ impl Replay<'_> {
         Ok(snapshot)
     }
 
-    /// Runs the statements with times that SQLite could have given them. They must not go back in
-    /// time behind another writer: a bid would count after the auction has closed, and the newest
-    /// row would not be the last.
+    /// Runs the statements with their original timestamps, or else with the current time. A
+    /// timestamp must not precede that of an earlier commit: a bid could count after its auction
+    /// has closed.
     fn run_in_time(&mut self, writers: OtherWriters) -> Result<ReplayResult, SqlError> {
         let transcript = &*self.transcript;
         let mut times = transcript.steps.iter().filter_map(|step| step.inputs.original_time());
@@ -217,8 +217,8 @@ impl Replay<'_> {
             return self.run_steps(ReplayTime::Original);
         }
 
-        // The present would make several times equal: a stored duration would be 0, and rows would
-        // lose their order. A plain transaction has only read, so any such change shows.
+        // Using the current time would make distinct timestamps equal: a stored duration would be
+        // 0. A plain transaction has only read, so there the answers would show the difference.
         let may_use_present = !transcript.is_concurrent || times.all(|time| time == first_time);
         // The old times can stay if the transaction commits now, and no other writer has read the
         // clock since. `run_steps` then checks that the order of the commits cannot matter.

@@ -1,4 +1,4 @@
-//! What a connection knows about the tables that its inserts name, to choose their rowids.
+//! Cached facts about the target tables of INSERTs, which are needed to assign rowids.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use crate::sqlite::concurrent::rowids::ReservedRowids;
 use crate::sqlite::layout::Layout;
 use crate::sqlite::tokens::{is_any, quoted, tokens};
 
-/// Finds the definitions of triggers that mention a name, and that of its table.
+/// Finds the definitions of the table `?1`, and of all triggers that mention it.
 const DEFINITIONS: &str = "SELECT type = 'trigger', tbl_name = ?1 COLLATE NOCASE, sql \
     FROM (SELECT * FROM main.sqlite_schema UNION ALL SELECT * FROM temp.sqlite_schema) \
     WHERE type = 'trigger' AND instr(lower(sql), lower(?1)) OR type = 'table' AND name = ?1";
@@ -29,15 +29,15 @@ pub(crate) struct Numbering {
     /// Set while the open transaction may have changed the schema. A rollback would undo that.
     pub has_uncommitted_schema: Cell<bool>,
     pub footprints: Footprints,
-    /// Set while the open transaction was to be concurrent, but holds the slot. It must still leave
-    /// the reserved rowids of others alone.
+    /// Set while a transaction that began as concurrent has fallen back to the write slot. It must
+    /// still avoid the rowids that others have reserved.
     pub spares_reserved: Cell<bool>,
 }
 
 /// What the table name of an INSERT stands for.
 #[derive(Clone)]
 pub(super) enum InsertTarget {
-    /// Its inserts set no `last_insert_rowid()` that depends on other sessions.
+    /// A view, a table WITHOUT ROWID, or no table of `main`. There are no rowids to assign.
     WithoutRowids,
     /// The node cannot choose its rowids.
     OnlySqliteChooses,
@@ -48,9 +48,9 @@ pub(crate) struct InsertTable {
     pub name: String,
     pub layout: Layout,
     pub schema_version: i64,
-    /// Query for the largest rowid, and for the sequence.
+    /// Query for the largest rowid, and for AUTOINCREMENT's sequence.
     pub largest: String,
-    /// Query for the first rowid from a number on, and for the sequence.
+    /// Query for the lowest rowid that is at least `?1`, and for the sequence.
     pub first_from: String,
     pub has_replace_rule: bool,
     /// True when a trigger may write to the table, and so take a number within a statement.
@@ -134,7 +134,7 @@ pub(super) fn read_target(
     let name = match found.into_iter().find(|(schema, ..)| schema == "main") {
         None | Some((.., true)) => return Ok(InsertTarget::WithoutRowids),
         Some((_, _, kind, _)) if kind == "view" => return Ok(InsertTarget::WithoutRowids),
-        // A definition could double the quotes of such a name, and the search would miss it.
+        // In a trigger's SQL such a name may have escaped quotes, so `DEFINITIONS` would miss it.
         Some((_, name, kind, _))
             if kind == "table" && !is_hidden && !name.contains(['\'', '"', '`']) =>
         {

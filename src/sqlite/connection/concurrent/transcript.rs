@@ -32,7 +32,7 @@ pub(crate) struct Transcript {
     pub goes_on: bool,
     /// The version on which the statements have run first. It is known once a replay has begun.
     pub snapshot: Option<u64>,
-    /// Number of the first loaded pages that head has too. `None` unless the schema is the same.
+    /// How many of the first loaded pages are unchanged at head. `None` if the schema differs.
     pub unchanged_pages: Option<usize>,
     /// `PRAGMA defer_foreign_keys`, as a replay has found it. Each rollback resets that setting.
     pub defers_foreign_keys: bool,
@@ -40,11 +40,11 @@ pub(crate) struct Transcript {
     pub counters: SessionCounters,
     /// Set before a plain transaction's first write, which is no part of the transcript.
     is_closed: bool,
-    /// Value of `StopCheck::checks` up to which the transcript takes more statements.
+    /// Work limit: no statement is added once `StopCheck::checks` exceeds this.
     checks_max: u64,
     /// Memory that the steps take.
     bytes: usize,
-    /// Memory that is charged to the client. It is below `bytes` if the client has no more.
+    /// Memory that is charged to the client. Less than `bytes` if the client is at its limit.
     held: Reservation,
     /// Hashes the answer of the last step. `None` while a statement runs that is not recorded.
     hasher: Option<AnswerHasher>,
@@ -79,7 +79,7 @@ impl Transcript {
         is_charged && self.bytes + bytes_of(sql, params) <= limits::TRANSCRIPT_BYTES_MAX
     }
 
-    /// Runs the last step, or its next slice, with its inputs. Updates the hash of its answer.
+    /// Runs the last step with its inputs, or fetches its next rows. Updates its answer's hash.
     fn run_last_step(
         &mut self,
         sink: &mut dyn RowSink,
@@ -169,7 +169,7 @@ impl Transcriber {
         true
     }
 
-    /// Calls `work`, which runs a statement or its next slice, and returns `None` if more rows
+    /// Calls `work`, which runs a statement or fetches its next rows, and returns `None` if more
     /// follow. If the statement is recorded, hashes what `sink` gets.
     pub(crate) fn run_step(
         &self,
@@ -197,7 +197,7 @@ impl Transcriber {
     }
 }
 
-/// What a session asks of its connection's transcript.
+/// The session's interface to the transcript.
 impl Connection {
     /// Begins the transcript of a transaction, directly after its BEGIN. `held` takes the charge
     /// for its memory.
@@ -257,8 +257,7 @@ impl Connection {
         self.transcriber.has(|_| true)
     }
 
-    /// True if the statements so far were little enough work to let other writers wait for their
-    /// replay.
+    /// True if the work so far is small enough to be replayed while other writers wait.
     pub(crate) fn is_replay_short(&self) -> bool {
         self.transcriber.has(|transcript| self.stop.checks() <= transcript.checks_max)
     }

@@ -1,7 +1,7 @@
-//! Bounds the tables of request ids. Large answers go first, and ids go in the order of their age.
+//! Retention of request ids. Large results are dropped first, and then the oldest ids.
 //!
-//! The newest [`Retention::bytes_max`] bytes of positions are the *window*. A row that leaves it
-//! loses a large answer, and still prevents a second execution.
+//! The *window* is the last [`Retention::bytes_max`] bytes, counted by `position`. A row that
+//! leaves it loses its result if that is large, but still prevents a second execution.
 //!
 //! *Invariant*: no row is deleted before an older one, or before [`Retention::kept_at_least`].
 
@@ -19,10 +19,10 @@ use crate::sqlite::stored::{StoredResult, from_malformed};
 /// table can shrink only if this number exceeds 1.
 const AGED_AT_ONCE: usize = 4;
 
-/// An answer of this size stays as long as its id.
+/// A result up to this size is kept as long as its id.
 const SMALL_BYTES_MAX: i64 = 128;
 
-/// The rows are counted this many times while the window is filled once.
+/// The rows are recounted after each such fraction of the window has been written.
 const COUNTS_PER_WINDOW: i64 = 8;
 
 const LARGE: &str = "/* quire */ SELECT position, result FROM main._quire_requests \
@@ -75,8 +75,8 @@ impl Default for Retention {
     }
 }
 
-/// The rows beyond the number that may stay. Positions do not tell that number, because they also
-/// count the answers that are gone.
+/// The oldest rows, which exceed the limit on the number of ids. That number cannot be derived from
+/// positions, because they also count the bytes of dropped results.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ExcessRows {
     /// End of the table when the rows were counted.
@@ -104,8 +104,8 @@ impl Connection {
             self.drop_large_answers(before, window)?;
         }
 
-        // A follower's rows have answers that no client has asked to store, so all expired ones go.
-        // The limit of bytes bounds their number.
+        // No client has asked to store the results in a follower's rows, so all expired ones are
+        // deleted at once. `bytes_max` bounds their number.
         let aged_max = if is_of_follower { usize::MAX } else { AGED_AT_ONCE };
         for _ in 0..aged_max {
             let Some((oldest, at)) = self.run_own_statement(table.first, first)? else { break };
