@@ -41,7 +41,7 @@ pub(crate) struct Account {
 #[serde(deny_unknown_fields)]
 struct HashedToken {
     id: String,
-    /// In hexadecimal digits.
+    /// In hexadecimal.
     hash: String,
     database: Option<String>,
     role: Option<String>,
@@ -74,7 +74,7 @@ impl Accounts {
     /// Fails if the cluster would exceed a limit after the import, or would lack an admin.
     fn check_against(&self, rules: &AccessRules, access: &Access) -> Result<(), Failure> {
         let (tables, admin) = (rules.tables(), Permission::Admin);
-        // Number of roles of each user, and true for an admin.
+        // For each user: its number of roles, and whether it is an admin.
         let mut users = BTreeMap::new();
         for (name, user) in &tables.users {
             users.insert(name, (user.grants.len(), user.grants.get(ALL) == Some(&admin)));
@@ -99,8 +99,8 @@ impl Accounts {
     }
 }
 
-/// A token that exists has followed each rename of its database. The old name may be another
-/// customer's now, so the token keeps the present one.
+/// An existing token keeps its stored database name, which renames have updated. The name in the
+/// export may belong to another customer by now.
 const PUT_TOKEN: &str = "REPLACE INTO tokens VALUES(?1, ?2, ?3, coalesce( \
     (SELECT database FROM tokens WHERE id = ?1 AND hash = ?2 AND ?4 IS NOT NULL), ?4), ?5, ?6)";
 

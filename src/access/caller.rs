@@ -1,6 +1,6 @@
-//! A caller: the proof that it has shown, and where it comes from.
+//! A caller: its credentials, and where it comes from.
 //!
-//! A proof is not a verdict. [`Rules`](super::Rules) judge it at each request, so a removed token
+//! The [access rules](super::AccessRules) check the credentials at each request, so a removed token
 //! stops working on connections that are already open.
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::tls::random_text;
 
-/// Starts of a token and of an invitation. Scanners of repositories can look for them.
+/// Prefixes of tokens and of invitations for new nodes, which secret scanners can look for.
 pub(super) const TOKEN: &str = "qt";
 pub(super) const INVITATION: &str = "qi";
 
@@ -21,7 +21,7 @@ pub(crate) struct Caller {
     pub(super) proof: CallerProof,
     /// Address or process of the caller, for operators.
     pub from: Arc<str>,
-    /// True when the caller uses plain text on a network, and this node forbids that.
+    /// True when the caller uses plain text on a network, although this node requires TLS.
     pub is_exposed: bool,
 }
 
@@ -72,8 +72,8 @@ impl Caller {
     }
 }
 
-/// Removes the white space and the invisible characters, such as a byte order mark, that a token
-/// has from its file. Clients of all languages send them.
+/// Removes the white space and the invisible characters, such as a byte order mark, that clients of
+/// all languages read from a token's file and send with it.
 fn bare(token: &str) -> &str {
     token.trim_matches(|c: char| c.is_whitespace() || quire_base::text::is_invisible(c))
 }

@@ -1,8 +1,8 @@
-//! Keeps the roles and tokens that a drop has removed, until an operator asks for them.
+//! Keeps the roles and tokens of a dropped database, until an operator restores them.
 //!
-//! *Invariant*: a row here gives no right. It comes back only for a database with the name and the
-//! *lineage* of the dropped one, that is for a restore of it. It comes back only once, and never
-//! for a user who was removed since.
+//! *Invariant*: a row here gives no right. It is restored only for a database with the name and
+//! *lineage* (the identity that restores preserve) of the dropped one, only once, and never for a
+//! user who was removed since.
 
 use super::Access;
 use crate::member::Failure;
@@ -10,7 +10,7 @@ use crate::member::rows::params;
 use crate::member::tables::{self, DROPPED_GRANTS, statement};
 use crate::sqlite::BatchStatement;
 
-/// The oldest rows go when there are more.
+/// Beyond this many rows, the oldest are deleted.
 const ROWS_MAX: i64 = 10_000;
 
 /// The parameters of these statements are the database's name and its lineage.

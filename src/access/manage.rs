@@ -1,6 +1,6 @@
 //! On the leader: changes the rules of access. Each change is one transaction.
 //!
-//! *Invariant*: when a change returns, the leader's own rules have it. The last admin stays.
+//! *Invariant*: when a change returns, the leader's cache has it. The last admin is never removed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const INVITATION_VALID_FOR: Duration = Duration::from_secs(24 * 3600);
 
 const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=1024;
 
-/// Change of a user. A missing field stays as it is.
+/// Change of a user. An omitted field is not changed.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct UserChange {
@@ -140,7 +140,7 @@ pub(super) fn set_access(value: &str) -> BatchStatement {
     statement("REPLACE INTO settings VALUES('access', ?)", params![value])
 }
 
-/// A restore of all databases must not take this cluster for a new one, and undo the revocation.
+/// Marks the cluster as not new, so that a restore of all databases cannot undo a revocation.
 fn record_revocation() -> BatchStatement {
     statement("REPLACE INTO settings VALUES('has_revoked', 'yes')", Vec::new())
 }
@@ -163,7 +163,7 @@ impl Access {
         self.member.env().clock.unix().as_secs().cast_signed()
     }
 
-    /// Fails if `count` is above the limit `of` the users, of the roles or of the tokens.
+    /// Fails if `count` is above the limit. `of` is "users", "roles" or "tokens".
     pub(super) fn check_count(&self, count: usize, of: &str) -> Result<(), Failure> {
         let databases = self.member.config().limits.databases as usize;
         let rows_max = limits::RULES_ROWS_MAX.max(2 * databases);
@@ -244,7 +244,7 @@ impl Access {
         };
 
         self.change(|rules| {
-            // Otherwise a mistyped name would add a user, and the meant one would stay as it is.
+            // Otherwise a mistyped name would add a user, instead of changing the intended one.
             if change.remove_password || expected == ExpectedUser::Existing {
                 check_user(rules, name)?;
             }
@@ -270,7 +270,7 @@ impl Access {
 
             let Some(roles) = &change.roles else { return Ok(statements) };
             let replaced = present.map_or(0, |user| user.grants.len());
-            // Also above a limit that was lowered, a role can be taken away.
+            // Removing roles must work even while their count exceeds a lowered limit.
             if roles.len() > replaced {
                 let count = tables.grant_count - replaced + roles.len();
                 self.check_count(count, "roles")?;
@@ -407,8 +407,9 @@ impl Access {
         }
     }
 
-    /// Does the leader's duties. `first_token` is the token that this process has written to
-    /// [`TOKEN_FILE`], until it is known whether the cluster has it.
+    /// On the leader: creates the first admin, and records the members' certificates. `first_token`
+    /// is the token that this process has written to [`TOKEN_FILE`], until its commit is known to
+    /// have succeeded or failed.
     pub(super) async fn lead(
         &self,
         disk: &Arc<dyn Disk>,

@@ -5,13 +5,13 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `caller` | the proof that a client has shown; tokens |
-//! | `tables` | the copy in memory, and how it follows the changes |
+//! | `caller` | a client's credentials; tokens |
+//! | `tables` | the cache in memory, and its incremental refresh |
 //! | `rules` | the decision |
 //! | `manage` | on the leader: changes of users, tokens and invitations |
 //! | `accounts` | on the leader: export and import of all users |
 //! | `dropped` | on the leader: the roles and tokens of dropped databases |
-//! | `passwords` | the slow check of a password, and its limits |
+//! | `passwords` | password hashing, and its rate limits |
 //!
 //! The rules for single SQL statements are in `sqlite::guard`. It gets a permission from here.
 //!
@@ -68,16 +68,16 @@ pub struct Access {
     rules: watch::Sender<Arc<AccessRules>>,
     /// Number of changes of `rules`. Reading it is cheaper than reading the rules.
     generation: AtomicU64,
-    /// Set once this member has had all that the leader had committed.
+    /// Set once this member has caught up with the leader for the first time.
     has_caught_up: AtomicBool,
-    /// Until when the last contact with a leader or a quorum keeps the rules fresh.
+    /// The rules count as stale after this time. Contact with a leader or a quorum extends it.
     fresh_until: Mutex<Instant>,
     /// Held while the rules are read, so that older rules never replace newer ones.
     reading: tokio::sync::Mutex<()>,
     /// Held while the leader changes the rules.
     changing: tokio::sync::Mutex<()>,
     passwords: passwords::Passwords,
-    /// Permits for requests that wait although their caller is not admitted.
+    /// Limits the waiting requests whose caller is not authorized yet.
     waiting: Semaphore,
     /// Name in the certificate that each peer has shown last.
     seen: Mutex<BTreeMap<NodeId, String>>,
@@ -145,7 +145,7 @@ impl Access {
     }
 
     /// Runs `wait` for a caller that is not admitted. Returns `None` after `limit`, or at once if
-    /// too many such requests wait: each holds memory that no account is charged for.
+    /// too many such requests wait: each holds memory that no client is charged for.
     pub(crate) async fn wait_unadmitted<T>(
         &self,
         limit: Duration,
@@ -196,8 +196,9 @@ impl Access {
         Ok(())
     }
 
-    /// Remembers the contact, because the member's status forgets it when the member's role
-    /// changes: a new leader has heard no quorum yet, and a former one no other leader.
+    /// True if a leader or a quorum was heard recently. The time is cached, because the status
+    /// loses it at an election: a new leader has heard no quorum yet, and a former leader no
+    /// successor.
     fn has_recent_contact(&self) -> bool {
         let (heard, now) = (self.member.status().heard, Instant::now());
         let mut fresh_until = self.fresh_until.lock();
@@ -210,7 +211,7 @@ impl Access {
     /// Reads the rules again if they may have changed.
     async fn refresh(&self) {
         let _one_at_a_time = self.reading.lock().await;
-        // Judged first: the rules that are read afterwards are at least this fresh.
+        // Checked first, so the rules that are read afterwards are at least this fresh.
         let is_fresh = self.has_caught_up.load(Ordering::Acquire) && self.has_recent_contact();
         let present = self.rules();
         let tables = match present.tables().read_newer(&self.member).await {
@@ -224,7 +225,7 @@ impl Access {
             self.rules.send_replace(Arc::new(next));
             self.generation.fetch_add(1, Ordering::AcqRel);
         }
-        // After a crash, a node begins with the rules of its last checkpoint.
+        // After a crash, a node starts from its last checkpoint, which must not be open to all.
         if has_closed && let Err(error) = self.member.checkpoint().await {
             tracing::debug!(%error, "cannot make a checkpoint after access control was turned on");
         }
@@ -254,7 +255,7 @@ impl Access {
             tokio::select! {
                 biased;
                 Some(()) = futures::future::OptionFuture::from(changed) => {
-                    // A damaged database ends the wait again and again.
+                    // With a damaged database the wait ends at once, so avoid a busy loop.
                     tokio::time::sleep(Duration::from_millis(1)).await;
                 }
                 _ = leadership.changed() => {}

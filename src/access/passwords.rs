@@ -1,5 +1,5 @@
-//! Passwords, for HTTP Basic. They are stored as Argon2id hashes. Checking one takes 20 ms and
-//! 19 MiB, so a good password is remembered for a minute.
+//! Passwords, for HTTP Basic. They are stored as Argon2id hashes. Checking one takes 20 ms and 19
+//! MiB, so a correct password is cached for a minute.
 //!
 //! *Invariant*: two checks run at a time. One address gets at most five wrong guesses a second.
 //! All addresses of an IPv6 network (/64) count as one.
@@ -28,7 +28,7 @@ const FAILURE_TAKES: Duration = Duration::from_millis(200);
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 const REMEMBERED_MAX: usize = 1024;
 
-/// Number of queues. The addresses of callers are spread over them.
+/// Number of queues for password checks. A caller's address is hashed to one of them.
 const QUEUES: usize = 64;
 
 /// True when a stored hash can be checked, and at no higher cost than a hash that is made here.
@@ -50,7 +50,7 @@ fn verify(password: &str, stored: &str) -> bool {
 pub(super) struct Passwords {
     checks: Arc<Semaphore>,
     queues: [Arc<tokio::sync::Mutex<()>>; QUEUES],
-    /// Time of the last good check, by the hash of `salt`, the stored hash and the password.
+    /// Time of the last successful check, by the hash of `salt`, the stored hash and the password.
     good: Mutex<BTreeMap<Hash, Instant>>,
     salt: String,
 }
@@ -81,7 +81,7 @@ impl Passwords {
         executor: Executor,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        // The thread holds the permit, because a caller that leaves does not stop the thread.
+        // The thread holds the permit, because a caller's disconnect does not stop the thread.
         let permit = self.checks.clone().acquire_owned().await.ok()?;
         executor.blocking(move || (work(), permit).0).await
     }
@@ -110,21 +110,21 @@ impl Passwords {
 }
 
 impl Access {
-    /// Gives `caller` the proof of a password. Returns false if too many checks are waiting.
+    /// Verifies a password, and sets the caller's credentials. False if too many checks wait.
     pub(crate) async fn show_password(
         self: &Arc<Access>,
         caller: &mut Caller,
         from: Option<IpAddr>,
         (user, password): (&str, &str),
     ) -> bool {
-        // Even a remembered password waits its turn. Otherwise a quick answer would reveal a right
+        // Even a cached password waits its turn. Otherwise a quick answer would reveal a right
         // guess, and the caller could abandon each guess that gets a slow one.
         let Some(turn) = self.wait_for_turn(from).await else { return false };
         let stored = self.stored_hash(user);
         let key = id_and_hash(&format!("{} {stored} {password}", self.passwords.salt)).1;
         let mut is_good = self.passwords.is_remembered(&key);
         if !is_good {
-            // In a task of its own, so that a caller cannot skip the pause by leaving.
+            // Spawned, so that a wrong guess cannot skip its delay by disconnecting.
             let check = self.clone().check_password(turn, key, stored.clone(), password.to_owned());
             match tokio::spawn(check).await {
                 Ok(Some(verdict)) => is_good = verdict,

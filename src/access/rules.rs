@@ -1,6 +1,6 @@
 //! The rules of access in memory, and the one function that applies them.
 //!
-//! *Invariant*: a value of [`AccessRules`] never changes. Its tables are of one version of the database.
+//! *Invariant*: an [`AccessRules`] is immutable, and comes from one version of the database.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use quire_cli::api::answers::{self, AccessMode};
 use super::caller::{Caller, CallerProof};
 use super::tables::{ALL, AccessTables, Token, User};
 
-/// What a request needs.
+/// The permission that a request needs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AccessNeed<'a> {
     /// Any role on any database: enough to see the state of the cluster.
@@ -27,7 +27,6 @@ impl AccessNeed<'_> {
     pub(crate) const ADMIN: AccessNeed<'static> = AccessNeed::On(ALL, Permission::Admin);
 }
 
-/// Reason why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Denial {
     #[error(
@@ -78,7 +77,7 @@ impl AccessRules {
         is_fresh: bool,
     ) -> AccessRules {
         let is_open = !tables.is_on.unwrap_or(is_on_by_default);
-        // A node that is open by its configuration does not depend on a leader for that.
+        // If access control is off by configuration, the node needs no leader to know that.
         let is_known = is_fresh && tables.is_on.is_some() || is_open && !is_on_by_default;
         AccessRules { tables, is_open, is_outdated: !is_known }
     }
@@ -112,8 +111,7 @@ impl AccessRules {
         if caller.is_trusted() {
             return Ok(Permission::Admin);
         }
-        // Operators must see the state of a cluster without a leader. Old rules are enough for
-        // that.
+        // Operators must see the state of a cluster without a leader. Stale rules will do.
         if self.is_outdated && !matches!(need, AccessNeed::AnyRole) {
             return Err(Denial::Outdated);
         }

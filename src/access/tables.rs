@@ -2,9 +2,9 @@
 //!
 //! A service with a token for each tenant changes these tables often, and they are large. So a
 //! member reads only the changed rows. Followers get pages and not rows, so triggers record the key
-//! of each changed row in the table `rule_changes`. They also fire while an earlier build leads.
+//! of each changed row in the table `rule_changes`. They also fire under an older release.
 //!
-//! *Invariant*: a value of [`AccessTables`] equals a complete reading of one version of the database.
+//! *Invariant*: an [`AccessTables`] equals a full reload of one version of the database.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -49,7 +49,7 @@ pub(super) fn index_and_triggers() -> Vec<String> {
 /// Which rows a query returns. It is one statement, so that all rows are of one version.
 #[derive(Clone, Copy)]
 enum RowSelection {
-    /// All rows of a database that an earlier build has left without `rule_changes`.
+    /// All rows of a database that an older release has created without `rule_changes`.
     WithoutChanges,
     All,
     /// The small tables, and the users and tokens that `rule_changes` names after this number.
@@ -96,9 +96,9 @@ impl RowSelection {
 
 #[derive(Clone, Default)]
 pub(super) struct AccessTables {
-    /// The copy of the database that was read. A repair or a snapshot makes another one.
+    /// The store that was read. A repair or a snapshot replaces it.
     store: Weak<Store>,
-    /// Its version, which is 0 without a database. `None` before the first reading.
+    /// Its version, which is 0 without a database. `None` before the first load.
     version: Option<u64>,
     /// Number of the last row of `rule_changes` that was read. `None` without that table.
     last_change: Option<i64>,
@@ -109,7 +109,7 @@ pub(super) struct AccessTables {
     pub admins: SharedSet<String>,
     /// Number of the roles of all users.
     pub grant_count: usize,
-    /// Tokens that had not expired at the time of reading.
+    /// Tokens that had not expired when they were loaded.
     pub tokens: SharedMap<String, Token>,
     /// Unix time and id of each of those tokens that will expire.
     expiries: SharedSet<(i64, String)>,
@@ -123,7 +123,7 @@ pub(super) struct User {
     pub password: Option<String>,
     /// Roles by the name of a database, by a database set such as `t_*`, or by [`ALL`].
     pub grants: BTreeMap<String, Permission>,
-    /// The roles on sets again, by their prefixes.
+    /// Index of the `grants` on database sets, by prefix.
     on_sets: BTreeMap<String, Permission>,
 }
 
@@ -140,7 +140,7 @@ pub(super) struct Token {
 impl User {
     /// Returns the highest role on a database, or with [`ALL`] on the cluster.
     pub(super) fn role_on(&self, database: &str) -> Option<Permission> {
-        // A client may send a set as the name of a database.
+        // A client may send a pattern such as `t_*` as a name. It must not match that grant.
         let by_name = self.grants.get(database).filter(|_| !database.ends_with('*'));
         let direct = by_name.max(self.grants.get(ALL));
         if self.on_sets.is_empty() {
@@ -207,7 +207,7 @@ impl AccessTables {
     }
 
     fn apply(&mut self, rows: &[Vec<Value>], now: i64) {
-        // Each reading has all rows of the small tables.
+        // Each query returns all rows of the small tables.
         self.is_on = None;
         self.invitations.clear();
         self.certificates.clear();

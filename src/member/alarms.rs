@@ -1,4 +1,4 @@
-//! Alarms: lasting failures that an operator must hear of, from tasks that no client waits for.
+//! Alarms: lasting failures of background tasks, which an operator must know about.
 //!
 //! *Invariant*: an alarm shows in `quire health`, in `/cluster` and in `quire_concerns` until the
 //! task that reported it withdraws it.
@@ -17,11 +17,11 @@ pub(crate) enum Alarm {
     Backups,
     /// A continuous archive fails, lags, or has a gap.
     Archive,
-    /// All voters have started from copies, so nothing is deleted at the destinations.
+    /// All voters run on copied data directories, so no backup or archive file is deleted.
     Copied,
     /// A certificate is not valid, or its new file was refused.
     Certificates,
-    /// The SQLite of a member lacks an option.
+    /// The SQLite of a member lacks the preupdate hook.
     Build,
     /// A member runs a release that is too old.
     Release,
@@ -29,7 +29,7 @@ pub(crate) enum Alarm {
     Members,
     /// The disk of another member is stalled.
     MemberDisks,
-    /// The file of a supervised program had pages that the cluster lacks.
+    /// The database file of a program under `quire run` had pages that the cluster lacks.
     Supervised,
 }
 
@@ -65,8 +65,8 @@ impl Alarm {
         }
     }
 
-    /// True if the node fails its probes. The other alarms are warnings: a bucket that is down must
-    /// not make an orchestrator take every member out of service.
+    /// True if the node fails its health checks. The other alarms are warnings: a bucket that is
+    /// down must not make an orchestrator take every member out of service.
     fn is_unhealthy(self) -> bool {
         matches!(self, Alarm::LostWrites | Alarm::Checkpoints)
     }
@@ -93,7 +93,7 @@ impl Alarms {
         };
     }
 
-    /// Like [`Alarms::report`], but the node passes its probes for any kind of alarm.
+    /// Like [`Alarms::report`], but the node stays healthy, whatever the kind of alarm.
     pub(crate) fn warn(&self, alarm: Alarm, text: String) {
         self.0.lock().insert(alarm, ActiveAlarm { text, is_unhealthy: false });
     }

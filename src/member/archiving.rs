@@ -1,7 +1,6 @@
 //! What the rest of a member must know of the continuous archives, which `backup::history` writes.
 //!
-//! *Invariant*: until a member knows how far each archive has come, it keeps its whole log for
-//! them.
+//! *Invariant*: until a member knows which entries each archive has, it purges none of its log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +26,7 @@ pub(crate) struct Archiving {
     pub states: Mutex<BTreeMap<ArchiveKey, Arc<watch::Sender<ArchiveState>>>>,
     /// On the leader: the warning, if a copy of the cluster writes to the same archives.
     pub fork: Mutex<Option<String>>,
-    /// On the leader: held while the rows of the archives are changed.
+    /// On the leader: held while the archives' settings are changed.
     pub settings: tokio::sync::Mutex<()>,
     /// On the leader: held while an archive is replayed for `quire history`.
     pub replays: Arc<tokio::sync::Mutex<()>>,
@@ -70,13 +69,13 @@ pub(crate) struct AppliedEnd {
     pub time_ms: u64,
 }
 
-/// An archiver that waits until its database changes.
+/// An archive's task, idle until its database changes.
 #[derive(Clone)]
 pub(crate) struct ParkedArchiver {
-    /// The name and the version that the archive has.
+    /// The database's name and version, as last archived.
     pub database: String,
     pub version: u64,
-    /// The log has nothing for the archive before this.
+    /// Before this position, the log has no unarchived change of the database.
     pub unchanged_until: Option<AppliedEnd>,
     pub has_changed: bool,
 }
@@ -86,19 +85,20 @@ pub(crate) struct ArchiveState {
     pub database: String,
     /// The database set, such as `t_*`, whose rule covers the database's name at this destination.
     pub set: Option<String>,
+    /// Retention.
     pub keep: Duration,
     /// The shortest time between two segments with commits.
     pub every: Duration,
     pub since: u64,
     /// First index of the log that this archive may lack.
     pub needs: u64,
-    /// The archive's last version, once it is known to be one of the database.
+    /// The archive's last version, once verified to be in the database's history.
     pub version: Option<u64>,
     /// Time on the monotonic clock up to which the archive has all commits.
     pub complete_at: Duration,
-    /// Time on that clock at which the last wait for an interval or a turn ends, or has ended.
+    /// Monotonic time at which the archiver's last scheduled wait ends, or has ended.
     pub turn_at: Duration,
-    /// Changed pages since the last backup.
+    /// Pages changed since the last backup, which a restore would have to replay.
     pub replay: u64,
     /// At the last check, the archive had a backup that leads to its last version.
     pub has_backup: bool,
@@ -106,21 +106,21 @@ pub(crate) struct ArchiveState {
     pub is_dropped: bool,
     /// Times at which the archive began again after a gap, in milliseconds since 1970.
     pub gaps: BTreeSet<u64>,
-    /// At the last check: the last time that both timelines of a fork have, or 0.
+    /// If two clusters have written this archive: the end of their overlap, as last checked.
     pub forked_until_ms: u64,
-    /// Fingerprints of the keys that open the newest version, if known, and of the cluster's keys.
+    /// Fingerprints of the keys that decrypt the newest version, if known, and of the current keys.
     pub keys: Option<String>,
     pub wanted_keys: String,
     /// Why commits are not written, and why backups and expiry fail.
     pub error: Option<String>,
     pub upkeep_error: Option<String>,
-    /// Numbers of requests to write a segment at once: the last one, the last one before the
-    /// archiver's current attempt, and the last ones before an attempt that succeeded or failed.
+    /// Sequence numbers of requests to write a segment now: the last requested, and the last that
+    /// the current attempt, a successful one, and a failed one covers.
     pub asked: u64,
     pub tried: u64,
     pub answered: u64,
     pub failed: u64,
-    /// Numbers of the last request to look for lost files, and of the last one that was met.
+    /// Sequence numbers of requests to check for lost files: the last requested and completed.
     pub checks_asked: u64,
     pub checks_done: u64,
     /// The same for requests to write a new backup, and the last one whose attempt has failed.
@@ -148,7 +148,7 @@ impl ArchiveState {
         self.backups_asked
     }
 
-    /// Returns how long commits may have waited, other than for their turn.
+    /// Returns how long commits may have waited, beyond the scheduled wait.
     pub(crate) fn overdue(&self, now: Duration) -> Duration {
         now.saturating_sub(self.complete_at.max(self.turn_at))
     }

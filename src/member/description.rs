@@ -1,4 +1,4 @@
-//! A member's description of itself, which other members ask for, and its bytes.
+//! A member's description of itself, which other members ask for, and its encoding.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -13,8 +13,8 @@ pub struct MemberDescription {
     pub may_lead: bool,
     /// True if the member admits clients, and is not giving up its vote.
     pub admits_clients: bool,
-    /// True if the member has started from a copy of its directory, and the cluster has neither
-    /// vouched for it nor recorded that all voters are copies.
+    /// True if the member runs on a copied data directory, and the cluster has neither verified its
+    /// state nor recorded that all voters run on copies.
     pub(crate) is_copy: bool,
     /// Number of the member's failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,

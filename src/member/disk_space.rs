@@ -135,8 +135,8 @@ impl DiskSpace {
         Some(short)
     }
 
-    /// Returns the other voters that answered recently and for which `matches` is true. `matches` gets a
-    /// voter's free bytes beyond its reserve, so 0 means a full disk.
+    /// Returns the other voters that answered recently, and whose free bytes beyond the reserve
+    /// satisfy `matches`. 0 bytes mean a full disk.
     fn others_with(&self, matches: impl Fn(u64) -> bool) -> Vec<NodeId> {
         let mut others = self.shared.core.heard_lately(UNRESPONSIVE_AFTER);
         others.retain(|id| matches(self.shared.network.room_bytes(*id).unwrap_or(u64::MAX)));

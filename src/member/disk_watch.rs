@@ -177,7 +177,7 @@ impl DiskWatch {
             file.write_at(&[0], 0)?;
             file.sync()
         };
-        // An error is an answer too. A full or broken disk is reported elsewhere.
+        // An error is no stall. A full or broken disk is reported elsewhere.
         if let Some(Err(error)) = Executor::Threads.blocking(write).await {
             tracing::debug!(%error, "a probe of the disk failed");
         }

@@ -149,7 +149,7 @@ impl Member {
         member
     }
 
-    /// Spawns the tasks of all parts. Another order would change the simulation of each seed.
+    /// Spawns the tasks of all parts. Their order affects what each seed of the simulation does.
     fn spawn_tasks(self: &Arc<Member>) {
         let [proposer, outcomes] = spawn_proposer(&self.leader);
         let recovery = tokio::spawn(self.reads.clone().await_recovery());
@@ -348,7 +348,7 @@ impl Member {
         pub(crate) async fn answer_promotion(&self, from: NodeId) -> Bytes;
     }
 
-    /// Returns the reason why a rollout must not go on to the next member yet.
+    /// Returns the reason why a rolling upgrade must not restart the next member yet.
     pub async fn why_not_rolled_out(&self) -> Option<String> {
         self.diagnosis.why_not_rolled_out(&self.reads).await
     }

@@ -21,7 +21,7 @@ pub enum Failure {
     /// The node has ended the client's transaction. The text says why.
     #[error("{0}")]
     TransactionEnded(String),
-    /// The session waited longer than the busy timeout for the write slot or run-ahead window.
+    /// The busy timeout expired in the wait for the write slot, or for pending versions to commit.
     #[error("database is locked")]
     Busy,
     /// A request about a whole database is not possible. The text says why.

@@ -1,5 +1,5 @@
 //! The releases that the members run. Any member may become the leader, and each applies the whole
-//! log. So a new stored form, or a setting that an older member would ignore, has one rule:
+//! log. So a new storage format, or a setting that an older member would ignore, has one rule:
 //! [`Shared::check_release`] must pass before its first use.
 
 use std::fmt;
@@ -8,7 +8,7 @@ use super::Failure;
 use super::shared::Shared;
 use quire_base::{MemberInfo, NodeId};
 
-/// A version without its patch number, because a patch release changes no stored form.
+/// A version without its patch number, because a patch release changes no storage format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Release {
     pub major: u32,
@@ -38,7 +38,7 @@ impl fmt::Display for Release {
     }
 }
 
-/// Says which of `members` may lack what `needed` has brought.
+/// Names one of `members` that may run a release before `needed`.
 fn why_too_early(members: &[(NodeId, Option<Release>)], needed: Release) -> Option<String> {
     members.iter().find_map(|(id, release)| match release {
         _ if release.unwrap_or(Release::OLDEST) >= needed => None,

@@ -118,14 +118,13 @@ pub struct Session {
     database: Arc<Database>,
     level: Freshness,
     permission: Permission,
-    /// Memory account of the client.
     account: Arc<Account>,
     counters: SessionCounters,
     own: Option<OwnConnection>,
     /// Set while the own connection has state that outlives a transaction.
     has_client_state: bool,
     foreign_keys: ForeignKeyState,
-    /// Set by [`Session::serve_gate`].
+    /// True if the session belongs to the schema gate, which runs migrations.
     is_gate: bool,
     /// Set by [`Session::serve_single_request`].
     is_single_request: bool,
@@ -139,7 +138,7 @@ pub struct Session {
     counted: Option<OpenTransaction>,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
-    /// State of concurrent transactions.
+    /// State of BEGIN CONCURRENT transactions, and of their conflicts.
     contention: Contention,
     /// Set after a slow statement in the open transaction. Its replay and its COMMIT may be slow
     /// too, so they run on a thread for SQL.
@@ -216,7 +215,7 @@ impl Session {
 
         if let Some(connection) = self.own_connection() {
             if permission == Permission::Read {
-                // A transcript leads to a replay, and a replay takes the slot.
+                // Stop recording the statements: their replay would take the write slot.
                 connection.end_transcript();
             }
             connection.lend(&self.account, permission);
@@ -255,8 +254,8 @@ impl Session {
         self.level = level.into();
     }
 
-    /// Marks the session as one request, which is one transaction without a BEGIN of the client.
-    /// A failed [`Session::query`] then changes nothing, even with the conflict rule FAIL.
+    /// Marks the session as one request, which is one transaction without a BEGIN of the client. A
+    /// failed [`Session::query`] then changes nothing, even with ON CONFLICT FAIL.
     pub(crate) fn serve_single_request(&mut self) {
         self.is_single_request = true;
     }
@@ -289,8 +288,8 @@ impl Session {
         self.own_slot().is_some()
     }
 
-    /// Returns true if the connection's state was lost. The client has to open the database again.
-    /// That waits until the name has a database, because an Open would create a dropped one again.
+    /// True if the connection's state was lost, so the client must open the database again. False
+    /// while no database has the name, because opening would create a dropped one again.
     pub(crate) fn has_lost_state(&self) -> bool {
         self.state_lost && self.member.catalog().by_name(self.database.name()).is_some()
     }
@@ -481,7 +480,7 @@ impl Session {
         loop {
             let next = match route {
                 Route::Reader => self.run_on_reader(work).await?,
-                // A reader may write its temporary tables. That needs no slot.
+                // A read-only user may write its temporary tables. That needs no slot.
                 Route::Slot if self.permission == Permission::Read => {
                     RouteResult::Elsewhere(Route::Own, work)
                 }
@@ -515,7 +514,7 @@ impl Session {
         &mut self,
         mut work: Box<Work<S>>,
     ) -> Result<RouteResult<S>, Draft<Failure>> {
-        // The window comes first, so that no session waits for a quorum while it holds the slot.
+        // Wait for pending versions first, so that no session waits for a quorum in the slot.
         self.wait_for_window(&work.cancel).await?;
         let slot = self.wait_for_slot(&work.cancel).await?;
         let lent = slot.connection(&self.account, self.permission);

@@ -45,7 +45,7 @@ impl Shared {
         self.env.clock.monotonic()
     }
 
-    /// Length of this leader's lease after a quorum's last answer, without the allowed clock drift.
+    /// Length of this leader's lease after a quorum's last answer, minus the allowed clock drift.
     pub(crate) fn lease(&self) -> Duration {
         without_drift(RaftTimeouts::from(&self.config.timeouts).lease())
     }
@@ -114,7 +114,7 @@ impl Shared {
     /// Copies all applied pages into the base files. Returns the index of the last log entry that
     /// the checkpoint includes.
     pub(crate) async fn checkpoint(&self) -> Result<Option<u64>, Failure> {
-        // Takes no thread while the log is stalled. `wait_durable` reports an error of the log.
+        // Wait first, so that a stalled log blocks no thread. `wait_durable` reports errors.
         log_written(&self.log).await;
 
         let (catalog, log) = (self.catalog.clone(), self.log.clone());

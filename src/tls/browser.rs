@@ -83,8 +83,8 @@ pub(super) fn normal_name(name: &str) -> String {
 pub(crate) struct BrowserAuthority {
     params: CertificateParams,
     key: KeyPair,
-    /// This CA as the cluster's CA certifies it, in PEM form. Some clients that trust the cluster's
-    /// CA look like browsers in a handshake.
+    /// This CA's certificate, cross-signed by the cluster's CA, in PEM form. Some clients that
+    /// trust the cluster's CA look like browsers in a handshake.
     cross_certificate: String,
 }
 
@@ -109,7 +109,7 @@ impl BrowserAuthority {
 
     /// Makes a root certificate that is valid only for `hosts` and loopback, in PEM form.
     pub(crate) fn root_pem(&self, hosts: &[Hosts]) -> Result<String, String> {
-        // A kind of name without an entry would have no limit, so loopback gives each kind one.
+        // A name type (DNS, IP) without an entry would be unrestricted, so each gets loopback.
         let mut permitted_subtrees = vec![
             GeneralSubtree::DnsName("localhost".to_owned()),
             subnet(Ipv4Addr::new(127, 0, 0, 0).into(), 8),
@@ -145,7 +145,7 @@ impl BrowserAuthority {
 }
 
 fn derive_key(secret: &Secret) -> Result<KeyPair, rcgen::Error> {
-    // One number in four billions is too large for a key.
+    // One seed in four billion exceeds the curve's order, so retry.
     for attempt in 1..=8 {
         let seed = secret.seed(&format!("browser ca {attempt}"))?;
         let Ok(private) = p256::SecretKey::from_slice(&seed) else { continue };
@@ -195,7 +195,7 @@ mod tests {
         verifier.verify_server_cert(&chain[0], &chain[1..], &host, &[], UnixTime::now()).is_ok()
     }
 
-    /// Browsers keep the CA for years. Marks count only where they count for the cluster's CA.
+    /// Browsers keep the CA for years. Invisible characters count as for the cluster's CA.
     #[test]
     fn a_secret_always_gives_the_same_key() {
         let key_of = |text: &str, kept: &[String]| {

@@ -92,12 +92,13 @@ pub(super) struct Configs {
     pub contents: TlsContents,
     pub made: SystemTime,
     pub secret: Option<Secret>,
-    /// Shows `cert_file`, if the node has one.
+    /// Presents the certificate of `cert_file`, if the node has one.
     clients: ClientConfigs,
-    /// Shows what the node would show without its `cert_file`, if it has both.
+    /// Presents the node's other certificate. `None` unless it has both that and a `cert_file`.
     without_cert_file: Option<ClientConfigs>,
     /// Empty if the node has a `cert_file`, or no secret.
     browsers: BrowserConfigs,
+    /// For invited nodes that fetch the secret.
     pub joiners: Option<Arc<ServerConfig>>,
     pub peers: Option<PeerConfigs>,
     pub expiries: Vec<(&'static str, i64)>,
@@ -127,7 +128,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 }
 
 impl Configs {
-    /// `kept` is for [`Secret::read`].
+    /// `kept` lists the CAs that include invisible characters: see [`Secret::read`].
     pub(super) fn new(
         contents: TlsContents,
         hosts: &[String],
@@ -255,7 +256,7 @@ fn issue(secret: &Secret, hosts: &[String]) -> Result<Arc<CertifiedKey>, String>
 }
 
 /// Issues a certificate for each DNS name, and one for all IP addresses. A browser refuses a
-/// certificate if any of its names is outside the limits of the imported CA.
+/// certificate if any of its names is outside the name constraints of the imported CA.
 fn for_browsers(secret: &Secret, hosts: &[String]) -> Result<BrowserConfigs, String> {
     let mut groups: BTreeMap<Option<String>, Vec<String>> = BTreeMap::new();
     for host in hosts.iter().map(|host| normal_name(host)) {
@@ -304,8 +305,8 @@ fn server(
     let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(own);
     config.alpn_protocols = alpns.iter().map(|name| name.to_vec()).collect();
     config.session_storage = Arc::new(NoServerSessionStorage {});
-    // A ticket saves the signature of the next handshake. It would also let an expired certificate
-    // of a client live on, so only connections without one get a ticket.
+    // A session ticket saves the signature of the next handshake. It would also let an expired
+    // certificate of a client live on, so only connections without one get a ticket.
     if is_anonymous {
         config.ticketer = ring::Ticketer::new().map_err(failed)?;
     }

@@ -3,7 +3,7 @@
 //!
 //! An invitation is `qi_ID_SECRET_CA`. `CA` is the fingerprint of the cluster's CA.
 //!
-//! *Invariant*: the invited node sends its invitation only to a member of that CA.
+//! *Invariant*: the invited node sends its invitation only to a member certified by that CA.
 
 use std::io;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const LINE_BYTES_MAX: u64 = 16 << 10;
 #[derive(Serialize, Deserialize)]
 pub(crate) struct JoinRequest {
     pub invitation: String,
-    /// Random text of the asking process. Only this process may use the invitation again.
+    /// Random id of the requesting process. Only this process may use the invitation again.
     pub run: String,
 }
 

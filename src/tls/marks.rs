@@ -77,7 +77,7 @@ impl Tls {
         self.set_marks(MarkedCas { kept, learning: None })
     }
 
-    /// Makes the choice final. The node has met its cluster, so clients may rely on its CA.
+    /// Makes the choice final. The node has joined its cluster, so clients may rely on its CA.
     pub(crate) fn settle_marks(&self) {
         self.marks.lock().learning = None;
     }

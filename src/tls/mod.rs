@@ -1,8 +1,8 @@
 //! TLS of a node, for clients and for peers on the one port.
 //!
-//! A node gets its certificates from files, or issues them to itself from the cluster's
-//! [`Secret`]. The ALPN name in a ClientHello says what the other side wants to be, and so which
-//! certificate it must show.
+//! A node gets its certificates from files, or issues them to itself from the cluster's [`Secret`].
+//! The ALPN name in a ClientHello says whether the other side is a client, a peer or an invited
+//! node, and so which certificate it must show.
 //!
 //! | file | content |
 //! |---|---|
@@ -16,7 +16,7 @@
 //!
 //! This module does not know users or members. It only reports the names in a certificate.
 //!
-//! *Invariant*: wrong files never replace working ones. A user's certificate is never a peer's.
+//! *Invariant*: invalid files never replace working ones. A user's certificate is never a peer's.
 
 pub(crate) mod browser;
 mod configs;
@@ -56,10 +56,9 @@ pub struct Tls {
     names: Vec<String>,
     /// False while peers may also use plain text, during a rolling change to TLS.
     demands_peers: bool,
-    /// The setting `cert_only_for_browsers`.
     pub(crate) is_cert_only_for_browsers: bool,
     configs: RwLock<Arc<Configs>>,
-    /// Locked while `configs` is replaced, and while the file of the marks is written.
+    /// Locked while `configs` is replaced, and while [`marks::FILE`] is written.
     marks: Arc<Mutex<marks::MarkedCas>>,
     /// Last error of [`Tls::reload`], so that it is reported once.
     last_error: RwLock<String>,
@@ -161,7 +160,7 @@ impl Tls {
         self.configs.read().peers.as_ref()?.own_name.clone()
     }
 
-    /// Returns the use and the end (Unix time) of each certificate that this node shows.
+    /// Returns the purpose and the expiry (Unix time) of each certificate that this node presents.
     pub(crate) fn expiries(&self) -> Vec<(&'static str, i64)> {
         self.configs.read().expiries.clone()
     }

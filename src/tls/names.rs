@@ -19,7 +19,7 @@ pub(super) fn host(certificate: &CertificateDer<'_>) -> Option<String> {
     parsed.valid_dns_names().next().map(str::to_ascii_lowercase)
 }
 
-/// Returns the Unix time at which the certificate ends.
+/// Returns the Unix time at which the certificate expires.
 pub(super) fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
     let end = fields(certificate)?.validity.not_after;
     Some(end.to_unix_duration().as_secs().cast_signed())

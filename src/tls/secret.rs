@@ -46,10 +46,10 @@ pub struct Secret {
 
 struct SecretLine {
     number: usize,
-    /// The text that gives `authority`.
+    /// The text from which `authority` is derived.
     text: String,
     authority: Authority,
-    /// The other CA of a line with marks.
+    /// For a line with marks: the CA of its other form, with or without them.
     twin: Option<Authority>,
     /// True if `authority` is the CA with the marks.
     keeps_marks: bool,
@@ -79,7 +79,7 @@ impl Secret {
         random_text(DRAWN_BYTES) + "\n"
     }
 
-    /// Reads the content of a secret's file.
+    /// Parses the content of a secret's file.
     pub fn parse(text: &str) -> Result<Secret, String> {
         Secret::read(text.as_bytes(), &[])
     }
@@ -102,8 +102,8 @@ impl Secret {
         (self.lines.len() == 1).then(|| &*self.lines[0].text)
     }
 
-    /// Returns the certificates that clients must trust, in PEM form. A kept CA comes with its
-    /// twin, which signs once the marks are removed.
+    /// Returns the certificates that clients must trust, in PEM form. A CA with marks comes with
+    /// the one without, which signs once the marks are removed.
     pub fn authorities_pem(&self) -> String {
         let next = self.lines.iter().filter(|line| line.keeps_marks).flat_map(|line| &line.twin);
         self.lines.iter().map(|line| &line.authority).chain(next).map(Authority::pem).collect()
@@ -155,7 +155,7 @@ impl Secret {
         self.issue(params, "quire member", MEMBER_VALID_FOR)
     }
 
-    /// Issues a certificate with which a client is the user `name`.
+    /// Issues a client certificate for the user `name`.
     pub fn issue_user(&self, name: &str, valid_for: Duration) -> Result<IssuedCert, String> {
         let uri = format!("{USER_URI}{name}").try_into().map_err(|_| "the name is not ASCII")?;
         let mut params = CertificateParams::default();
@@ -175,7 +175,7 @@ impl Secret {
             let SecretLine { authority, twin, .. } = &self.lines[0];
             let mut certificate = params.signed_by(&key, authority)?.pem();
             if let Some(twin) = twin {
-                // The twin certifies the signer, for nodes that trust only the twin.
+                // The twin cross-signs the signing CA, for nodes that trust only the twin.
                 let signer = authority.key();
                 certificate += &authority_params(signer).signed_by(signer, twin)?.pem();
             }
@@ -249,7 +249,7 @@ fn named(name: &str) -> DistinguishedName {
     named
 }
 
-/// Sets what all certificates have in common that are not those of a CA.
+/// Sets the fields that all leaf certificates share.
 pub(super) fn complete_leaf(params: &mut CertificateParams, name: &str, valid_for: Duration) {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = date_time_ymd(1970, 1, 1) + since_1970;

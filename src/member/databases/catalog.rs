@@ -23,7 +23,7 @@ impl Databases {
         self.check_database_count()?;
         match self.leader.propose(command::create(name, PAGE_SIZE), term).await? {
             CommandOutcome::Exists(_) => return Err(exists(name)),
-            // Lets sessions write that had an earlier database with this name open.
+            // Opens the write slot, for sessions of an earlier database with this name.
             _ => drop(self.open_existing(name).await),
         }
         Ok(())

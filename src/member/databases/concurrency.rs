@@ -1,5 +1,5 @@
-//! Decides which transactions of a database are concurrent: by its setting, and by its conflicts.
-//! Also lets the commits of many concurrent transactions share an entry of the log.
+//! Decides which transactions of a database run as BEGIN CONCURRENT: by its setting, and by its
+//! conflicts. Also lets the commits of many concurrent transactions share an entry of the log.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
@@ -13,10 +13,10 @@ use crate::sqlite::Rowids;
 /// Weight of one commit or conflict in [`Concurrency::conflicts`].
 const WEIGHT: u32 = 16;
 
-/// Above this score, transactions begin as plain ones. Each lowers the score by 1.
+/// Above this score, new transactions are not concurrent. Each lowers the score by 1.
 const CONFLICTS_MAX: u32 = 8 * WEIGHT;
 
-/// Limit of the score, and so of the plain transactions until the next concurrent one.
+/// Limit of the score, and so of the non-concurrent transactions before the next concurrent one.
 const SCORE_MAX: u32 = CONFLICTS_MAX + 512;
 
 /// With at least this many concurrent transactions, a commit waits for more commits.
@@ -28,9 +28,9 @@ const GATHER_MAX: Duration = Duration::from_millis(2);
 #[derive(Default)]
 pub(crate) struct Concurrency {
     pub rowids: Arc<Rowids>,
-    /// The applied schema version, and true if it has the setting.
+    /// The applied schema version, and whether it makes transactions concurrent by default.
     setting: Mutex<Option<(i64, bool)>>,
-    /// Rises while most concurrent transactions conflict.
+    /// A score that rises while most concurrent transactions conflict.
     conflicts: AtomicU32,
     /// Commits for which the proposer has not been woken yet.
     gathered: Arc<AtomicUsize>,

@@ -75,14 +75,16 @@ pub struct Database {
     store: Arc<Store>,
     /// Name under which sessions have opened the database.
     name: DatabaseName,
-    /// Value of [`Store::names_lost`] while the store has that name.
+    /// Value of [`Store::names_lost`] at opening. A rename or a drop changes it.
     names_lost: u64,
     slot: WriteSlot,
     pub(crate) concurrency: Concurrency,
     analyzed: StatisticsVersion,
     options: ConnectionOptions,
     readers: Pool,
+    /// Connections on the head version, which a session borrows for a transaction.
     own: Pool,
+    /// Wakes the proposer.
     published: Arc<Notify>,
     /// Shapes of the statements that were fast the last time they ran in a transaction.
     pub(crate) quick: Shapes,
@@ -97,8 +99,8 @@ pub struct Database {
     /// The read level for clients that name none, and the version of `_quire` that it was read
     /// from.
     pub(crate) read_level: Mutex<Option<(u64, ReadLevel)>>,
-    /// The end position of a table of remembered requests, with the name of that table and the
-    /// version at which it was read.
+    /// Cache: the last position in a table of stored request ids, with the name of that table and
+    /// the version at which it was read.
     pub(crate) requests_end: Mutex<Option<((&'static str, u64), i64)>>,
 }
 
@@ -223,7 +225,7 @@ impl Database {
         self.store.is_retired() || self.store.names_lost() != self.names_lost
     }
 
-    /// Waits for the write slot. Fails if the database has lost its name meanwhile.
+    /// Waits for the write slot. Fails if the database was renamed, dropped or replaced meanwhile.
     pub(crate) async fn take_slot(
         &self,
         writer: WriterKind,
@@ -235,7 +237,7 @@ impl Database {
         if self.is_outdated() { Err(Failure::NotLeader) } else { slot }
     }
 
-    /// Says what happened, if the database was dropped, replaced or renamed.
+    /// Returns a message if the database was dropped, replaced or renamed.
     pub(crate) fn departure(&self) -> Option<String> {
         let what = match self.store.removal() {
             Some(Removal::Dropped) => "dropped",
@@ -247,7 +249,7 @@ impl Database {
     }
 
     /// Returns a future that ends when the next version is applied, or at the next rewind. Callers
-    /// share one wait, so those that give up leave nothing in the store.
+    /// share one wait, so cancelled callers leak no waiter in the store.
     pub(crate) fn next_version(&self) -> NextVersion {
         let mut watched = self.watched.lock();
         let next = (self.store.applied().version + 1, self.store.epoch());

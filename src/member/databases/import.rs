@@ -31,7 +31,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Bytes that a delta needs for each page, in addition to the page.
 const PAGE_OVERHEAD_BYTES: usize = 16;
 
-/// Description of the database that an import makes.
+/// The database that an import makes.
 #[derive(Clone, Debug)]
 pub struct ImportTarget {
     pub name: DatabaseName,
@@ -55,15 +55,15 @@ impl ImportTarget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplacePolicy {
     None,
-    /// One that began empty, and has no commit of a client.
+    /// Only a database that began empty, and has no commit of a client.
     Unwritten,
     Any,
 }
 
-/// A database's recording of its changes.
+/// A database's *recording*: its settings for change data capture.
 pub(crate) struct ChangeRecording {
     pub number: i64,
-    /// Limits of the kept changes.
+    /// Retention of the captured changes.
     pub seconds: i64,
     pub bytes: i64,
 }
@@ -149,7 +149,7 @@ impl Databases {
         if is_finished { Ok(()) } else { Err(failure) }
     }
 
-    /// Takes an import, and fails unless it is complete and passes the checks.
+    /// Takes an import's write slot, and fails unless the import is complete and passes the checks.
     pub(crate) async fn check_import(
         &self,
         id: DatabaseId,
@@ -201,7 +201,7 @@ impl Databases {
             .change_catalog_in(term, &CatalogChange::Rename { id, from, name, replaces })
             .await?
         {
-            // The client repeats the call, which then judges the new database.
+            // The client retries, and the retry checks whether the new database is unwritten.
             CommandOutcome::Exists(_) if target.replace == ReplacePolicy::Unwritten => {
                 Err(Failure::NotLeader)
             }
@@ -272,8 +272,8 @@ impl Databases {
         ))
     }
 
-    /// Returns the number of the recording that `system::recording` gives to the import
-    /// `id`. A leader that finds this number knows that the import has passed its checks.
+    /// Returns the id under which `system::recording` turns change data capture on in the import
+    /// `id`. A leader that finds it there knows that the import has passed its checks.
     pub(crate) fn recording_number(&self, id: DatabaseId) -> i64 {
         let parts = [self.shared.network.cluster(), id].map(u64::to_le_bytes);
         let digest = ring::digest::digest(&ring::digest::SHA256, parts.as_flattened());

@@ -1,7 +1,7 @@
 //! The databases of this member. `database` has the connections of one database, and `write` its
 //! write slot. `open` keeps the databases that were used lately. `catalog` creates, renames and
-//! drops databases, and `import` fills one from a file. `supervised` knows those that SQL may not
-//! write. `rows` gives Rust's types to the rows that the node reads for itself.
+//! drops databases, and `import` fills one from a file. `supervised` lists those that only
+//! `quire run` may write. `rows` gives Rust's types to the rows that the node reads for itself.
 
 mod catalog;
 mod concurrency;
@@ -102,7 +102,7 @@ impl Databases {
             0 => limits::IDLE_DATABASES_MAX.max(usize::try_from(fitting).unwrap_or(usize::MAX)),
             count => count as usize,
         };
-        // Large schemas need more than was assumed, and must not take the clients' memory.
+        // Large schemas need more memory than the estimate, and must not take the clients' memory.
         if self.idle.is_beyond_idle() { allowed.min(limits::IDLE_DATABASES_MAX) } else { allowed }
     }
 
@@ -176,7 +176,7 @@ impl Databases {
     }
 
     pub(crate) async fn wait_for_head(&self, store: &Store) -> Result<(), Failure> {
-        // The epoch comes first. A rewind after it must not pass for the commit of that version.
+        // Read the epoch first, so that a rewind cannot be mistaken for that version's commit.
         let epoch = store.epoch();
         let waiting = store.wait_applied(store.head().version, epoch);
         match resolve(store, waiting, limits::COMMIT_TIMEOUT).await {

@@ -35,7 +35,7 @@ impl OpenDatabases {
         self.by_id.values().map(|entry| &entry.database)
     }
 
-    /// Makes a database the last one to be closed.
+    /// Marks a database as the most recently used.
     pub(super) fn mark_used(&mut self, id: DatabaseId) {
         let Some(entry) = self.by_id.get_mut(&id) else { return };
         if entry.last_use != self.uses {
@@ -45,8 +45,8 @@ impl OpenDatabases {
         }
     }
 
-    /// Adds a database. Returns those that had to make room to keep at most `count_max`. The caller
-    /// drops them after it has released the lock, because that closes their connections.
+    /// Adds a database. Returns those evicted to keep at most `count_max`. The caller drops them
+    /// after it has released the lock, because that closes their connections.
     pub(super) fn add(&mut self, database: Arc<Database>, count_max: usize) -> Vec<Arc<Database>> {
         // A repair may have replaced the store. Its connections close when their sessions end.
         let id = database.store().id();

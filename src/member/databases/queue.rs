@@ -1,4 +1,4 @@
-//! The queue of a write slot. It decides when the holder must give way, and when a waiter gives up.
+//! A write slot's queue. It decides when the holder is rolled back, and when a waiter times out.
 //!
 //! A node cannot tell a frozen client from one that waits for a payment service. So a holder that
 //! reaches an extensible limit is not ended at once:
@@ -7,10 +7,10 @@
 //! - A working holder gets *overtime*, until the first *patient* client would give up. A patient
 //!   client has a timeout longer than the limit. The others fail meanwhile, as they do in SQLite.
 //!
-//! A *migration* is never ended. Clients wait for it, as they wait for a closed schema gate.
+//! A holder that runs a schema migration is never ended, and clients wait for it.
 //!
 //! *Invariant*: no client times out during a grace or a migration, and no patient one during
-//! overtime. Afterwards they get that time back. A background write ends no holder.
+//! overtime. That time is added to their timeouts. A background write ends no holder.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,7 +30,7 @@ const EXTENDED_MAX: Duration = Duration::from_secs(10 * 60);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriterKind {
     Client,
-    /// A write of Quire's own that can be left out, such as a heartbeat.
+    /// A write of Quire's own that may be skipped, such as a heartbeat.
     Background,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct HoldLimit {
     pub is_extensible: bool,
 }
 
-/// The limit for which a holder must give way.
+/// The limit that ends a holder's transaction.
 #[derive(Clone, Copy)]
 pub(crate) enum ExceededLimit {
     IdleWriter,
@@ -71,9 +71,9 @@ impl SlotTicket {
         self.turn.since.saturating_add(self.timeout)
     }
 
-    /// Returns how much longer this waiter lets a holder go on.
+    /// Returns how much longer this waiter can wait for the holder.
     fn tolerates(&self, now: Duration) -> Duration {
-        // With the whole credit, each connection of a frozen pool would cost another timeout.
+        // Capped, or each connection of a frozen client's pool would cost another timeout.
         let credit = self.credit.min(limits::IDLE_WRITER_MAX);
         self.deadline().saturating_add(credit).saturating_sub(now + MARGIN)
     }
@@ -105,7 +105,7 @@ impl Stopwatch {
 struct Grace {
     /// Time that clients had waited when the grace began.
     waited_before: Duration,
-    /// Set when a client has left the queue, for example at a deadline that only it knows. If all
+    /// Set when a client has left the queue, for example after a client-side timeout. If all
     /// clients did that, a frozen holder would otherwise stay.
     has_lost_client: bool,
 }
@@ -132,7 +132,7 @@ pub(super) struct SlotQueue {
     waiting: VecDeque<SlotTicket>,
     tickets: u64,
     tenure: SlotTenure,
-    /// Time by which the writes that a grace has held up should be done.
+    /// Time by which the backlog from a grace period should be cleared.
     caught_up_at: Duration,
 }
 
@@ -175,8 +175,7 @@ impl SlotQueue {
         true
     }
 
-    /// For a waiter whose own timeout has passed: returns the time after which it asks again, or
-    /// zero if it must give up.
+    /// For a waiter past its timeout: the time until its next check, or zero if it must give up.
     pub(super) fn further_wait(&self, number: u64, now: Duration) -> Duration {
         let Some(ticket) = self.position(number).and_then(|at| self.waiting.get(at)) else {
             // The slot is on its way to this waiter.
@@ -283,7 +282,7 @@ impl SlotQueue {
             return;
         }
 
-        // A latecomer gets the whole time too: without the grace, those before it would be done.
+        // A late waiter gets the full credit too: the grace has delayed the queue before it.
         let added = self.tenure.clients_waited.read(now).saturating_sub(grace.waited_before);
         for ticket in &mut self.waiting {
             ticket.credit = (ticket.credit + added).max(MARGIN);

@@ -1,7 +1,7 @@
 //! The *supervised* databases, as the node's own database lists them. A program writes such a
 //! database in a file of its own, and its supervisor (`quire run`) sends the pages.
 //!
-//! *Invariant*: a session gets the write slot of a supervised database only to give it back.
+//! *Invariant*: a session never writes to a supervised database, even if it gets the write slot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -18,12 +18,12 @@ const READ: &str = "SELECT database, supervisor, machine, since_ms, alert FROM s
 
 static SYSTEM: LazyLock<DatabaseName> = LazyLock::new(DatabaseName::system);
 
-/// The supervisor that has taken a database last, and has not released it.
+/// The supervisor that last acquired a database's lease, and has not released it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct PrimarySupervisor {
     pub supervisor: u64,
     pub machine: String,
-    /// Unix time at which it took the database.
+    /// Unix time at which it acquired the lease.
     pub since_ms: u64,
 }
 
@@ -51,7 +51,7 @@ impl Databases {
         }
     }
 
-    /// The digest is taken first, so the rows are at least as new.
+    /// The caller has read `digest` first, so the cached rows are never older than their key.
     async fn read_supervisions(&self, digest: u128) -> Result<Supervisions, Failure> {
         let system = self.find_database(&SYSTEM).ok_or(Failure::NotLeader)?;
         let rows = self.read_rows(system, READ, Vec::new()).await?;

@@ -132,13 +132,13 @@ impl SlotGuard {
         self.shared.queue.lock().waited(idle, self.shared.clock.monotonic())
     }
 
-    /// Returns true if the holder must give way, although it is not idle.
+    /// Returns true if the holder has exceeded its total time, and must roll back.
     pub(crate) fn is_overdue(&self, total: HoldLimit) -> bool {
         let left = self.shared.queue.lock().check_total(total, self.shared.clock.monotonic());
         left == Some(Duration::ZERO)
     }
 
-    /// Returns when the holder must give way. It counts as idle until this future is dropped.
+    /// Waits until the holder, which counts as idle meanwhile, exceeds a limit.
     pub(crate) async fn idle_until_exceeded(
         &self,
         idle: HoldLimit,
@@ -173,7 +173,7 @@ impl SlotGuard {
     }
 }
 
-/// Ends the grace of an idle holder when its client goes on.
+/// Ends the grace of an idle holder when its client sends the next request.
 struct GraceGuard<'a> {
     shared: &'a SlotState,
     ends_grace: bool,

@@ -1,8 +1,8 @@
 //! Members that lack SQLite's preupdate hook. As the leader, such a member refuses writes to a
-//! database that records its changes.
+//! database with change data capture.
 //!
 //! A member without the hook tells all others so, every few seconds. Other members send nothing,
-//! unless an operator turns a recording on. A member that refuses [`PeerQuestion::Build`] is unknown.
+//! unless an operator turns capture on. A member that refuses [`PeerQuestion::Build`] is ignored.
 //!
 //! *Invariant*: there is at most one report for each member, and each report expires.
 
@@ -31,7 +31,7 @@ const LACKS_HOOK: u8 = 1;
 
 const ADVICE: &str = "build such a node with the hook, as docs/changes.md describes";
 
-/// Encodes the report of a member without the hook. `recorded` is a database that records.
+/// Encodes the report of a member without the hook. `recorded` is a database with capture on.
 fn encode(recorded: Option<&DatabaseName>) -> Bytes {
     [&[LACKS_HOOK], recorded.map_or("", DatabaseName::as_str).as_bytes()].concat().into()
 }
@@ -68,7 +68,7 @@ impl Reports {
 pub(crate) struct Builds {
     shared: Arc<Shared>,
     reports: Mutex<Reports>,
-    /// Wakes the task that judges the reports.
+    /// Wakes the task that updates the alarm.
     reported: Notify,
 }
 
@@ -77,7 +77,7 @@ impl Builds {
         Builds { shared, reports: Mutex::default(), reported: Notify::new() }
     }
 
-    /// Tells all members that this one lacks the hook. `recorded` is a database that records.
+    /// Tells all members that this one lacks the hook. `recorded` is a database with capture on.
     pub(crate) async fn report_missing_hook(&self, recorded: Option<&DatabaseName>) {
         self.record_report(self.shared.id, &encode(recorded));
         self.exchange_builds().await;

@@ -13,7 +13,7 @@ use crate::raft::messages::PeerQuestion;
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::{MemberInfo, quorum};
 
-/// If no check finds a lease for this long, the leader measures its round trips.
+/// If each check finds the lease expired for this long, the leader measures its round trips.
 const LAPSE_MAX: Duration = Duration::from_secs(5);
 
 /// Pings of a measurement. One quick answer is enough.
@@ -92,7 +92,7 @@ impl CommitWatch {
         }
     }
 
-    /// Returns for how long no check has found a lease.
+    /// Returns for how long each check has found the lease expired.
     fn track_lapse(&self, term: u64) -> Duration {
         let has_lapsed =
             self.shared.core.quorum_age(term).is_some_and(|age| age >= self.shared.core.lease());
@@ -105,7 +105,8 @@ impl CommitWatch {
         Duration::ZERO
     }
 
-    /// A lease that holds only for moments is enough for writes, and the checks can miss those.
+    /// True if a quorum answers a ping within the lease time. Writes then work, even if the lease
+    /// holds so briefly that the checks miss it.
     async fn has_near_quorum(&self) -> bool {
         let mut voters = self.shared.core.view().members;
         voters.retain(MemberInfo::votes);

@@ -71,7 +71,7 @@ impl Contacts {
         voters.map(|member| (member.address.clone(), ping(&member.id))).collect()
     }
 
-    /// Adds to the description of a failed ping that the member's name does not resolve.
+    /// Appends the DNS error to `how`, if the member's host name does not resolve.
     fn with_lookup(&self, how: String, address: &str) -> String {
         match self.shared.network.identity().name_failure(address) {
             Some(failure) if !how.contains(&failure.why) => format!("{how} ({failure})"),

@@ -40,7 +40,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// Interval between pings of the members.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// Longest wait of a rollout's probe for the leader's last commit.
+/// Longest wait of the readiness probe of a rolling upgrade for the leader's last commit.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) struct Diagnosis {
@@ -56,7 +56,7 @@ pub(crate) struct Diagnosis {
     commits: CommitWatch,
     /// The leader that has shown by a ping that it hears no quorum, until it says that it has one.
     quorumless_leader: Mutex<Option<NodeId>>,
-    /// What the founders have last answered, while none of them has a cluster.
+    /// Before a cluster is formed: the last ping of each of its initial members.
     founders: Mutex<Vec<(String, Reachability)>>,
     began: Instant,
     /// Result of the last check for a leader. It spares each request a check of its own.
@@ -128,7 +128,7 @@ impl Diagnosis {
         let node = self.shared.id;
         let mut logged: Option<String> = None;
         let mut last_led = Instant::now();
-        // A founder listens for an existing cluster before it elects itself. That is no fault.
+        // It is no fault that a bootstrapping node first listens for an existing cluster.
         let is_new = self.shared.network.identity().cluster() == 0;
         let mut is_founding = is_new && self.shared.config.bootstrap;
         loop {
@@ -188,7 +188,8 @@ impl Diagnosis {
     }
 
     /// True if this node knows that the cluster's writes fail or hang, although it may have a
-    /// leader. A closed gate or a damaged copy on the leader stops the writes to one database.
+    /// leader. A closed schema gate or a damaged copy on the leader stops the writes to one
+    /// database.
     pub(crate) fn are_writes_blocked(&self) -> bool {
         if self.stalls.why_no_majority().is_some() {
             return true;
@@ -271,12 +272,12 @@ impl Diagnosis {
         ClusterStatus { term: view.term, leader, heard, members, why, wrong }
     }
 
-    /// Returns false while this node is recovering, or is an unverified copy: it may have forgotten
-    /// its votes.
+    /// Returns false while this node is recovering, or runs on an unverified copy of its data
+    /// directory: it may have forgotten its votes.
     ///
     /// Such a node gives no reason for a missing leader, because the reason would be wrong.
     /// `Diagnosis::why` counts one vote for this node and for each voter that answers a ping. But
-    /// this node does not vote. Nor does a removed one, which no leader calls any more.
+    /// this node does not vote. Nor does a removed one, which no leader contacts any more.
     fn can_count_votes(&self) -> bool {
         self.abstention().is_empty() && !self.membership.is_removed()
     }
@@ -308,7 +309,7 @@ impl Diagnosis {
     /// schema gate that only waits for the others is no such reason, because they must restart for
     /// it to open.
     pub(crate) async fn why_not_rolled_out(&self, reads: &Reads) -> Option<String> {
-        // A script that has just sent the signal must not take this process for the next one.
+        // A script that has just sent the signal must not mistake this process for the new one.
         let stopping = self.is_stopping.load(Ordering::Relaxed).then(|| "it stops".to_owned());
         let known = stopping
             .or_else(|| self.stalls.why_out_of_service())
@@ -323,7 +324,7 @@ impl Diagnosis {
             return known;
         }
 
-        // Those reasons allow for short delays. The check of a linearizable read allows for none.
+        // The checks above tolerate a short lag. A linearizable read tolerates none.
         let confirmed = timeout(CATCH_UP_MAX, reads.check_level(Freshness::default())).await;
         let (Ok(Ok(())), Some(caught_up_for)) = (confirmed, self.lag.check()) else {
             return Some("no leader has confirmed that it has caught up".to_owned());
@@ -336,7 +337,7 @@ impl Diagnosis {
         *self.founders.lock() = pings;
     }
 
-    /// Returns the state of the other members, if this node lacks nothing but a leader.
+    /// Returns the state of the other members, if this node is healthy but has no leader.
     pub(crate) fn outage(&self) -> Option<Outage> {
         let view = self.shared.core.view();
         let is_sound = !self.is_stopping.load(Ordering::Relaxed)
@@ -376,8 +377,8 @@ impl Diagnosis {
     }
 
     /// Returns the reason why clients should use another node, other than a missing leader. If most
-    /// disks hang, no node is better than this one, and it can still answer reads. Nor is any
-    /// better than a leader that the others cannot dial.
+    /// disks hang, no node is better than this one, and it can still answer reads. A leader that
+    /// the others cannot dial also stays in service.
     pub(crate) fn why_out_of_service(&self) -> Option<String> {
         self.why_unfit().or_else(|| self.lag.why_just_started())
     }

@@ -4,13 +4,13 @@
 //! |---|---|
 //! | `diagnosis` | why the member does not serve |
 //! | `contacts` | what the other members answer to pings |
-//! | `outage` | whether a rollout may go on without a leader |
+//! | `outage` | whether a rolling upgrade may continue without a leader |
 //! | `commits` | why a leader commits nothing |
 //! | `lag` | how far the copy is behind |
 //! | `reach` | acts if the others cannot dial this member |
 //! | `stalls` | acts on disks that hang |
 //! | `repair` | restores a damaged copy |
-//! | `builds` | tracks the members that cannot record changes |
+//! | `builds` | tracks the members whose SQLite cannot capture changes |
 
 pub(super) mod builds;
 mod commits;

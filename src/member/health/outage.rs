@@ -1,7 +1,7 @@
-//! A cluster without a leader, as a rollout sees it.
+//! Decides whether a rolling upgrade (*rollout*) may continue in a cluster without a leader.
 //!
-//! If a bad release has ended most members, only their restart with another release brings a leader
-//! back. A rollout that waited for a leader first would never reach them.
+//! If a bad release has crashed most members, only their restart with another release brings a
+//! leader back. A rollout that waited for a leader first would never reach them.
 //!
 //! *Invariant*: only a refused connection shows that a member is down. After any other failure it
 //! may run and serve, and the fault may be this node's.
@@ -13,16 +13,15 @@ use quire_base::address;
 use quire_base::quorum::Reachability;
 
 pub(crate) struct Outage {
-    /// The address of each voter, or of each founder of a new cluster, with the result of its last
-    /// ping.
+    /// The address and last ping of each voter, or of each initial member of a new cluster.
     pub pings: Vec<(String, Reachability)>,
-    /// So many of them must run.
+    /// How many of them must run.
     pub needed: usize,
 }
 
 impl Outage {
-    /// A new cluster needs all its founders. But one that fails in another way than by a refusal
-    /// may belong to a running cluster, which this empty node has not found.
+    /// A new cluster needs all its initial members. But one whose ping fails other than by a
+    /// refused connection may belong to a running cluster, which this empty node has not found.
     pub(super) fn of_founders(pings: Vec<(String, Reachability)>) -> Outage {
         let known = [Reachability::Answers, Outage::refusal()];
         let is_new = pings.iter().all(|(_, ping)| known.contains(ping));
@@ -39,8 +38,8 @@ impl Outage {
         self.pings.len() - down < self.needed
     }
 
-    /// Returns the end of the probe's answer, if the unreachable members are pods. Kubernetes
-    /// replaces no pod while an updated one is not ready.
+    /// Returns advice to append to the readiness probe's response, if the unreachable members are
+    /// pods. Kubernetes replaces no pod while an updated one is not ready.
     pub(crate) fn advice_for_kubernetes(&self) -> Option<String> {
         let unreachable = self.pings.iter().filter(|(_, ping)| *ping != Reachability::Answers);
         let mut pods = String::new();

@@ -1,8 +1,8 @@
 //! Finds out if the other members can dial this one. A leader opens all connections that consensus
-//! needs. So it can lead on while no follower can pass it a request, and no driver finds it.
+//! needs. So it can keep leading although no follower and no client can connect to it.
 //!
 //! A leader therefore keeps asking the others to dial it. If no voter can, it hands over. A member
-//! without a leader asks too, to name the cause.
+//! without a leader asks too, for its diagnosis.
 //!
 //! *Invariant*: only a reported failure counts. A member that refuses the question, as one of 0.17
 //! does, may be able to dial.
@@ -96,7 +96,7 @@ impl DialCheck {
         ))
     }
 
-    /// Says why this follower cannot pass requests to its leader.
+    /// Says why this follower cannot forward requests to its leader.
     pub(super) fn why_no_way_to_leader(&self) -> Option<String> {
         let (missed, how) = self.missed_leader.lock().clone()?;
         let is_followed = self.is_leader(missed) && !self.shared.core.is_cut_off();
@@ -209,8 +209,8 @@ impl DialCheck {
         pin!(examined.filter_map(ready)).next().await
     }
 
-    /// True if `candidate` is linked to a majority without this member, whose vote it cannot ask
-    /// for. That majority may include voters which this member does not reach, and so cannot ask.
+    /// True if `candidate` can connect to a majority, not counting this undialable member. The
+    /// majority may include voters that this member cannot reach, which are tested one way.
     async fn has_majority(&self, candidate: &MemberInfo, present: &[MemberInfo]) -> bool {
         let is_linked = async |voter: NodeId| {
             let back = async {

@@ -2,8 +2,8 @@
 //! and asks about theirs. It is *dispensable* if the other voters with working disks are a
 //! majority.
 //!
-//! *Invariant*: a stall makes only a dispensable member hand over or leave service. A stalled
-//! member cannot store a vote, so without that majority nobody could be elected.
+//! *Invariant*: a stall makes only a dispensable member hand over or fail its readiness probe. A
+//! stalled member cannot store a vote, so without that majority nobody could be elected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -150,8 +150,8 @@ impl Stalls {
     async fn lead_elsewhere(&self) {
         loop {
             sleep(TICK).await;
-            // A leader that waits for its disk may have closed its slots. One that has handed over
-            // cannot store the next term, but hears no quorum any more.
+            // `leading_term` would not do: a stalled leader may have closed its write slots. After
+            // a handover it cannot store the new term and seems to lead, but hears no quorum.
             let core = &self.shared.core;
             if !self.is_dispensable() || core.leads_in().is_none() || core.is_cut_off() {
                 continue;
@@ -167,7 +167,7 @@ impl Stalls {
 
     async fn find_healthier_voter(&self) -> Option<NodeId> {
         let working = self.find_working_majority().await?;
-        // Disks that stall in turn must not pass leadership around.
+        // Skip recently stalled disks, so that leadership does not flap.
         let mut candidates = self.shared.core.successors();
         candidates.retain(|id| working.get(id) == Some(&DiskState::Works));
         let successor = self.leader.find_successor(&candidates, Duration::ZERO).await.ok()?;

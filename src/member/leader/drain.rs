@@ -3,7 +3,7 @@
 //! A handover loses each open transaction, and most clients must report that to their program. But
 //! they can repeat a BEGIN on the next leader. So new transactions wait until the handover is over.
 //!
-//! *Invariant*: this only delays requests. No write is safe because of it.
+//! *Invariant*: this only delays requests. No guarantee about writes depends on it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
 pub(super) struct TransactionDrain {
-    /// Each BEGIN passes this lock as a reader. A drain holds it as the writer.
+    /// Each BEGIN briefly takes this lock for reading. A drain holds it for writing.
     entrance: RwLock<()>,
     open: Arc<AtomicUsize>,
 }

@@ -26,7 +26,7 @@ const SUCCESSION_MAX: Duration = Duration::from_secs(8);
 /// Longest wait for pending writes while the disk is stalled. They may never end.
 const STALLED_WRITES_MAX: Duration = Duration::from_secs(1);
 
-/// Longest wait for those who [delay](Leader::delay_handover) a handover.
+/// Longest wait for the guards that [delay](Leader::delay_handover) a handover.
 const DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// Largest number of log entries that a voter may lack when it is chosen as the next leader. Writes
@@ -85,7 +85,7 @@ impl Leader {
         let chosen =
             self.find_successor(&candidates, TRANSFER_MAX).await.map_err(ChangeFailure::Refused)?;
 
-        // If any voter will do, an election can still fulfil the request.
+        // With `to` = 0, losing the chosen voter is no failure: an election may pick another.
         let target_lost = async {
             match to {
                 0 => std::future::pending().await,
@@ -141,8 +141,8 @@ impl Leader {
         }
     }
 
-    /// Asks a member for its description. It may lead only if its disk passes a test now: an idle
-    /// member notices a stall late. It must also answer on a new connection, as clients need one.
+    /// Asks a member for its description. `may_lead` also requires a disk probe, because an idle
+    /// member notices a stall late. Uses a new connection, as clients will.
     async fn examine(&self, id: NodeId) -> (NodeId, Option<MemberDescription>) {
         let described = async { self.shared.describe_anew(id).await.ok_or(()) };
         let disk = async { Ok(self.shared.ask_about_disk(id).await) };

@@ -1,5 +1,5 @@
 //! Leadership of this member: whether it may write, and in which term. `lead` follows Raft's
-//! elections, `propose` appends deltas to the log, `stamps` gives them times, and `handover` makes
+//! elections, `propose` appends deltas to the log, `stamps` timestamps them, and `handover` makes
 //! another member lead. Before a stop, `drain` lets open transactions end.
 
 pub(super) mod drain;
@@ -53,7 +53,7 @@ pub(crate) struct Leader {
     /// Keeps a restarted node out of elections until any lease from before the restart has expired.
     lease: Arc<LeaseGuard>,
     has_damaged_copy: AtomicBool,
-    /// Locked until a new stamp is in the log, so that no entry relies on it earlier.
+    /// Locked until a new stamp is in the log, so that no entry overtakes its stamp.
     last_stamp: tokio::sync::Mutex<Option<LogTimestamp>>,
     transactions: drain::TransactionDrain,
     /// A handover takes this lock for writing before it pauses writes. So a read lock delays it.
@@ -133,7 +133,7 @@ impl Leader {
         let mut last = self.last_stamp.lock().await;
         let Some(stamp) = next_stamp(*last, term, self.shared.env.clock.unix()) else { return };
 
-        // If the stamp fails, so does the next entry, which has a caller.
+        // A failure is not reported here: the next entry fails too, and its caller is told.
         let written = self.shared.core.write(command::stamp(stamp.ms), term).await;
         *last = written.is_ok().then_some(stamp);
     }

@@ -41,6 +41,7 @@ struct Proposer {
     parts: Arc<Semaphore>,
     /// Index of the database that came first in the last round.
     turn: usize,
+    /// The last delta for which a discard entry was proposed.
     discarded: Option<DeltaId>,
 }
 
@@ -75,8 +76,8 @@ impl Proposer {
 
         let mut any = false;
         for store in stores {
-            // The deltas of an import count as parts, so that imports delay other writes no more
-            // than a large transaction does.
+            // An import fills a hidden database. Its deltas count as parts, so that imports delay
+            // other writes no more than a large transaction does.
             let in_flight = if store.next_is_part() || store.name().is_hidden() {
                 // If too many parts are in flight, skips this database for now. `watch_proposals`
                 // wakes the proposer again when one of these parts has been applied or has failed.

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-/// While entries follow each other closely, a stamp is this far ahead, so that it serves many. A
-/// stamp for each entry would double the entries of the log.
+/// Under load, a stamp is this far ahead of the clock, so that it covers many entries. A stamp for
+/// each entry would double the entries of the log.
 const BUSY_LEAD_MS: u64 = 10;
 
 /// The most by which a stamp is ahead of the clock, with the rounding.
@@ -16,12 +16,11 @@ pub(crate) const STAMP_LEAD_MAX_MS: u64 = BUSY_LEAD_MS + 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogTimestamp {
     pub term: u64,
-    /// Milliseconds since 1970.
+    /// Unix time.
     pub ms: u64,
 }
 
-/// Returns the stamp that must precede an entry, or `None` if `last` serves it too. `now` is the
-/// time since 1970.
+/// Returns the stamp that must precede an entry, unless `last` covers it. `now` is Unix time.
 pub(super) fn next_stamp(
     last: Option<LogTimestamp>,
     term: u64,

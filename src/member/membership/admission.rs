@@ -1,12 +1,12 @@
-//! Admission of clients to this member. A node with a schema gate admits no clients before the gate
-//! is open. While its gate is shut, the node:
+//! Admission of clients to this member. A *schema gate* keeps clients out of a database until its
+//! schema is migrated. While the gate is shut, the node:
 //!
 //! - replicates and votes;
 //! - opens the gate's database only for other members, which need it for their own gates;
-//! - serves all other databases, and copies of any;
+//! - serves all other databases, and backups of any database;
 //! - if it leads, hands leadership to a voter that admits clients, if there is one.
 //!
-//! *Invariant*: only the node's schema gate shuts a member.
+//! *Invariant*: only the schema gate makes a member refuse clients.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -22,11 +22,11 @@ const REPLACED: &str =
 pub(super) enum Admission {
     #[default]
     Open,
-    /// Open for as long as this name means this database, which the gate has checked.
+    /// Open while the name belongs to this database id, whose schema the gate has checked.
     OpenFor(DatabaseName, DatabaseId),
     /// With the reason.
     Shut(String),
-    /// Shut, but only until the other members have this member's build.
+    /// Shut, but only until the other members run this member's version of the application.
     Waiting(String),
 }
 
@@ -49,7 +49,7 @@ impl Membership {
         *self.admission.write() = Admission::Open;
     }
 
-    /// Admits clients until another database gets the name. The gate notices that only later.
+    /// Admits clients until another database gets the name. The gate would notice too late.
     pub(crate) fn admit_clients_to(&self, name: DatabaseName, id: DatabaseId) {
         *self.admission.write() = Admission::OpenFor(name, id);
     }
@@ -89,7 +89,7 @@ impl Membership {
 
     /// Returns why no client is served, although this member's gate is open.
     pub(crate) fn why_leader_blocks_clients(&self) -> Option<String> {
-        // A leader that hands over to an open voter is gone by the second check.
+        // A leader that hands over to a voter with an open gate has done so by the second check.
         let is_closed = self.closed_leader_checks.load(Ordering::Relaxed) > 1;
         let id = self.shared.id;
         (is_closed && !self.shared.voters().contains(&id)).then(|| {

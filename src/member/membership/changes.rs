@@ -44,7 +44,7 @@ impl Membership {
             return Err(ChangeFailure::IdNotValid);
         }
 
-        // The new node may ask to join before the change returns, so it is listed first.
+        // The new node may ask to join before the change returns, so it is added to `untold` first.
         let is_new = self.shared.listed(id).is_none() && self.untold.lock().insert(id);
         let added = self.shared.core.add(id, address, ChangeTurn::Now).await;
         if is_new && added.is_err() {
@@ -69,9 +69,8 @@ impl Membership {
         self.check_alive(id).await
     }
 
-    /// A new node cannot campaign before a leader has told it that it is a member. A host program
-    /// of libdqlite gives it a vote at once. If the leader died before that answer, no voter would
-    /// take its place.
+    /// A new node cannot campaign until it is told that it is a member. A libdqlite program
+    /// promotes it at once, so if the leader then died, no voter might take over.
     async fn wait_until_told(&self, id: NodeId) {
         let deadline = Instant::now() + ALIVE_MAX;
         while self.untold.lock().contains(&id) && Instant::now() < deadline {
@@ -164,7 +163,7 @@ impl Membership {
         if voters.filter(|voter| voter.id != self.shared.id).count() == 0 {
             return Err(ChangeFailure::LastVoter(self.shared.id));
         }
-        // The next leader would refuse for this reason, but leadership would have moved by then.
+        // Check the remaining quorum now: the next leader would refuse only after the handover.
         self.shared.core.check_rest_answers(self.shared.id).await?;
 
         let _leaving = self.leaving.write().await;

@@ -40,12 +40,12 @@ pub(crate) struct Membership {
     run: u64,
     /// Set when the leader says that this node is not a member any more.
     removed: AtomicBool,
-    /// Locked for writing while this leader has the next leader remove it or change its role.
+    /// Locked for writing while this leader hands over in order to be removed or demoted.
     leaving: tokio::sync::RwLock<()>,
     /// The members that a client has added here, until this leader has told them that they are
     /// members.
     untold: Mutex<BTreeSet<NodeId>>,
-    /// The members whose vote this leader has taken, and gives back without the role manager.
+    /// Members demoted after a data loss, which this leader promotes without the role manager.
     owed_votes: Arc<Mutex<BTreeSet<NodeId>>>,
 }
 

@@ -1,5 +1,5 @@
-//! Tells a member that has caught up whether it is about to become a voter. A rollout must wait for
-//! that: if the next voter lost its data meanwhile, the rest might be no majority.
+//! Tells a member that has caught up whether it is about to become a voter. A rolling upgrade must
+//! wait for that: if the next voter lost its data meanwhile, the rest might be no majority.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::raft::calls::CallError;
 use crate::raft::messages::PeerQuestion;
 use quire_base::NodeId;
 
-/// A leader of 0.17 cannot tell. It promotes a member within this time after that has caught up.
+/// A leader of 0.17 cannot answer the question. It promotes a caught-up member within this time.
 const PROMOTION_MAX: Duration = Duration::from_secs(4);
 
 const NONE_DUE: [u8; 1] = [0];
@@ -23,7 +23,7 @@ impl Membership {
     pub(crate) async fn waits_for_promotion(&self, caught_up_for: Duration) -> bool {
         let shared = &self.shared;
         if shared.voters().contains(&shared.id) {
-            // Until the change has ended, it needs a majority of the earlier voters too.
+            // Joint consensus needs a majority of the earlier voters too.
             return shared.core.is_joint();
         }
 
@@ -37,7 +37,7 @@ impl Membership {
 
     /// Answers [`PeerQuestion::Promotion`].
     pub(crate) async fn answer_promotion(&self, from: NodeId) -> Bytes {
-        // In this order, because a member becomes a voter before it is no longer owed its vote.
+        // Keep this order: a member becomes a voter before it leaves `owed_votes`.
         let is_due = self.owed_votes.lock().contains(&from)
             || self.is_chosen(from).await
             || self.shared.voters().contains(&from)

@@ -101,8 +101,7 @@ impl RoleManager {
         if let Err(failure) = shared.core.finish_change().await {
             return self.log_failure(&failure);
         }
-        // That change may have taken this node's own vote. Raft lets it lead on, but nobody would
-        // give the vote back.
+        // That change may have demoted this node. Raft lets it lead, but nobody would promote it.
         if !shared.voters().contains(&shared.id) {
             match leader.transfer_to(0).await {
                 Ok(()) => return,

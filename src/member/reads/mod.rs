@@ -74,7 +74,7 @@ impl Reads {
     pub(crate) async fn run_rounds(self: Arc<Self>) {
         let mut terms = TermRounds::new(self.shared.log.clone(), self.shared.network.clone());
         let mut last = 0;
-        // A new timer that is the next to expire costs a system call. Postponing this one does not.
+        // One timer is reused: a new earliest timer costs a system call, and a reset does not.
         let mut terms_are_late = pin!(sleep(TERMS_ALONE_MAX));
         loop {
             let waiting = self.rounds.gather(last).await;
@@ -165,8 +165,8 @@ impl Reads {
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }
 
-    /// Waits for the end of a quick election, if one runs. A client that is told of no leader, or
-    /// of the dead one, would sleep much longer before it asks again.
+    /// Waits for the end of a fast failover (see `waivers`), if one is under way. A client that is
+    /// told of no leader, or of the dead one, would sleep much longer before it asks again.
     pub(crate) async fn outwait_election(&self) {
         let mut suspect = self.waivers.suspect.subscribe();
         let Some(old) = *suspect.borrow() else { return };
@@ -196,7 +196,7 @@ impl Reads {
         let asked = tokio::select! {
             biased;
             asked = asking => asked,
-            // A frozen leader would keep the read for the whole limit.
+            // A frozen leader would block the read until the timeout.
             _ = replaced => return Err(Failure::NotLeader),
         };
         let answer = asked.map_err(|error| {
@@ -268,10 +268,11 @@ impl Reads {
         }
         let Ok(term) = self.leader.leading_term() else { return false };
         let Some(granted) = self.shared.network.shortest_lease() else { return false };
-        // In this order, `now - age` is not after the request that the quorum has answered.
+        // Read `now` first, so that `now - age` is not after the heartbeat that was answered.
         let (clock, now) = (&self.shared.env.clock, self.shared.now());
         let Some(age) = self.shared.core.quorum_age(term) else { return false };
-        // A suspension would also hide the end of a short lease.
+        // The monotonic clock stops while the machine is suspended. So the machine must also have
+        // been awake for the last short lease (see `waivers`).
         let relied_on = age.max(self.waivers.short_lease());
         self.waivers.allow_lease(term, age, now)
             && age < self.shared.lease().min(without_drift(granted))

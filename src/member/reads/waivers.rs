@@ -5,9 +5,9 @@
 //! it does not rely on it. A follower with such a *waiver* ends its lease when the leader refuses a
 //! connection, and campaigns. The pre-vote succeeds only if a quorum has done the same.
 //!
-//! Before its next lease read, the leader takes the waivers back. It does so only for a short time,
-//! the *short lease*, and renews that while clients read. If the leader dies, its followers wait
-//! out the short lease, and then have their waivers again.
+//! Before its next lease read, the leader revokes the waivers. A revocation lasts only a short
+//! time, the *short lease*, and is renewed while clients read. If the leader dies, its followers
+//! wait out the short lease, and then have their waivers again.
 //!
 //! *Invariant*: a lease read relies on no answer of a member that may have had a waiver at any time
 //! since it answered.
@@ -45,19 +45,19 @@ const RENEWALS: u32 = 4;
 const PROBES: usize = 3;
 const PROBE_PAUSE: Duration = Duration::from_millis(5);
 
-/// Time between the campaigns of two followers, and the turns of each. After those, the election
-/// timeout applies.
+/// Time between the campaigns of two followers, and the number of campaigns of each. Afterwards the
+/// election timeout applies.
 const TURN: Duration = Duration::from_millis(30);
 const TURNS: u32 = 2;
 
-/// The leader's message that gives a waiver or takes it back. Notices are ordered by their term and
+/// The leader's message that grants or revokes a waiver. Notices are ordered by their term and
 /// their number, so that a delayed one cannot replace a newer one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct WaiverNotice {
     term: u64,
     number: u64,
     is_waived: bool,
-    /// Time after which a waiver that is taken back counts again.
+    /// Time after which a revoked waiver is valid again.
     short_lease: Duration,
 }
 
@@ -81,20 +81,18 @@ impl WaiverNotice {
     }
 }
 
-/// What the leader knows.
 #[derive(Default)]
 struct LeaderWaivers {
     /// The last notice that this member has made.
     notice: WaiverNotice,
     /// Each member that got a notice in this term, with the time from which it may have a waiver.
     holders: BTreeMap<NodeId, Duration>,
-    /// Time of the last return of a waiver.
+    /// When a member that may have had a waiver last confirmed its revocation.
     returned_at: Duration,
     /// Time until which lease reads are expected.
     wanted_until: Duration,
 }
 
-/// What a follower knows.
 #[derive(Default)]
 struct FollowerWaiver {
     /// The newest notice that this member has received.
@@ -122,7 +120,7 @@ impl FollowerWaiver {
 pub(crate) struct LeaseWaivers {
     shared: Arc<Shared>,
     given: Mutex<LeaderWaivers>,
-    /// Wakes the leader to take the waivers back, because a client wants a lease read.
+    /// Wakes the leader to revoke the waivers, because a client wants a lease read.
     wanted: Notify,
     held: Mutex<FollowerWaiver>,
     disconnected: Notify,
@@ -146,14 +144,14 @@ impl LeaseWaivers {
         tokio::join!(self.give_and_take_back(), self.watch_leader());
     }
 
-    /// Returns the time for which this leader takes waivers back, in whole milliseconds.
+    /// Returns the short lease: how long a revocation lasts, in whole milliseconds.
     pub(super) fn short_lease(&self) -> Duration {
         Duration::from_millis(millis(self.shared.lease() / 2))
     }
 
-    /// Returns true if a lease read in `term` may rely on a quorum that has answered a request of
-    /// `age` ago. That is so if no member of the quorum can end its lease early. Also records that
-    /// lease reads are wanted.
+    /// Returns true if a lease read in `term` may rely on a quorum that has answered a heartbeat
+    /// sent `age` ago. That is so if no member of the quorum can end its lease early. Also records
+    /// that lease reads are wanted.
     pub(super) fn allow_lease(&self, term: u64, age: Duration, now: Duration) -> bool {
         let mut given = self.given.lock();
         let was_unused = given.wanted_until <= now;
@@ -168,7 +166,7 @@ impl LeaseWaivers {
             return given.notice.term <= term;
         }
 
-        // A member may have answered the request first, and returned its waiver only afterwards.
+        // A member may have answered that heartbeat before it confirmed the revocation.
         if given.returned_at + age > now {
             return false;
         }
@@ -240,7 +238,7 @@ impl LeaseWaivers {
         sent_at + without_drift(self.short_lease())
     }
 
-    /// Sends `notice` to `member`, and records if the member has returned its waiver.
+    /// Sends `notice` to `member`, and records if the member has confirmed a revocation.
     async fn send(&self, member: &MemberInfo, notice: WaiverNotice) {
         let network = &self.shared.network;
         let body = notice.encode();
@@ -276,7 +274,7 @@ impl LeaseWaivers {
             held.notice = notice;
             held.received_at = self.shared.now();
         }
-        // A waiver that was used cannot be returned: the lease stays ended for its term.
+        // A waiver that was used cannot be revoked: the lease stays ended for its term.
         let has_waiver = held.notice.is_waived || held.used_in >= notice.term;
         Ok(vec![u8::from(has_waiver)].into())
     }
@@ -303,7 +301,7 @@ impl LeaseWaivers {
                 continue;
             }
             self.outwait_short_lease(view.term).await;
-            // A leader behind a firewall may have taken the waiver back meanwhile.
+            // A leader behind a firewall may still run, and have revoked the waiver meanwhile.
             if !self.use_waiver(view.term) {
                 continue;
             }

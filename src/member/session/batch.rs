@@ -29,7 +29,7 @@ impl Session {
         let answer = self.answer(work, || ending).await;
 
         // A client runs the statements of a failed batch again, and they must not count twice. But
-        // the replay of a transcript would not set the counters back.
+        // a transaction that is recorded for a replay keeps its counters, as the replay would.
         if answer.is_err() && self.transcribing().is_none() {
             self.counters = counters;
             self.restore_counters();

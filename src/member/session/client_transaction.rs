@@ -49,13 +49,13 @@ impl FailedCommit {
         ClientTransaction::CommitFailed(FailedCommit { why, ..FailedCommit::default() })
     }
 
-    /// Refuses a statement that could make the client believe in its lost transaction. A ROLLBACK
-    /// goes to [`ClientTransaction::admit_rollback`] instead.
+    /// Refuses a statement that would let the client assume that its transaction still exists. A
+    /// ROLLBACK goes to [`ClientTransaction::admit_rollback`] instead.
     fn admit(&mut self, statement: SqlText<'_>) -> Result<(), Failure> {
         match statement.control() {
             Some(Control::Begin) => Ok(()),
             Some(Control::Commit) => {
-                // Only a client that believes in its transaction repeats the COMMIT.
+                // Only a client that assumes its transaction is open repeats the COMMIT.
                 self.seems_open = true;
                 Err(Failure::TransactionEnded(self.message()))
             }
@@ -271,7 +271,7 @@ impl RequestEnding {
 
 impl Session {
     /// Closes the session's own connection if that connection may have seen dropped versions, or if
-    /// its database no longer has the session's name for it.
+    /// its database was renamed, dropped or replaced.
     pub(super) fn leave_old_epoch(&mut self) -> Result<(), Failure> {
         let epoch = self.database.store().epoch();
         let is_old =
@@ -295,8 +295,8 @@ impl Session {
         }
     }
 
-    /// Turns the failure of a COMMIT into the end of the transaction, if its code says that SQLite
-    /// may have rolled back. The same failure of any other statement is reported in that way, too.
+    /// Reports a failed COMMIT as `TransactionEnded`, if its error code means that SQLite may have
+    /// rolled back. Other statements report such errors in the same way.
     pub(crate) fn as_ended_transaction(&self, failure: Failure) -> Failure {
         let may_have_ended =
             may_end_transaction(&failure) || matches!(failure, Failure::Interrupted);
@@ -308,7 +308,7 @@ impl Session {
         }
     }
 
-    /// Refuses all statements until the client ends a transaction that this session does not have.
+    /// Refuses all statements until the client ends a transaction lost before this session.
     pub(crate) fn inherit_lost_transaction(&mut self, why: &str) {
         self.client_transaction = ClientTransaction::Ended { savepoint: None, why: why.to_owned() };
     }

@@ -1,6 +1,6 @@
-//! Decides how a session's transaction begins: as a plain one, as a concurrent one, or with the
-//! write slot although the client has not asked for that. The last is a *fallback*. A transaction
-//! that holds the slot from its start cannot conflict.
+//! Decides how a session's transaction begins: as a plain one, as a concurrent one (validated at
+//! COMMIT), or with the write slot although the client has not asked for that. The last is a
+//! *fallback*. A transaction that holds the slot from its start cannot conflict.
 //!
 //! *Invariant*: no session has more than [`CONFLICTS_MAX`] conflicts in a row, so none starves. A
 //! transaction that begins and commits within one request has none. A full disk is an exception:
@@ -228,7 +228,7 @@ impl Contention {
         self.must_retry_with_slot = self.conflicts >= CONFLICTS_MAX;
     }
 
-    /// Ends a row of conflicts, because a transaction is at head and holds the slot.
+    /// Resets the count of conflicts, because a transaction is at head and holds the slot.
     pub(super) fn reset_conflicts(&mut self) {
         self.conflicts = 0;
     }

@@ -31,8 +31,7 @@ impl Session {
             let gone = || Failure::Departed(self.database.departure().unwrap_or_else(unknown));
             self.database = self.member.find_database(name).ok_or_else(gone)?;
         }
-        // `leave_old_epoch` reports lost state only if the name has a database, which it may have
-        // got since.
+        // `leave_old_epoch` has not reported lost state if the name had no database then.
         if self.state_lost { Err(Failure::NotLeader) } else { Ok(()) }
     }
 
@@ -59,7 +58,7 @@ impl Session {
         matches!(result, Err(Failure::NotLeader)) && self.database.is_outdated() && !self.state_lost
     }
 
-    /// Names the true reason if `failure` came from a drop, a replacement or a renaming.
+    /// Replaces `failure` with a clearer one if its cause was a drop, a replacement or a renaming.
     pub(super) fn explain_departure(&mut self, failure: Failure) -> Failure {
         let is_caused = match &failure {
             Failure::NotLeader | Failure::Interrupted | Failure::Stopped(_) => true,

@@ -95,7 +95,7 @@ impl Dependencies {
         }
     }
 
-    /// A check outlives its request only for a snapshot that is still open, and has been read.
+    /// After its request, a level check stays valid only for an open snapshot that was read.
     pub(super) fn end_request(&mut self, has_read_snapshot: bool) {
         let is_covered = has_read_snapshot && self.checked != LevelCheck::Nothing;
         self.checked = if is_covered { LevelCheck::Snapshot } else { LevelCheck::Nothing };
@@ -103,7 +103,7 @@ impl Dependencies {
     }
 
     /// Checks the read level for the snapshots that this request takes from now on. The session
-    /// must hold none: a follower passes the check by catching up, which renews no old snapshot.
+    /// must hold none: a follower passes by catching up, and an open one would stay stale.
     pub(super) async fn check_level(
         &mut self,
         member: &Member,

@@ -50,7 +50,7 @@ impl Session {
         mut sink: Option<S>,
     ) -> DraftResult<(StatementInfo, Option<S>)> {
         self.begin_statement()?;
-        // Preparing a PRAGMA can change a setting, and so end the transcript.
+        // Preparing a PRAGMA can change a setting, and so end the recording for a replay.
         let sql = SqlText::new(&statement);
         self.before_setting(sql, &Cancel::default()).await?;
         let needs_schema = sql.control().is_none();

@@ -1,10 +1,10 @@
 //! The one way by which rows, counts, descriptions and errors leave a session.
 //!
-//! Whatever runs or prepares a statement returns a [`Draft`]. Only [`Session::deliver`] can open
+//! Whatever runs or prepares a statement returns a [`Draft`]. Only [`Session::deliver`] can unwrap
 //! one, and it first waits for the session's [dependencies](super::dependencies).
 //!
-//! A protocol that has a whole transaction can *hold* its answers. It then gets them at once, keeps
-//! them from its client, and waits only once, when the write slot is free again.
+//! A protocol that gets a whole transaction in one request can *hold* the answers: it gets them
+//! without a wait, buffers them, and waits once, after the write slot is free again.
 //!
 //! *Invariant*: an answer is delivered only when all that it depends on is applied and fresh. A
 //! held one is released only then.
@@ -19,7 +19,7 @@ use super::client_transaction::RequestEnding;
 use super::dependencies::UsedVersions;
 use crate::sqlite::SqlError;
 
-/// A result or an error that may show what a quorum does not hold.
+/// A result or an error that may reveal uncommitted data.
 #[must_use]
 pub(super) struct Draft<T>(T);
 
@@ -50,8 +50,9 @@ impl From<SqlError> for Draft<Failure> {
 /// What the caller of a session does with an answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum AnswerMode {
-    /// It may send it at once.
+    /// The caller may send each answer at once.
     Sent,
+    /// The caller buffers the answers until [`Session::release_answers`].
     Held,
     /// A wait has failed, so the held answers may show what was never committed.
     Void {
@@ -62,7 +63,7 @@ pub(super) enum AnswerMode {
 impl Session {
     // ANCHOR: deliver
     /// Ends a request. Returns its answer once the client may see it, or else the reason why not.
-    /// `ending` says what a failure leaves of the client's transaction.
+    /// `ending` says whether the request was meant to end the client's transaction.
     pub(super) async fn deliver<T>(
         &mut self,
         draft: DraftResult<T>,
@@ -78,7 +79,8 @@ impl Session {
             self.depend_on_own();
         }
 
-        // Later statements of a held request must know whether a commit has succeeded.
+        // The caller may buffer a transaction's answers and wait once, later. But a commit waits
+        // now, because the next statements must know its outcome.
         let is_held = self.answers == AnswerMode::Held
             && self.in_transaction()
             && !self.dependencies.has_published();
@@ -112,7 +114,7 @@ impl Session {
         self.answers = AnswerMode::Held;
     }
 
-    /// Waits until all answers so far may be sent. Later statements wait by themselves again.
+    /// Waits until all answers so far may be sent. Later answers are not held.
     pub(crate) async fn release_answers(&mut self) -> Result<(), Failure> {
         let draft = match std::mem::replace(&mut self.answers, AnswerMode::Sent) {
             AnswerMode::Void { is_outcome_unknown: true } => Err(Failure::LeadershipLost.into()),
@@ -149,8 +151,7 @@ impl Session {
         self.dependencies.check_level(&self.member, self.level).await
     }
 
-    /// A failed wait ends all that was built on its versions: the held answers, and the
-    /// transaction.
+    /// If the wait fails, the held answers become invalid and the transaction is rolled back.
     async fn wait_for_dependencies(&mut self) -> Result<(), Failure> {
         let waited = self.dependencies.wait(&self.member, self.database.store(), self.level).await;
         if waited.is_err() {
@@ -178,7 +179,7 @@ impl Session {
             || planted(Bug::CheckWithoutSnapshot) && self.in_transaction()
     }
 
-    /// True if an answer has come from that snapshot. BEGIN IMMEDIATE takes one, and shows nothing.
+    /// True if an answer has come from that snapshot. BEGIN IMMEDIATE takes one, but shows no data.
     fn has_read_snapshot(&self) -> bool {
         self.holds_snapshot() && self.own_connection().is_some_and(|it| it.link().seen().is_none())
     }

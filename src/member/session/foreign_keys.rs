@@ -1,4 +1,4 @@
-//! What a client has said with `PRAGMA foreign_keys`.
+//! Tracks a client's `PRAGMA foreign_keys`.
 //!
 //! SQLite ignores an OFF in a transaction, so a migration would drop a table with foreign keys on.
 //! Here it takes effect: tools such as knex and MikroORM send it in a transaction that their user
@@ -38,12 +38,13 @@ impl KeyChoice {
     }
 }
 
-/// What a session and its open transaction have said about foreign keys.
+/// The foreign key settings of a session and its open transaction.
 #[derive(Default)]
 pub(super) struct ForeignKeyState {
     /// Set while a PRAGMA in the transaction has turned foreign keys off.
     are_suspended: bool,
-    /// How an earlier session's OFF bears on the next statements.
+    /// Whether ON DELETE and ON UPDATE actions may fire. An HTTP client may still rely on an OFF
+    /// that it sent in an earlier session.
     pub actions: KeyActions,
     choice: KeyChoice,
     /// Set if a migration has announced that its next statement must fire the ON DELETE actions.
@@ -55,7 +56,7 @@ impl Session {
         self.foreign_keys.actions = actions;
     }
 
-    /// Lets DROP TABLE do what it does in SQLite with foreign keys on.
+    /// Acts as an explicit ON, so that DROP TABLE fires ON DELETE actions as in SQLite.
     pub(crate) fn choose_foreign_keys(&mut self) {
         self.foreign_keys.choice = KeyChoice::On;
     }
@@ -64,7 +65,7 @@ impl Session {
         self.foreign_keys.choice == KeyChoice::On
     }
 
-    /// Tells `work` what the client has chosen, and records what `work` itself chooses.
+    /// Copies the client's setting to `work`, and updates it if `work` is `PRAGMA foreign_keys`.
     #[inline]
     pub(super) fn follow_choice_of_keys<S>(&mut self, work: &mut Work<S>) {
         let is_announced = std::mem::take(&mut self.foreign_keys.is_next_chosen);

@@ -60,8 +60,8 @@ impl Session {
         }
     }
 
-    // A program that embeds a node sets a limit without its `extend_` key. So only the default
-    // values are extensible.
+    // A program that embeds a node may set a limit and leave the `extend_` setting on. So only the
+    // default values get a grace period or overtime.
 
     fn idle_limit(&self) -> HoldLimit {
         let waited_max = self.member.config().timeouts.idle_writer;

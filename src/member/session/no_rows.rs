@@ -5,7 +5,7 @@ use rusqlite::ffi;
 use crate::sqlite::{Columns, RowSink, SqlError, SqlText, ValueRef, pragma};
 use quire_client::wire::code;
 
-/// Sink for requests that expect no rows. A row causes an error.
+/// A row causes an error.
 pub(super) struct NoRows {
     /// Set for a PRAGMA such as `PRAGMA busy_timeout = N`, whose row is ignored.
     of_setting: bool,

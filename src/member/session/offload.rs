@@ -27,7 +27,7 @@ struct RowSlice<S> {
     took: Duration,
 }
 
-/// Wakes the proposer if no session takes the result of a write.
+/// Wakes the proposer if a write's session is gone when the write ends.
 ///
 /// The session's future is dropped when its client disconnects, but the write runs on, and may
 /// publish a version. Until the proposer appends that version, all that depend on it wait.

@@ -42,8 +42,8 @@ impl Session {
         self.set_request_within(id, age, None, Retention::default());
     }
 
-    /// Like [`Session::set_request`], with the limits within which the id is remembered. With
-    /// `after`, a position of [`OnceRequest::after`] replaces `age`.
+    /// Like [`Session::set_request`], with the limits within which the id is remembered. If `after`
+    /// is given, it replaces `age`: see [`OnceRequest::after`].
     pub(crate) fn set_request_within(
         &mut self,
         id: RequestId,
@@ -51,7 +51,7 @@ impl Session {
         after: Option<i64>,
         retention: Retention,
     ) {
-        // A reader changes nothing that must happen once, and may not store a result.
+        // A read-only user needs no deduplication, and may not store a result.
         if self.permission == Permission::Read {
             return;
         }
@@ -77,7 +77,7 @@ impl Session {
     }
 
     /// Gives the id of [`Session::set_request`] to the transaction that is open already, with its
-    /// outcome. If the id is stored by then, the COMMIT fails.
+    /// outcome. If a duplicate has committed first, the COMMIT fails.
     pub(crate) fn identify_transaction(&mut self, outcome: &[u8]) {
         if let Some(request) = self.request.take().filter(|_| self.in_transaction()) {
             self.once = Some(OnceTransaction { request, outcome: Some(outcome.to_vec()) });

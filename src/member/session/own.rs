@@ -1,5 +1,5 @@
-//! Runs a statement on the session's *own* connection, and gives that connection and the write slot
-//! back when the transaction has ended.
+//! Runs a statement on the session's *own* connection, which it borrows for a transaction, and
+//! gives that connection and the write slot back when the transaction has ended.
 //!
 //! *Invariant*: after every statement, also a failed one, SQLite's autocommit flag decides if the
 //! session keeps its slot and connection.

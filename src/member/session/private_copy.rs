@@ -1,7 +1,7 @@
-//! A private copy of a database, on which the schema gate rehearses its updates.
+//! A private copy of a database, on which the schema gate makes a dry run of its migrations.
 //!
 //! Nothing is copied in advance. A transaction reads the applied version, and keeps the pages that
-//! it changes as any transaction does: in memory, and then in files without a name. Its statements
+//! it changes as any transaction does: in memory, and then in temporary files. Its statements
 //! follow the rules of a migration's session.
 //!
 //! *Invariant*: the copy takes no write slot, and publishes nothing.
@@ -26,7 +26,7 @@ pub(crate) struct PrivateCopy {
     pub store: Arc<Store>,
     /// Their `view` is ignored: the copy has its own.
     pub options: ConnectionOptions,
-    /// Room for the pages that a transaction changes. An update that needs more may still be good.
+    /// Space for a transaction's changed pages. A migration that needs more may still be valid.
     pub room_bytes: u64,
     pub account: Arc<Account>,
     pub executor: Executor,

@@ -1,7 +1,8 @@
-//! Transactions that run without the write slot, and get to head by a replay when they need it.
+//! Transactions that run without the write slot, and take it only when they need it. A *replay*
+//! then runs their statements again on the head version.
 //!
 //! A *plain* transaction needs the slot at its first write. A *concurrent* one needs it at COMMIT,
-//! or for a statement that cannot be replayed. Then it goes on like any holder of the slot.
+//! or for a statement that cannot be replayed. From then on it is an ordinary holder of the slot.
 //!
 //! # The path of a concurrent transaction
 //!
@@ -135,7 +136,7 @@ impl Session {
     }
 
     /// Prepares a transaction with a transcript for its next statement. Returns true if the
-    /// transcript goes on, so that the statement needs no slot. Fails after a conflict.
+    /// recording continues, so that the statement needs no slot. Fails after a conflict.
     pub(super) async fn follow_transcript<S>(
         &mut self,
         work: &Work<S>,
@@ -296,7 +297,7 @@ impl Session {
         }
 
         match caught_up {
-            // SQLite's refusal stands: a retry of the statement could not succeed.
+            // Return SQLite's original error: a retry of the statement could not succeed.
             Err(Failure::Busy) => Ok(false),
             caught_up => caught_up,
         }
@@ -354,7 +355,7 @@ impl Session {
     }
 }
 
-/// Returns the error for a conflict. Programs know a conflict by the start of SQLite's message.
+/// Returns the error for a conflict. Programs recognize it by the start of SQLite's message.
 fn conflict(why: &str) -> SqlError {
     let text = format!("database is locked: {}", ended_because(why));
     SqlError::new(ffi::SQLITE_BUSY_SNAPSHOT, &text)

@@ -6,7 +6,6 @@
 use crate::sqlite::{SqlText, pragma};
 use quire_base::sql::{self, Verb};
 
-/// Connection on which a statement runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
     /// For what looks like a read. Preparing may show that it writes, as `WITH .. INSERT` does.

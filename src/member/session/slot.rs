@@ -1,4 +1,5 @@
-//! How a session gets the right to write: first room in the run-ahead window, then the write slot.
+//! How a session gets the right to write: first room in the *run-ahead window*, which limits the
+//! pending versions, then the write slot.
 //!
 //! *Invariant*: a session with the permission `Read` never gets the slot.
 
@@ -32,8 +33,9 @@ impl Session {
         }
 
         let opens = matches!(work.verb, Verb::Begin | Verb::Savepoint) && !self.in_transaction();
-        // The node's own sessions have no number. They never wait, because a stop may need them.
-        // Nor does a script that has committed a part, because its client could not repeat it.
+        // The node's own sessions have no number. They never wait for the drain before a stop,
+        // which may need them. Nor does a script that has committed a part, because its client
+        // could not repeat it.
         let may_wait = self.number != 0 && !self.dependencies.has_published();
         if opens && self.counted.is_none() && may_wait {
             self.counted = Some(self.member.enter_transaction().await);
@@ -58,14 +60,14 @@ impl Session {
         self.before_snapshot(work.statement()).await?;
         let writes = self.will_write(work).await?;
 
-        // A statement that goes into a transcript needs no slot, even if it writes.
+        // A statement that is recorded for a replay needs no slot, even if it writes.
         if self.transcribing().is_some() && Box::pin(self.follow_transcript(work, writes)).await? {
             return Ok(writes);
         }
 
         let Some(own) = &self.own else { return Err(Failure::NotLeader) };
-        // If the disks are full, a transaction that falls back begins without the slot instead of
-        // failing, because it might only read.
+        // If the disks are full, a transaction that was to take the slot at BEGIN starts without
+        // the slot instead of failing, because it might only read.
         let wants_slot = writes || (falls_back && self.member.disk_space.check_writable().is_ok());
         let lacks_slot = wants_slot && !only_reads && own.slot.is_none();
         // SQLite refuses the writes of a transaction that reads a version below the head. So
@@ -83,7 +85,7 @@ impl Session {
         self.wait_for_window(cancel).await?;
 
         // A first read that is answered before COMMIT needs the read level checked. That takes a
-        // round trip to a quorum, which should not be spent in the slot.
+        // round trip to a quorum, so do it before taking the slot.
         let is_first_read = self.in_transaction() && !self.holds_snapshot();
         let waits_at_commit =
             self.answers == AnswerMode::Held || self.contention.lookahead.may_commit();

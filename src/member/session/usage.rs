@@ -8,9 +8,9 @@ use super::work::WriteSummary;
 pub(crate) struct StatementCost {
     /// Includes the rows that triggers and foreign keys have changed.
     pub rows_changed: u64,
-    /// Set if SQLite has gone through a table or an index without a key to search for.
+    /// Set if SQLite has made a full scan of a table or an index.
     pub has_scanned: bool,
-    /// The time for which other sessions had the write slot that this one needed.
+    /// Time spent waiting for the write slot.
     pub slot_wait: Option<Duration>,
     pub has_conflicted: bool,
 }

@@ -56,10 +56,10 @@ pub(crate) struct Work<S> {
     surplus: ExtraParams,
     /// Statements of a batch. They run instead of `sql`.
     batch: Vec<BatchStatement>,
-    /// Request id, if the statement has one.
     pub request: Option<OnceRequest>,
-    /// Set if an error must undo the statement, even with the conflict rule FAIL.
+    /// Set if an error must undo the statement, even with ON CONFLICT FAIL.
     pub is_whole: bool,
+    /// How foreign key actions are handled.
     pub keys: KeyRules,
     pub cancel: Cancel,
     pub sink: S,
@@ -80,7 +80,6 @@ impl SlicedQuery {
     }
 }
 
-/// Result of a statement that writes.
 pub(crate) struct WriteSummary {
     pub result: Result<ExecSummary, SqlError>,
     /// Counters such as `changes()` after the statement, even if it failed. `None` if the statement
@@ -102,8 +101,8 @@ impl<S> Work<S> {
         &self.params
     }
 
-    /// True for a single INSERT, UPDATE or DELETE that a replay can repeat. A replay would not
-    /// refuse the actions of foreign keys.
+    /// True for one INSERT, UPDATE or DELETE, unless its foreign key actions must be refused, which
+    /// a replay cannot do.
     pub(crate) fn changes_only_rows(&self) -> bool {
         self.verb.counts_changes()
             && self.batch.is_empty()

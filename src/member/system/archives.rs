@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: the row of a dropped or replaced database stays until its archive has expired. The
 //! next database with its name inherits the setting, also if the name was freed by a rename. Each
-//! database that a rule covers gets a row of its own, which is all that a leader of 0.15 knows.
+//! database that a rule covers gets a row of its own, because a leader of 0.15 knows no rules.
 
 mod intervals;
 mod rules;
@@ -32,7 +32,7 @@ const SHORTEN_SYSTEM: &str = "UPDATE archives SET keep_ms = (SELECT max(keep_ms)
         UNION ALL SELECT keep_ms FROM archive_rules WHERE destination = ?1)) \
     WHERE destination = ?1 AND id = ?2";
 
-/// Ends the oldest rules that wait for a database, if there are too many.
+/// Deletes the oldest rules for single names, if there are too many.
 const LIMIT_WAITING: &str = "DELETE FROM archive_rules WHERE rowid IN (SELECT rowid \
     FROM archive_rules WHERE destination IS NOT NULL AND pattern NOT GLOB '*[*]' \
     ORDER BY rowid DESC LIMIT -1 OFFSET ?)";
@@ -108,8 +108,8 @@ pub(crate) enum ArchiveEdit {
     BeginAgain {
         destination: String,
     },
-    /// The node's own database is kept no longer than the others at the destination. Otherwise a
-    /// lifecycle rule of the bucket that suits those would remove files that it still needs.
+    /// Cuts the retention of `_quire` to the longest of the other archives at the destination.
+    /// Otherwise a bucket's lifecycle rule for those would delete files that it still needs.
     ShortenSystem {
         destination: String,
     },
@@ -208,8 +208,8 @@ fn rules_in(rows: Vec<(String, Option<String>, Option<u64>)>) -> ArchiveRules {
     )
 }
 
-/// On the leader: the archives and the rules, which only the holder of this can change. Otherwise
-/// a rule that is just being removed could still add archives.
+/// On the leader: the archives and the rules, locked against other changes. Without the lock, a
+/// rule that is just being removed could still add archives.
 pub(crate) struct ArchiveSettings<'a> {
     member: &'a Arc<Member>,
     pub archives: Vec<Archive>,
@@ -228,7 +228,7 @@ impl<'a> ArchiveSettings<'a> {
         Ok(settings)
     }
 
-    /// Stores the edits in their order, and then all that follows from them and from the catalog.
+    /// Stores the edits in order, and then the corrections that they and the catalog require.
     pub(crate) async fn edit(&mut self, mut edits: Vec<ArchiveEdit>) -> Result<(), Failure> {
         loop {
             self.store(edits).await?;
@@ -282,7 +282,7 @@ impl<'a> ArchiveSettings<'a> {
             }
         }
 
-        // A rule that has waited ends when the database with its name has an archive.
+        // A single-name rule ends when the database with its name has an archive.
         for name in self.rules.waiting() {
             let holder = DatabaseName::stored(name).ok().and_then(|it| catalog.by_name(&it));
             let is_held = |id| self.archives.iter().any(|it| it.id == id && it.database == name);
@@ -311,8 +311,9 @@ impl<'a> ArchiveSettings<'a> {
         edits
     }
 
-    /// A renamed database takes its archive along. Its old name keeps the setting for the next
-    /// database, and if its new name had a longer retention at this destination, that one counts.
+    /// A renamed database keeps its archive. A rule keeps the setting for the next database with
+    /// the old name. If the new name had a longer retention at this destination, the archive gets
+    /// that retention.
     fn follow_rename(&self, archive: &Archive, name: &str) -> Vec<ArchiveEdit> {
         let Archive { id, destination, database: old, keep_ms, .. } = archive;
         let mut edits = Vec::new();
@@ -334,8 +335,8 @@ impl<'a> ArchiveSettings<'a> {
         edits
     }
 
-    /// A rename can turn one of the archives in `off` on again, by one of the `edits`. Nobody has
-    /// asked to shorten its history, so it gets at least its earlier retention.
+    /// After a rename, `edits` may turn on an archive in `off` again. It then gets at least its
+    /// earlier retention. Also adds edits that delete the obsolete rows of `off`.
     fn follow_ended(&self, off: &[Archive], edits: &mut Vec<ArchiveEdit>) {
         let kept: BTreeMap<_, _> = off.iter().map(|it| (it.key(), it.keep_ms)).collect();
         for edit in edits.iter_mut() {
@@ -380,7 +381,7 @@ impl<'a> ArchiveSettings<'a> {
     }
 }
 
-/// On the leader: makes the rows follow the catalog. Returns them afterwards.
+/// On the leader: adapts the archives to new, renamed and replaced databases. Returns them.
 pub(crate) async fn follow_catalog(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
     Ok(ArchiveSettings::lock(member).await?.archives)
 }

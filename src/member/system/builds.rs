@@ -18,8 +18,8 @@ pub(crate) async fn keep(member: Arc<Member>) {
     }
 }
 
-/// Returns a database that records its changes. `plain` has the version at which each other
-/// database was found not to, so that it is read again only after a change.
+/// Returns a database with change data capture on. `plain` caches the version at which each other
+/// database had it off, so that only changed databases are read again.
 async fn find_recorded(
     member: &Arc<Member>,
     plain: &mut BTreeMap<DatabaseId, u64>,

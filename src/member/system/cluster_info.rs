@@ -1,6 +1,7 @@
 //! What the node's own database stores about the cluster itself: its name, its leaders, the
 //! clusters that it was restored from (its *predecessors*), and those that it was recovered from. A
-//! recovery keeps the node's own database, and gives the cluster a new id.
+//! recovery (`quire cluster recover`) keeps the node's own database, and gives the cluster a new
+//! id.
 //!
 //! *Invariant*: a cluster is recorded once, after all that it was recovered from.
 
@@ -16,14 +17,14 @@ use quire_base::millis;
 
 use super::tables::{self, CLUSTER_NAME, CLUSTERS, LEADERS, PREDECESSORS, REPLACED_CLUSTERS};
 
-/// The slot of a leader's row is its number modulo this, so the table keeps only the last ones.
+/// The table `leaders` is a ring buffer of this many rows.
 const LEADERS_MAX: u64 = 1000;
 
 const READ_REPLACED: &str = "SELECT cluster FROM replaced_clusters";
 const READ_PREDECESSORS: &str = "SELECT cluster, commits, latest_ms, since_ms, is_partial IS 1 \
     FROM predecessors WHERE successor = ? ORDER BY rowid DESC LIMIT ?";
 
-/// Predecessors that count. They must fit into the header of a backup.
+/// Only this many of the newest predecessors are used, to fit into a backup's header.
 pub(crate) const PREDECESSORS_MAX: usize = 16;
 
 /// Reads this member's copy.
@@ -74,8 +75,8 @@ pub(crate) async fn record_replaced(member: &Arc<Member>, cluster: u64) -> Resul
     REPLACED_CLUSTERS.write(member, "INSERT OR IGNORE INTO replaced_clusters VALUES(?)", row).await
 }
 
-/// Gives the network the clusters that this one comes from. If a member of such a cluster connects,
-/// it is told that this cluster comes from its own.
+/// Tells the network layer this cluster's ancestors. A member of an ancestor that connects is then
+/// told that this cluster descends from its own.
 pub(crate) async fn learn_ancestors(member: &Member) -> Result<(), Failure> {
     let ancestors = ancestors(member).await?;
     member.network().identity().other_clusters().set_ancestors(ancestors);
@@ -107,8 +108,7 @@ impl FromRow for Predecessor {
     }
 }
 
-/// On the leader. A repeated restore keeps the time of the first, since which this cluster has
-/// replaced that one.
+/// On the leader. A repeated restore keeps the `since_ms` of the first.
 pub(crate) async fn record_predecessor(
     member: &Arc<Member>,
     Predecessor { cluster, commits, latest_ms, is_partial, .. }: &Predecessor,

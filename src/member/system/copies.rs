@@ -1,6 +1,6 @@
-//! Record that all voters have started from copies of their directories. The original cluster may
-//! still run elsewhere, with the same id and the same destinations. Nothing tells its files there
-//! from those of this cluster, so this cluster deletes none.
+//! Record that all voters have started from copies of their data directories. The original cluster
+//! may still run elsewhere, with the same id and the same backup destinations. Its files there
+//! cannot be told from this cluster's, so this cluster deletes none.
 //!
 //! *Invariant*: only an operator removes the record.
 
@@ -22,7 +22,7 @@ pub(crate) const DESTINATIONS: [&str; 3] = [
     "SELECT 1 FROM backup_schedules LIMIT 1",
 ];
 
-/// Time for which a confirmation waits until a new leader has made its record.
+/// Longest wait of [`confirm`] for a new leader to write the record.
 const RECORD_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// On the leader.
@@ -48,8 +48,8 @@ pub(crate) async fn confirm(member: &Arc<Member>) -> Result<bool, Failure> {
 /// True if this member may delete files at a destination. If that cannot be checked, it may not,
 /// and a later round deletes them.
 pub(crate) async fn may_delete(member: &Member) -> bool {
-    // If all voters are copies, they count as settled only after the record is committed. So that
-    // is checked first: the read below then cannot miss the record.
+    // If all voters run on copies, `is_settled` is true only after the record is committed. It is
+    // checked first, so that the read below cannot miss the record.
     member.network().high_water_marks().trust().is_settled()
         && member.check_level(ReadLevel::Linearizable.into()).await.is_ok()
         && matches!(is_recorded(member).await, Ok(false))

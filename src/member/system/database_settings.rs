@@ -37,7 +37,7 @@ pub(crate) async fn read(
     Ok(member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??)
 }
 
-/// On the leader, after a rename: moves the settings that go by name.
+/// On the leader, after a rename: moves the settings that are stored by name.
 pub(crate) async fn follow_rename(
     member: &Arc<Member>,
     old: &DatabaseName,

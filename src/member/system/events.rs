@@ -2,8 +2,8 @@
 //! for the position at which a reader continues. This file lets `quire-events` read this member's
 //! copy.
 //!
-//! *Invariant*: a client chooses what the tables hold, so each result has a size limit, and a query
-//! ends when its caller gives up.
+//! *Invariant*: clients control the tables' content, so each result has a size limit, and a query
+//! is cancelled when its caller drops it.
 
 pub(crate) mod lags;
 pub(crate) mod restores;

@@ -1,13 +1,12 @@
-//! Each `PRAGMA foreign_keys = OFF` on which a client over HTTP may still rely, although its next
-//! statement gets another session. The rows are in the node's own database, so each leader has
-//! them.
+//! Stores each `PRAGMA foreign_keys = OFF` on which a client over HTTP may still rely, although its
+//! next statement gets another session. The rows are in `_quire`, so each leader has them.
 //!
 //! An OFF or ON is *unused* if no write has followed it in its session, as when it is a request of
 //! its own. A *rebuild* changes a table in SQLite's way: OFF, create a copy, fill it, drop the
 //! table, rename the copy, ON.
 //!
-//! *Invariant*: a row counts for at most [`OFF_VALID_FOR`]. Beyond [`OWN_ROWS_MAX`] rows, a user has at
-//! most three more for each database.
+//! *Invariant*: a row is valid for at most [`OFF_VALID_FOR`]. Beyond [`OWN_ROWS_MAX`] rows, a user
+//! has at most three more for each database.
 
 mod new_tables;
 
@@ -126,7 +125,7 @@ impl ForeignKeysOff<'_> {
     }
 
     /// Stores an OFF that a write has used, in place of the row of `session`. With `created`, the
-    /// tables of that session still count as new.
+    /// tables that the session has created still count as possible copies of a rebuild.
     pub(crate) async fn add_used(
         &self,
         session: Option<i64>,

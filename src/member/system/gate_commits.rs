@@ -1,5 +1,5 @@
-//! Proves that no client has written to a database, so that a restore may replace it. A schema gate
-//! writes from the first start of a cluster on, so the version alone does not show that.
+//! Proves that no client has written to a database, so that a restore may replace it. The version
+//! alone does not show that, because the schema gate commits its migrations at the first start.
 //!
 //! The leader records the version up to which all commits are the gate's. The first commit of a
 //! client keeps that record from ever advancing again. A handover of leadership waits for the
@@ -21,12 +21,12 @@ use quire_base::DatabaseId;
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_store::pages::{Resolution, Store};
 
-/// The token by which a gate tells its connections from those that other members pass on.
+/// The token that distinguishes a gate's connections from forwarded client connections.
 pub(crate) const TOKEN: &str = "schema-gate";
 
 const READ: &str = "SELECT * FROM gate_commits";
 
-/// Most commits that wait to be recorded. Those after a client's commit wait for ever.
+/// Limit of unrecorded commits. Those after a client's are never recorded, and would pile up.
 const UNRECORDED_MAX: usize = 64;
 
 #[derive(Default)]
@@ -96,7 +96,7 @@ async fn record_commits(member: &Arc<Member>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Records that the commits of `import`, which is about to get the gate, are no client's either.
+/// Records that the commits of `import`, the gate's future database, are not a client's.
 pub(super) async fn record_import(member: &Arc<Member>, import: &Store) -> Result<(), Failure> {
     // The rows of dropped databases prove nothing any more.
     let mut gone = Vec::from_iter(read(member).await?.into_keys());
@@ -112,7 +112,7 @@ pub(super) async fn record_import(member: &Arc<Member>, import: &Store) -> Resul
 pub(crate) struct GateProof(BTreeMap<DatabaseId, u64>);
 
 impl GateProof {
-    /// On the leader. Take the versions to judge before this call, because the gate goes on.
+    /// On the leader. Read the databases' versions first: the proof lacks later gate commits.
     pub(crate) async fn read(member: &Arc<Member>) -> Result<GateProof, Failure> {
         record_commits(member).await?;
         Ok(GateProof(read(member).await?))

@@ -1,4 +1,4 @@
-//! The databases whose clients read by lease, unless they name another read level.
+//! The databases whose default read level is `lease`.
 //!
 //! *Invariant*: the setting belongs to a database's id. So it follows a rename, and no other
 //! database inherits it with the name. While the setting is unknown, a read is linearizable.

@@ -39,8 +39,8 @@ pub(crate) async fn holders(member: &Member) -> Result<Vec<NodeId>, Failure> {
     tables::read(member, "SELECT node FROM lost_writes ORDER BY node", Vec::new()).await
 }
 
-/// True if this node is the only member of a cluster that it may have founded by mistake: a running
-/// cluster, which has at least one more member, lists it too.
+/// True if this node is the only member of a cluster that it may have bootstrapped by mistake: a
+/// running cluster, which has at least one more member, lists it too.
 pub(crate) fn is_second_cluster(member: &Member) -> bool {
     let identity = member.network().identity();
     member.config().bootstrap

@@ -1,6 +1,5 @@
-//! What has made each database that began as an import: a file, a copy or a restore. The log
-//! forgets that, and a restore must still tell such a database from one that a stray client has
-//! created.
+//! The origin of each imported database: a file, a copy or a restore. The log is purged, but a
+//! restore must still tell such a database from one that a stray client has created.
 //!
 //! *Invariant*: an import is recorded before it gets its name. If a record may have been lost, the
 //! database's origin is unknown.
@@ -16,13 +15,13 @@ use quire_backup::owner::cluster_name;
 use quire_base::DatabaseId;
 use quire_cli::api::answers::ImportOrigin;
 
-/// These follow the name in a request to import. A restore adds `SOURCE,LINEAGE`.
+/// Suffixes of the database name in an import request. A restore adds `SOURCE,LINEAGE`.
 pub(crate) const COPY: &str = "?copy";
 pub(crate) const RESTORE: &str = "?restore=";
 
 const SUFFIX_BYTES_MAX: usize = 256;
 
-/// The rows of dropped databases are removed when there are this many more than of the others.
+/// The rows of dropped databases are removed once they outnumber the databases by this many.
 const SURPLUS_MAX: usize = 100;
 
 /// Rows that the table `copies` keeps, which only leaders of 0.16 write.
@@ -32,8 +31,7 @@ const COPIES_MAX: i64 = 1000;
 const FIND_COPY: &str =
     "SELECT max(database = ?1), max(number) >= ?2 AND min(database) > ?1 FROM copies";
 
-/// Splits the name in a request to import. What cannot be read stays in the name, which is then
-/// invalid.
+/// Splits the name in an import request. A malformed suffix stays, and makes the name invalid.
 pub(crate) fn split_name(text: &str) -> (&str, ImportOrigin) {
     if let Some(name) = text.strip_suffix(COPY) {
         return (name, ImportOrigin { is_copy: true, ..ImportOrigin::default() });
@@ -50,7 +48,7 @@ pub(crate) fn split_name(text: &str) -> (&str, ImportOrigin) {
     (text, ImportOrigin::default())
 }
 
-/// On the leader: records what the import `id` is.
+/// On the leader: records the origin of the import `id`.
 pub(crate) async fn record(
     member: &Arc<Member>,
     id: DatabaseId,
@@ -99,8 +97,8 @@ fn imports_in(rows: Vec<Row>) -> BTreeMap<DatabaseId, ImportOrigin> {
     rows.into_iter().map(import).collect()
 }
 
-/// Returns the *lineage* of the database `id`: the cluster and id of the first database that it
-/// continues through restores. That may be itself.
+/// Returns the *lineage* of the database `id`: the cluster and id of the original database in its
+/// chain of restores, or of itself if it was never restored.
 pub(crate) async fn lineage(member: &Member, id: DatabaseId) -> Result<String, Failure> {
     let restored = of_ids(member, &[id]).await?.remove(&id).and_then(|it| it.lineage);
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Keeps the recording of changes on when an import replaces a database.
+//! Keeps change data capture (the *recording*) on when an import replaces a database.
 //!
 //! *Invariant*: the import has the recording before it gets its name. So no write is unrecorded.
 
@@ -54,7 +54,7 @@ impl Member {
         finished.await.or_else(|failure| self.databases.unless_finished(id, target, failure))
     }
 
-    /// Gives `import` the limits of the recording of `replaced`, if that database has a recording.
+    /// Gives `import` the retention of the recording of `replaced`, if that database has one.
     pub(super) async fn continue_recording(
         self: &Arc<Member>,
         replaced: &Database,

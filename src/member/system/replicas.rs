@@ -11,7 +11,7 @@ use quire_base::DatabaseName;
 
 use super::tables::{self, REPLICA_GENERATIONS, REPLICA_READERS};
 
-/// The generations that libSQL's replicas of one database may have.
+/// The *generations* (libSQL's ids of a replication log) that a database's replicas may have.
 pub(crate) struct IssuedGenerations {
     pub first: u32,
     pub current: u32,

@@ -67,7 +67,8 @@ pub(super) const ENCRYPTION: Table = Table("encryption(recipients TEXT)");
 pub(super) const COPIED: Table = Table("copied(noticed INTEGER)");
 
 // `events::restores`
-/// `until` counts the bytes of all rows so far. `import` is 0 for a trail.
+/// `until` is the running total of the rows' bytes. `import` is 0 in a row with the last positions
+/// of a replaced log.
 pub(super) const EVENT_POSITIONS: Table = Table(
     "event_positions(until INTEGER PRIMARY KEY, import INTEGER, database TEXT, kind TEXT, \
      log TEXT, positions TEXT)",

@@ -1,7 +1,7 @@
 //! Lets a restore replace a database that no client has written. Any client creates such a database
 //! by opening its name, and so does a schema gate.
 //!
-//! *Invariant*: the leader holds that database's write slot from the proof until the replacement,
+//! *Invariant*: the leader holds that database's write slot from the check until the replacement,
 //! within one term. So no commit comes between them.
 
 use std::sync::Arc;

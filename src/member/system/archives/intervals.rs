@@ -1,4 +1,4 @@
-//! The time that an operator has chosen between two files of an archive.
+//! The configured interval between two files of an archive.
 //!
 //! *Invariant*: a leader that does not know an interval writes more often, and so loses nothing.
 
@@ -27,7 +27,7 @@ impl Intervals {
         Ok(Intervals(rows.into_iter().collect()))
     }
 
-    /// The most exact pattern decides. `name` may also be a set. The node's own database, with the
+    /// The most specific pattern wins. `name` may also be a set. The node's own database, with the
     /// users and settings, always has the shortest interval.
     pub(crate) fn of(&self, name: &str) -> Duration {
         let chosen = DatabaseSet::patterns_of(name).find_map(|pattern| self.0.get(&pattern));
@@ -35,7 +35,7 @@ impl Intervals {
     }
 }
 
-/// Returns the statements that give all of `pattern` one interval.
+/// Returns the statements that set one interval for all names that match `pattern`.
 pub(super) fn put(pattern: &str, every_ms: u64) -> Vec<BatchStatement> {
     // A name has none of the other characters that GLOB knows.
     let remove = "DELETE FROM archive_intervals WHERE pattern GLOB ?";

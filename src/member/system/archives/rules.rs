@@ -1,7 +1,7 @@
-//! Rules give an archive to each database with a fitting name, also to later ones.
+//! Rules give an archive to each database whose name matches a pattern, also to future ones.
 //!
-//! A rule for a single name *waits*: a renamed database has left it behind, and it ends when
-//! another database takes the name.
+//! A rule for a single name *waits*: it keeps the setting of a database that was renamed, and it
+//! ends when another database takes the name.
 //!
 //! *Invariant*: a rule decides only for a database that has no archive yet.
 
@@ -23,7 +23,7 @@ pub(crate) struct ArchiveTarget {
 pub(crate) struct ArchiveRules(pub BTreeMap<String, Option<ArchiveTarget>>);
 
 impl ArchiveRules {
-    /// Returns the most exact pattern that fits `name`, with its target, unless it is an exception.
+    /// Returns the most specific pattern for `name` and its target, unless it is an exception.
     fn rule_of(&self, name: &str) -> Option<(&str, &ArchiveTarget)> {
         let mut patterns = DatabaseSet::patterns_of(name);
         let (pattern, target) = patterns.find_map(|it| self.0.get_key_value(&it))?;

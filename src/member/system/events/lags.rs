@@ -1,4 +1,4 @@
-//! Measures the lag of the checkpoints of event logs, for the metrics.
+//! For the metrics: how far the *checkpoints* (stored positions) of event consumers lag.
 //!
 //! *Invariant*: a scrape reads only databases that have changed, and a bounded number of those. The
 //! others take turns at later scrapes.
@@ -15,7 +15,7 @@ use crate::member::Member;
 use quire_base::{DatabaseId, DatabaseName};
 use quire_store::pages::Store;
 
-/// Limits of one turn. A scrape has one turn for databases with checkpoints, and one for the rest.
+/// Limits of one pass. A scrape has one for databases with checkpoints, and one for the rest.
 const TURN_DATABASES_MAX: usize = 200;
 const TURN_TIME_MAX: Duration = Duration::from_millis(100);
 
@@ -28,9 +28,9 @@ const NAMES_MAX: usize = 20;
 /// The checkpoints of one database.
 #[derive(Default)]
 pub(crate) struct LagSummary {
-    /// The names that lag most, each with the highest lag of its parts.
+    /// The names that lag most, each with the highest lag among its parts (such as aggregates).
     pub lags: Vec<(String, u64)>,
-    /// Number of checkpoints without a lag, by the reason.
+    /// Number of checkpoints whose lag is unknown, by the reason.
     pub without_lag: BTreeMap<&'static str, u64>,
 }
 
@@ -113,7 +113,7 @@ impl Lags {
         report
     }
 
-    /// Measures those that have waited longest, by their last scrape. Returns how many are left.
+    /// Measures the least recently measured databases. Returns how many are left.
     async fn take_turn(
         &mut self,
         member: &Arc<Member>,

@@ -1,5 +1,6 @@
 //! Remembers what the readers of event logs need after a restore: the [`Trail`] (the last
-//! positions) of each log of a database that loses its name, and the head of each log of an import.
+//! positions) of each log of a database that is replaced, renamed or dropped, and the last position
+//! (*head*) of each log of an import.
 //!
 //! Both are in the node's own database, so a restored database stays exactly as its backup was.
 //!
@@ -31,7 +32,7 @@ const LOGS_MAX: usize = 100;
 const TRAIL_EVENTS_MAX: usize = 10_000;
 const DATABASE_EVENTS_MAX: usize = 50_000;
 
-/// Size of all records. The oldest make room.
+/// Size of all records. Beyond it, the oldest are deleted.
 const RECORDS_BYTES_MAX: i64 = 16 << 20;
 
 /// Time limit for reading the logs of one database, and the part of it for the write slot.
@@ -48,7 +49,7 @@ const TRAILS: &str = "SELECT positions FROM event_positions \
     WHERE import = 0 AND database = ?1 AND kind = ?2 AND log = ?3 ORDER BY until DESC LIMIT 16";
 const HEADS: &str = "SELECT DISTINCT kind, log, positions FROM event_positions WHERE import = ?1 ORDER BY log, kind";
 
-/// A log as an import has brought it.
+/// An event log of an imported database, with its last position at the import.
 pub(crate) struct ImportedLog {
     pub kind: Kind,
     pub name: String,
@@ -74,7 +75,7 @@ pub(crate) async fn record_heads(member: &Arc<Member>, import: &Arc<Database>) -
 }
 
 /// On the leader: records the trails of a database that is about to lose its name, perhaps to an
-/// import with the logs `successors`. Keep the result until then: it stops further appends.
+/// import with the logs `successors`. Hold the returned slot until then, to block appends.
 pub(crate) async fn record_trails(
     member: &Arc<Member>,
     name: &DatabaseName,
@@ -153,7 +154,7 @@ impl ResumeRecords {
         Some(ResumeRecords { member: member.clone(), database: member.find_database(name)? })
     }
 
-    /// Finds where the reader with a lost position continues.
+    /// Finds where a reader resumes whose position no longer exists after a restore.
     pub(crate) async fn resume(&self, lost: &LostPosition) -> Result<ResumePoint> {
         timeout(READ_TIME_MAX, self.find_resume(lost)).await?
     }
@@ -175,8 +176,8 @@ impl ResumeRecords {
             }
         }
 
-        // No trail proves a shared position. So the head of the import is named only if no earlier
-        // log is known to differ there.
+        // No trail proves a shared position. So the head of the import is returned only if no
+        // earlier log is known to differ there.
         let imported = self.imported_logs().await?;
         let log = imported.iter().find(|it| it.kind == lost.kind && it.name == lost.log);
         let head = log.map(|log| log.head).filter(is_earlier);
@@ -200,7 +201,7 @@ impl ResumeRecords {
         Ok(logs)
     }
 
-    /// Returns the last position that a log shares with the last one that had its name.
+    /// Returns the last position that a log shares with the same log in the replaced database.
     pub(crate) async fn shared_with_replaced(&self, log: &ImportedLog) -> Result<Option<Position>> {
         let trails = self.trails(log.kind, &log.name).await?;
         let Some(trail) = trails.first() else { return Ok(None) };
@@ -214,7 +215,7 @@ impl ResumeRecords {
         Ok(shared.filter(|shared| shared.number() <= log.head.number()))
     }
 
-    /// Returns the highest number that a plain log had in earlier databases of this name, or 0.
+    /// Returns the highest number that a `Kind::Log` had in earlier databases of this name, or 0.
     pub(crate) async fn highest_earlier_number(&self, log: &str) -> Result<u64> {
         let trails = timeout(READ_TIME_MAX, self.trails(Kind::Log, log)).await??;
         Ok(trails.iter().map(Trail::head).max().unwrap_or(0))

@@ -1,5 +1,5 @@
 //! The tables that a user has created since an unused `PRAGMA foreign_keys = OFF`. Each may be the
-//! copy in a rebuild, for as long as it has its first name.
+//! copy in a table rebuild (create, fill, drop, rename), until it is renamed.
 //!
 //! A name is stored before its table is created. Only the database says whether the table exists,
 //! so a failed statement or a rollback needs no care.
@@ -38,7 +38,7 @@ const TRIM: &str = "DELETE FROM foreign_keys_new_tables WHERE rowid IN (\
     ORDER BY rowid DESC LIMIT -1 OFFSET ?3)";
 
 impl ForeignKeysOff<'_> {
-    /// True if a table that was created since an unused OFF still has its first name.
+    /// True if a table that was created since an unused OFF exists, and was not renamed.
     pub(crate) async fn has_new_table(&self) -> Result<bool, Failure> {
         let names = self.new_names().await?;
         Ok(!names.is_empty() && self.has_any_table(&names).await?)
@@ -60,7 +60,7 @@ impl ForeignKeysOff<'_> {
         Ok(existing.iter().any(|name| names.contains(&NameHash::of(name.as_bytes()))))
     }
 
-    /// Stores a name. If the OFF is that of the creating `session`, the name ends with its row.
+    /// Stores a name. If the creating `session` has sent the OFF, both are deleted together.
     pub(crate) async fn add_name(
         &self,
         name: NameHash,
@@ -73,7 +73,7 @@ impl ForeignKeysOff<'_> {
         self.write(vec![self.statement(REMOVE, &[name.0])]).await
     }
 
-    /// Returns the statements that let `names`, and the stored ones of `session`, outlast its row.
+    /// Returns statements that let `names`, and those stored for `session`, outlast its OFF.
     pub(super) fn keeping_of(
         &self,
         names: &[NameHash],

@@ -1,5 +1,5 @@
-//! Turns the pages of a supervisor into one ordinary delta. So the log, backups, archives and
-//! repair know nothing of supervisors.
+//! Turns the pages that a supervisor (`quire run`) sends into one ordinary delta. So the log,
+//! backups, archives and repair know nothing of supervisors.
 //!
 //! *Invariant*: a delta is published only for the primary, on the version that it names, and with
 //! the digest that it expects.
@@ -15,7 +15,7 @@ use quire_client::wire::DatabaseVersion;
 use quire_client::wire::supervisor::{CommitPiece, PAGE_NUMBER_BYTES, SupervisorResponse};
 use quire_store::pages::{DirtyPages, PageNo, PagesError, Snapshot};
 
-/// A commit up to this size is frozen on the thread of its socket.
+/// A commit up to this size becomes a delta on the thread that serves its socket.
 const SHORT_BYTES_MAX: usize = 256 << 10;
 
 /// The pieces of a commit that a connection has sent so far.
@@ -41,7 +41,7 @@ pub(crate) async fn commit(
     let answer =
         || SupervisorResponse { must_hand_over: false, databases: vec![committed(&store)] };
 
-    // The snapshot comes first. It is void in a later term, which may have another primary.
+    // Snapshot first: it becomes invalid in a later term, which may have another primary.
     let snapshot = store.snapshot_head()?;
     let head = snapshot.point();
     let obstacle = if !is_primary(&member.databases.supervisions().await?, name, supervisor) {
@@ -50,14 +50,14 @@ pub(crate) async fn commit(
         Some(format!("the database {name} was replaced"))
     } else if head.version.checked_sub(1) == Some(piece.base.version) && head.digest == piece.digest
     {
-        // The answer to an earlier attempt was lost.
+        // This is a retry of a commit that has succeeded.
         return Ok(answer());
     } else {
         (head.version != piece.base.version)
             .then(|| format!("the cluster has another version of {name} than this machine"))
     };
     if let Some(why) = obstacle {
-        // A leader that was deposed may only be behind.
+        // Confirm leadership before refusing: a deposed leader's data may be stale.
         member.confirm_by_quorum().await?;
         return Err(fenced(&why));
     }
@@ -126,8 +126,8 @@ impl PartialCommit {
         let before = snapshot.point().page_count;
         let count = last.page_count;
         self.pages.truncate(count);
-        // Page 1 holds the count, which `freeze` checks. And it would fill missing pages with
-        // zeros, so that a small request could fill the disk.
+        // Page 1 holds the page count, which `freeze` checks. `freeze` would also fill missing
+        // pages with zeros, so that a small request could fill the disk.
         let lacks = |page| self.pages.page(page).is_none();
         if count != before && (lacks(1) || (before..count).any(|page| lacks(page + 1))) {
             return Err(PagesError::Refused("a new size needs page 1 and each added page"));

@@ -1,5 +1,5 @@
-//! What a leader remembers of supervisors during its term: when each primary has renewed its lease,
-//! and who waits to follow it. A new leader counts each lease from the start of its term.
+//! A leader's state of supervisors in its term: when each primary renewed its lease, and which
+//! *standbys* wait to take over. A new leader counts each lease from the start of its term.
 //!
 //! *Invariant*: a lease that has run out is never renewed.
 
@@ -12,11 +12,10 @@ use crate::member::{Failure, Member};
 use quire_base::DatabaseName;
 use quire_base::limits::SUPERVISOR_LEASE;
 
-/// A waiting supervisor asks several times a second. It is forgotten after this long without a
-/// request.
+/// A standby polls several times a second. It is forgotten after this long without a request.
 const STANDBY_IDLE_MAX: Duration = Duration::from_secs(2);
 
-/// Most waiting supervisors of a database that are remembered.
+/// Most standbys of a database that are remembered.
 const STANDBYS_MAX: usize = 16;
 
 #[derive(Default)]
@@ -67,7 +66,7 @@ impl TermLeases {
     pub(super) fn lasts(&self, name: &DatabaseName, primary: u64) -> bool {
         let since = match self.by_database.get(name).and_then(|lease| lease.renewed) {
             Some((supervisor, at)) if supervisor == primary => at,
-            // Another supervisor has begun to take the database.
+            // Another supervisor is acquiring the lease.
             Some(_) => return false,
             None => self.began,
         };
@@ -118,7 +117,7 @@ impl TermLeases {
         let Some(chosen) = self.standbys(name).find(fits).map(|it| it.supervisor) else {
             return false;
         };
-        // The successor may have further databases, which an earlier handover has named.
+        // The successor takes over all its databases, so override any earlier choice for those.
         let waits_here =
             |lease: &&mut PrimaryLease| lease.standbys.iter().any(|it| it.supervisor == chosen);
         for standby in

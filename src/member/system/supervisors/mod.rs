@@ -5,11 +5,11 @@
 //!
 //! - The node's own database names the primary. A commit of any other supervisor is refused, so no
 //!   acknowledged row is lost.
-//! - A supervisor lets output pass only during its *lease*, and no other one becomes the primary
-//!   before that has ended. So no program answers with old rows.
+//! - A supervisor releases its program's output only during its *lease*, and no other one becomes
+//!   the primary before that has ended. So no program answers with stale rows.
 //!
-//! `leases` has the times, `primaries` takes, renews and releases, `commits` turns pages into
-//! deltas, and `setting` has the operator's commands.
+//! `leases` tracks when leases expire, `primaries` grants, renews and releases them, `commits`
+//! turns pages into deltas, and `setting` has the operator's commands.
 
 mod commits;
 mod leases;

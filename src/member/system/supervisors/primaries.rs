@@ -14,11 +14,11 @@ use crate::sqlite::{Cancel, SqlError};
 use quire_base::{DatabaseName, millis};
 use quire_client::wire::supervisor::SupervisorResponse;
 
-/// Most characters of a supervisor's text that the cluster keeps.
+/// Most characters of a machine name and of an alert that the cluster keeps.
 const MACHINE_CHARS_MAX: usize = 64;
 const ALERT_CHARS_MAX: usize = 500;
 
-/// Gives `supervisor` all of the databases or none.
+/// Makes `supervisor` the primary of all the databases, or of none.
 pub(crate) async fn take(
     member: &Arc<Member>,
     supervisor: u64,
@@ -28,7 +28,7 @@ pub(crate) async fn take(
     let term = member.leading_term()?;
     let machine = one_line(machine, MACHINE_CHARS_MAX);
 
-    // A standby asks often, and its refusal must not take the write slot from the primary.
+    // A standby polls often, so refuse it without taking the write slot from the primary.
     let rows = member.databases.supervisions().await?;
     if names.iter().all(|name| rows.contains_key(name.as_str())) {
         let mut leases = Leases::of(member, term)?;
@@ -36,7 +36,7 @@ pub(crate) async fn take(
         check_free(&leases, &rows, supervisor, names)?;
     }
 
-    // With the slots, each commit of the old primary is applied by now, or will be refused.
+    // Once we hold the write slots, each commit of the old primary is applied or will be refused.
     let mut databases = Vec::new();
     for name in names {
         databases.push(member.open_existing(name).await?);
@@ -77,7 +77,7 @@ fn check_free(
 ) -> Result<(), Failure> {
     for name in names {
         let why = match &supervision_of(rows, name)?.primary {
-            // The answer to its first attempt was lost.
+            // This is a retry of a request that has succeeded.
             Some(primary) if primary.supervisor == supervisor => continue,
             Some(primary) if leases.lasts(name, primary.supervisor) => {
                 format!("{} has the lease of {name}", primary.machine)
@@ -92,8 +92,8 @@ fn check_free(
     Ok(())
 }
 
-/// A quorum confirms this leader after the request has arrived. So each later leader begins its
-/// term, and with it the lease, after the supervisor has sent the request.
+/// Renews the lease. A quorum confirms this leader after the request has arrived. So each later
+/// leader begins its term, and with it the lease, after the supervisor has sent the request.
 pub(crate) async fn renew(
     member: &Arc<Member>,
     supervisor: u64,

@@ -1,4 +1,5 @@
-//! What operators do with supervised databases. The setting goes by name, so it outlasts a restore.
+//! The operator's commands for supervised databases, which a program under `quire run` writes. The
+//! setting is stored by name, so it survives a restore.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +51,7 @@ pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result
     change.commit().await
 }
 
-/// Consumers would miss all changes, because the node sees only pages.
+/// Fails if change data capture is on: the node sees only pages, so it would capture nothing.
 pub(super) async fn check_records_no_changes(
     member: &Member,
     database: &Database,
@@ -66,7 +67,7 @@ pub(super) async fn check_records_no_changes(
     }
 }
 
-/// Makes it an ordinary database again. Its pages have passed no check, so they are checked like
+/// Ends the supervision of a database. Its pages have passed no check, so they are checked like
 /// those of an import.
 pub(crate) async fn turn_off(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
     let term = member.leading_term()?;
@@ -117,7 +118,7 @@ async fn is_on(member: &Member, name: &DatabaseName) -> Result<bool, Failure> {
     Ok(member.databases.supervisions().await?.contains_key(name.as_str()))
 }
 
-/// Asks the primary to end its program, and keeps the database for a standby.
+/// Asks the primary to end its program, and reserves the database for a standby.
 pub(crate) async fn hand_over(
     member: &Arc<Member>,
     name: &DatabaseName,
