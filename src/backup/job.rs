@@ -30,7 +30,7 @@ use quire_backup::{DestinationError, Header, StoragePath, blocking, is_sound};
 /// Failed databases that the error of a run names. The log has all.
 const NAMED_MAX: usize = 10;
 
-/// Listings of a database set in one run. A service may create tenants without end.
+/// Most listings of a database set in one run. A service may create tenants without end.
 const LISTINGS_MAX: usize = 4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ const LISTINGS_MAX: usize = 4;
 pub(super) enum BackupJob {
     Probe {
         destination: String,
-        /// The number of a [`ProbeFile`] that the member must find, instead of the usual test.
+        /// If set, the member must only find the leader's [`ProbeFile`] with this number.
         witness: Option<u64>,
     },
     #[serde(rename = "own_backup")]
@@ -47,7 +47,7 @@ pub(super) enum BackupJob {
         destination: String,
         keep: u64,
         /// A database is skipped if this schedule has a sound backup of it that is younger than
-        /// this. A repeated job sets it, so that its extra backups do not push older ones out.
+        /// this. A retry sets it, so that extra backups do not evict older ones.
         recent_ms: u64,
         /// The interval of the schedule.
         every_ms: u64,
@@ -127,7 +127,7 @@ struct ScheduleRun {
     /// `None` for a schedule of one database.
     set: Option<DatabaseSet>,
     except: Vec<String>,
-    /// Set if unchanged databases are skipped: the time that the backups reach back.
+    /// Set if unchanged databases are skipped: the interval times `keep`, which the backups cover.
     window: Option<Duration>,
     destination: StoragePath,
     schedule: String,
@@ -170,8 +170,8 @@ impl ScheduleRun {
                         first_retention_error.get_or_insert(error);
                     }
                 }
-                // One database must not cost the others their backups. But if the whole destination
-                // is down, they would only fail one by one.
+                // One failure must not stop the other backups. But if the whole destination is
+                // down, they would only fail one by one.
                 Err(error) => {
                     let is_down = error.is::<DestinationError>()
                         && listing::databases(&self.destination).await.is_err();
@@ -200,7 +200,7 @@ impl ScheduleRun {
         }
     }
 
-    /// Leaves the list of a set. `saved` has the version of each backup of this run.
+    /// Writes the [`Inventory`] of a set. `saved` has the version of each backup of this run.
     async fn write_list(
         &self,
         member: &Member,
@@ -246,8 +246,8 @@ impl ScheduleRun {
         names
     }
 
-    /// Makes a backup, unless an earlier one can stand for it. Returns the header of that backup,
-    /// and all other backups of the database. `None` if the database is empty.
+    /// Makes a backup, unless an earlier one is recent or has the same content. Returns the header
+    /// of that backup, and all other backups of the database. `None` if the database is empty.
     async fn back_up(
         &self,
         member: &Member,
@@ -350,7 +350,7 @@ pub(super) async fn recipients(member: &Member) -> Result<Recipients> {
     Recipients::parse(&archives::recipients(member).await?)
 }
 
-/// Adds what tells a restore whose backup this is, and what the database `id` continues.
+/// Adds the cluster's name and predecessors, and the origin of the database `id`, for a restore.
 pub(crate) async fn add_origin(
     member: &Member,
     id: DatabaseId,
@@ -364,7 +364,6 @@ pub(crate) async fn add_origin(
     Ok(())
 }
 
-/// Returns the header for a backup of `snapshot`.
 pub(crate) fn header_of(member: &Member, snapshot: &Snapshot, name: &DatabaseName) -> Header {
     let point = snapshot.point();
     let page_size = snapshot.store().page_size();

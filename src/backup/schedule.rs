@@ -35,7 +35,7 @@ const SUCCEEDED: &str = "UPDATE backup_schedules SET succeeded_ms = ?3, member =
     WHERE database = ?1 AND destination = ?2";
 const FAILED: &str =
     "UPDATE backup_schedules SET error = ?3 WHERE database = ?1 AND destination = ?2";
-/// If a schedule has waited for the new name at that destination, the safer values of both count.
+/// Copies schedules to a new name. If that has one already, the safer values of the two apply.
 const COPY: &str = "INSERT INTO backup_schedules(database, destination, every_ms, keep) \
     SELECT ?2, destination, every_ms, keep FROM backup_schedules WHERE database = ?1 \
     ON CONFLICT DO UPDATE \
@@ -202,9 +202,9 @@ pub(crate) async fn remove(
     write(member, REMOVE, params![database, found.destination]).await
 }
 
-/// Gives the new name of a database its schedules. Those of the old name stay, and wait. Under both
-/// names, the last backup is of another database than the one with that name, so the next run is
-/// due at once.
+/// Copies a renamed database's schedules to its new name. Those of the old name stay, and wait.
+/// Under both names, the last backup is of another database than the one with that name, so the
+/// next run is due at once.
 pub(crate) async fn rename(member: &Arc<Member>, from: &str, to: &str) -> Result<(), Failure> {
     let has_name =
         |it: &ScheduleStatus| [Some(from), Some(to)].contains(&it.schedule.database.as_str());
@@ -271,7 +271,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
     futures::future::join(start_runs(member.clone()), report_failures(member)).await;
 }
 
-/// Keeps this member's alarm equal to the schedules' rows.
+/// Raises and clears this member's alarm, according to the schedules' rows.
 async fn report_failures(member: Arc<Member>) {
     let mut seen = None;
     loop {
@@ -313,8 +313,8 @@ async fn start_runs(member: Arc<Member>) {
             let database = holder(&member, &status.schedule);
             let last = last_runs.get(&name(&status.schedule));
             let last = last.filter(|last| (last.term, last.database) == (term, database));
-            // A row that lacks the success which this leader has stored was removed, and added
-            // again.
+            // If the row lacks the success that this leader stored, the schedule was removed and
+            // added again.
             let last =
                 last.filter(|last| last.outcome != RunOutcome::Recorded || status.succeeded_ms > 0);
             if !is_due(&member, status, last) {
@@ -346,7 +346,7 @@ async fn start_runs(member: Arc<Member>) {
     }
 }
 
-/// A schedule that waits does not fail.
+/// Clears the error of a schedule whose database does not exist.
 async fn forget_failure(member: &Arc<Member>, status: &ScheduleStatus) {
     if !status.error.as_bytes().is_empty() {
         let Schedule { database, destination, .. } = &status.schedule;
@@ -400,7 +400,7 @@ async fn run(
     let began_ms = millis(clock.unix());
     let first_holder = holder(member, &status.schedule);
 
-    // A database may be renamed into a set, with a schedule that keeps more than that of the set.
+    // Skip databases that were renamed into the set with their own schedule: it may keep more.
     let here = all.iter().map(|it| &it.schedule).filter(|it| it.destination == *destination);
     let within = here.filter(|it| covers(database, &it.database));
     let except: Vec<String> = within.map(|it| it.database.to_string()).collect();
@@ -409,7 +409,7 @@ async fn run(
     let mut made_by: Option<NodeId> = None;
     let mut error = String::new();
     for runner in runners(member) {
-        // Only a backup of an earlier attempt at this run counts. Its time has whole seconds.
+        // A retry reuses only backups of this run's attempts. Their times have whole seconds.
         let since = failing_for.unwrap_or_default() + clock.monotonic().saturating_sub(began);
         let is_repeated = failing_for.is_some() || !error.is_empty();
         let job = BackupJob::Backup {

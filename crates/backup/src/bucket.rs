@@ -21,18 +21,18 @@ use crate::threads::blocking;
 pub use traffic::RequestCounts;
 use traffic::Traffic;
 
-/// Time for which a request is repeated while a store is busy or away, and the longest pause.
+/// Total time and longest backoff for retries while a store is throttling or unreachable.
 const RETRY_FOR: Duration = Duration::from_secs(90);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Repetitions of the first request to a store.
+/// Retries of the first request to a store.
 const FIRST_RETRIES: usize = 5;
 
-/// Buckets that are remembered, and runtimes whose clients are kept for each.
+/// Limits of the cache: buckets, and Tokio runtimes with clients for each bucket.
 const BUCKETS_MAX: usize = 64;
 const RUNTIMES_MAX: usize = 16;
 
-/// The one that was used last stands at the end.
+/// An LRU cache, the most recently used last.
 static BUCKETS: Mutex<VecDeque<Arc<Bucket>>> = Mutex::new(VecDeque::new());
 
 struct Bucket {
@@ -66,7 +66,7 @@ pub fn requests() -> Vec<(String, RequestCounts)> {
 
 #[derive(Clone)]
 pub(crate) struct Clients {
-    /// Gives up soon, for the first request. The other one waits out a store that is busy or away.
+    /// Fails fast, for the first request. `patient` retries for up to [`RETRY_FOR`].
     pub hasty: Arc<AmazonS3>,
     pub patient: Arc<AmazonS3>,
 }
@@ -95,7 +95,7 @@ fn connect(bucket: &Bucket) -> Result<Clients> {
     // rustls prefers aws-lc for its post-quantum key exchange: see docs/decisions/0034.
     #[allow(deprecated)]
     let provider = rustls::crypto::ring::default_provider();
-    // An error means that this process has a provider of cryptography already.
+    // An error means that a crypto provider is installed already.
     let _ = provider.install_default();
 
     let builder = read_settings(&bucket.name)?.with_http_connector(bucket.traffic.connector());
@@ -116,7 +116,7 @@ fn read_settings(bucket: &str) -> Result<AmazonS3Builder> {
         AmazonS3Builder::from_env().with_bucket_name(bucket).with_disable_bulk_delete(true);
     let endpoints = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
     let endpoint = endpoints.iter().find_map(|key| Some((key, builder.get_config_value(key)?)));
-    // The library panics if it cannot build a request from its settings.
+    // object_store panics if it cannot build a request from its settings.
     if let Some((key, endpoint)) = endpoint {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte);
         let is_http = ["http://", "https://"].iter().any(|start| endpoint.starts_with(start));
@@ -135,7 +135,7 @@ fn read_settings(bucket: &str) -> Result<AmazonS3Builder> {
         }
     }
     if std::env::var_os("AWS_TIMEOUT").is_none() {
-        // The library's default of 30 s is too short for a part on a slow link.
+        // The default of 30 s is too short for a part of an upload on a slow link.
         builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "5m");
     }
     Ok(builder)

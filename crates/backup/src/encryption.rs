@@ -1,5 +1,5 @@
-//! Files in the format of `age`. An encrypted file holds the whole plain file. One stanza of its
-//! header repeats the plain file's first frame, so a node can read that without a private key.
+//! Files in the format of `age`. The whole file is encrypted. One stanza of the `age` header
+//! repeats its first frame, the metadata, so a node can read that without a private key.
 //!
 //! *Invariant*: [`write`] succeeds only after the stored bytes have matched its checksum.
 
@@ -75,12 +75,12 @@ impl Recipients {
         self.keys.is_empty()
     }
 
-    /// Returns the end of the name of a file for these keys.
+    /// Returns the file name's suffix: `.age`, or nothing without keys.
     pub fn suffix(&self) -> &'static str {
         if self.is_empty() { "" } else { SUFFIX }
     }
 
-    /// Tells one set of keys from another. It is empty without keys.
+    /// Identifies this set of keys. It is empty without keys.
     pub fn fingerprint(&self) -> &str {
         &self.fingerprint
     }
@@ -94,7 +94,7 @@ impl Recipients {
     }
 }
 
-/// Returns 16 hexadecimal digits that stand for `bytes`, and do not reveal them.
+/// Returns a truncated SHA-256 of `bytes`, as 16 hexadecimal digits.
 pub(super) fn fingerprint(bytes: &[u8]) -> String {
     hex::encode(&digest(&SHA256, bytes).as_ref()[..8])
 }
@@ -135,7 +135,7 @@ impl Identities {
         Ok(Identities(keys))
     }
 
-    /// Returns each private key alone, after its public key.
+    /// Returns a pair for each key: the public key, and the private key alone.
     pub fn each(&self) -> impl Iterator<Item = (&str, Identities)> {
         self.0.iter().map(|key| (key.public.as_str(), Identities(Arc::new([key.clone()]))))
     }
@@ -256,7 +256,7 @@ pub(super) async fn write(
         None => file.put(waiting).await?,
     }
 
-    // Callers release the log or remove older files next, so the stored bytes must be right.
+    // Callers let the log be purged, or remove older files next, so the stored bytes must be right.
     let add = |sum, piece: Bytes| std::future::ready(Ok(crc32c::crc32c_append(sum, &piece)));
     if stored(file, size).try_fold(0, add).await? != checksum {
         file.remove().await?;

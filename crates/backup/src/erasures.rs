@@ -1,5 +1,5 @@
-//! Finds the erasures of `quire-events` that came after a saved state of a database. Such a state
-//! still has the erased keys, and must not bring them back.
+//! An *erasure* in `quire-events` destroys the key of one subject's personal data. This finds the
+//! erasures made after a backup or an archived version, so that a restore can repeat them.
 //!
 //! An erasure keeps its row of `ev_key`, with a key of zeros. So the last state of a database lists
 //! all its erasures, whether it is live, at the end of an archive, or in a backup.
@@ -21,14 +21,14 @@ use crate::history::{self, ArchiveSurvey, DatabaseOrigin, Timeline};
 use crate::listing;
 use crate::{BackupReader, Header, StoragePath};
 
-/// How the row of `ev_key` begins in `sqlite_schema`. That much of a row never leaves its page.
+/// How the row of `ev_key` begins in `sqlite_schema`. This prefix is never in an overflow page.
 const KEY_TABLE: &[u8] = b"tableev_keyev_key";
 
-/// Words of the node and of SQLite for a damaged database.
+/// Phrases in the node's and SQLite's errors about a corrupt database.
 const DAMAGED: [&str; 4] =
     [phrases::DAMAGED, "image is malformed", "malformed database schema", "is not a database"];
 
-/// A leader may merge files while they are read. This is the most listings of one timeline.
+/// Attempts to read a timeline. A leader may merge its files meanwhile.
 const LISTINGS_MAX: usize = 4;
 
 /// True if these whole pages show that their database may have the table of the keys.
@@ -46,7 +46,7 @@ pub fn is_damage(error: &str) -> bool {
 pub struct SavedState {
     /// The name of its database.
     pub name: String,
-    /// A plain SQLite file has none, so only its name leads to its history.
+    /// `None` for a plain SQLite file, whose history can only be found by its name.
     source: Option<StateOrigin>,
 }
 
@@ -69,11 +69,11 @@ pub struct LiveDatabase<'a> {
     pub lineage: Option<&'a str>,
 }
 
-/// What a live database knows of the erasures after a saved state.
+/// How many of the erasures after a saved state a live database has recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErasureCoverage {
     Nothing,
-    /// It has gone on from that history, but not provably from its end.
+    /// It descends from the saved database, but not provably from its last version.
     Part,
     All,
 }
@@ -102,7 +102,7 @@ impl SavedState {
         SavedState { name: timeline.database().to_owned(), source: Some(source) }
     }
 
-    /// Returns the first database that it continues, as `CLUSTER-ID`.
+    /// Returns the original database that it descends from by restores, as `CLUSTER-ID`.
     pub fn lineage(&self) -> Option<&str> {
         self.source.as_ref().map(|it| it.lineage.as_str())
     }
@@ -112,7 +112,8 @@ impl SavedState {
         self.source.as_ref().filter(|it| is_own(&it.cluster)).map(|it| it.id)
     }
 
-    /// `is_own` is true for the running cluster, and for those that it was recovered from.
+    /// Returns how many of the erasures after this state `live` has. `is_own` is true for the
+    /// running cluster, and for those that it was recovered from.
     pub fn known_to(
         &self,
         live: &LiveDatabase<'_>,
@@ -142,8 +143,8 @@ impl SavedState {
     }
 
     /// Adds the erasures at the end of this state's archives in `survey`. `own` is the running
-    /// cluster, and `read` are its databases whose erasures the caller has. Returns true if an
-    /// archive has followed the database to its end. Temporary files go to `directory`.
+    /// cluster, and `read` are its databases whose erasures the caller has. Returns true if one of
+    /// those archives was never turned off. Temporary files go to `directory`.
     pub async fn read_archived(
         &self,
         survey: &ArchiveSurvey,
@@ -168,7 +169,7 @@ impl SavedState {
     }
 
     /// Returns the last timeline of the database itself in each cluster, and the last timeline of
-    /// the databases that have replaced it. Each has got the erasures of the one before it.
+    /// the databases that have replaced it. A replacement inherits its predecessor's erasures.
     fn ends_in<'a>(
         &self,
         survey: &'a ArchiveSurvey,
@@ -268,7 +269,7 @@ impl SavedState {
 }
 
 impl StateOrigin {
-    /// True if this state has all that the given one has.
+    /// True if this state is of the same database, at `version` or later.
     fn has(&self, cluster: &str, id: DatabaseId, version: u64) -> bool {
         self.cluster == cluster && self.id == id && self.version >= version
     }

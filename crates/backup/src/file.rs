@@ -72,8 +72,8 @@ pub(super) async fn write_with(
     }
 }
 
-/// Reads a whole backup. Returns false if it is damaged or gone, and fails if its disk or store
-/// fails. Of an encrypted backup, only the header can be checked.
+/// Verifies a backup. Returns false if it is damaged or gone, and fails if its disk or store fails.
+/// Of an encrypted backup, only the header can be checked.
 pub fn is_sound(file: &StoragePath) -> BoxFuture<'_, Result<bool>> {
     Box::pin(async move {
         match async { BackupReader::open(file, &Identities::default()).await?.verify().await }.await

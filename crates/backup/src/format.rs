@@ -46,11 +46,11 @@ pub struct Header {
     /// Digest of the database at `version`, as `quire digest` prints it.
     #[serde(with = "hexadecimal")]
     pub digest: u128,
-    /// Name of the cluster. Earlier versions of Quire write none of the following keys, and ignore
-    /// them.
+    /// The cluster's id (see `owner::cluster_name`). Earlier releases neither write nor read this
+    /// key and the following ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// The name that an operator had given to that cluster.
+    /// The name that an operator had given to the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
     /// Id of the database in that cluster. A database that replaces another has a higher one.
@@ -62,7 +62,7 @@ pub struct Header {
     /// True when an import, a copy or a restore is known to have made the database.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_imported: bool,
-    /// For a restored database: the first one that it continues, as `CLUSTER-ID`.
+    /// For a restored database: the original that it descends from, as `CLUSTER-ID`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<String>,
     /// The clusters that this one was restored from.
@@ -71,8 +71,7 @@ pub struct Header {
     /// Name of the schedule that made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
-    /// Time up to which the backups without a cluster's name in this directory are of other
-    /// clusters.
+    /// Backups in this directory that have no `cluster` belong to other clusters, up to this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) foreign_until: Option<String>,
 }
@@ -81,8 +80,8 @@ pub struct Header {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Predecessor {
     pub cluster: String,
-    /// The sum of the versions that its archives showed to the restore, and their last time on its
-    /// own clock. Both are 0 after a restore of backups.
+    /// The sum of its archived databases' versions, and the time of its newest file, at the
+    /// restore. Later writes raise them. Both are 0 after a restore of backups.
     pub commits: u64,
     #[serde(default)]
     pub latest_ms: u64,
@@ -136,7 +135,6 @@ impl Header {
         }
     }
 
-    /// Returns the size of the database.
     pub fn bytes(&self) -> u64 {
         u64::from(self.pages) * u64::from(self.page_size)
     }

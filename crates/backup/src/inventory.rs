@@ -1,5 +1,5 @@
-//! The list of databases that a run of backups leaves, if it covers all databases or a set. It tells
-//! a restore which backups are of dropped databases, and which are missing.
+//! The list of databases that a backup of all databases, or of a set such as `t_*`, writes. It
+//! shows a restore which backups are of dropped databases, and which are missing.
 //!
 //! *Invariant*: a list has each database of its set, also one that got no backup.
 
@@ -19,7 +19,7 @@ const FORMAT: u32 = 1;
 /// No database has this name.
 const DIRECTORY: &str = "_lists";
 
-/// A file is named after its cluster and its prefix, with this end.
+/// A file is named after its cluster and its prefix, with this suffix.
 const SUFFIX: &str = "all.json";
 const BYTES_MAX: u64 = 256 << 20;
 
@@ -66,7 +66,7 @@ impl Inventory {
         name.starts_with(&self.prefix)
     }
 
-    /// True when the list knows what its cluster has done after this backup.
+    /// True when the same cluster wrote this list after `backup`.
     pub fn is_later_than(&self, backup: &Header) -> bool {
         if backup.cluster.as_ref() != Some(&self.cluster) {
             return false;
@@ -91,7 +91,7 @@ impl Inventory {
         file.put(serde_json::to_vec(self)?).await.context("cannot write the list of databases")
     }
 
-    /// Returns each list of the destination or why it cannot be read, after its cluster.
+    /// Returns the cluster of each list at the destination, with the list or its error.
     pub async fn read_all(destination: &StoragePath) -> Result<Vec<(String, Result<Inventory>)>> {
         let directory = destination.join(DIRECTORY);
         let mut all = Vec::new();
@@ -100,7 +100,7 @@ impl Inventory {
             let Some(((cluster, _), bytes)) = name.zip(entry.bytes) else { continue };
             let file = directory.join(&entry.name);
             let mut list = Inventory::read(&file, bytes).await;
-            // A run may have replaced it with a file of another size.
+            // A backup may have replaced it with a file of another size.
             if list.is_err()
                 && let Ok(Some(bytes)) = file.size().await
             {

@@ -31,7 +31,6 @@ pub struct Backup {
     pub file: StoragePath,
     pub taken: SystemTime,
     pub version: u64,
-    /// Size of the file.
     pub bytes: u64,
 }
 
@@ -83,7 +82,7 @@ pub fn survey<'a>(
     })
 }
 
-/// True if `found` can stand for a new backup with `header` for the keys `to`: it has the same
+/// True if `found` makes a new backup with `header` for the keys `to` needless: it has the same
 /// content and origin, and is [sound](super::is_sound).
 pub async fn is_unchanged(found: &ListedBackup, header: &Header, to: &Recipients) -> Result<bool> {
     let Ok(old) = &found.header else { return Ok(false) };
@@ -150,7 +149,7 @@ async fn name_next(
 pub fn probe<'a>(archive: &'a StoragePath, name: &'a str) -> BoxFuture<'a, Result<()>> {
     Box::pin(async move {
         if let StoragePath::Local { path, .. } = archive.clone() {
-            // There, the directory of a database's backups could take the name of a node's file.
+            // Inside a node's data directory, a directory of backups could collide with its files.
             let is_inside = move || {
                 let mut above = path.ancestors();
                 Ok(above.any(|dir| dir.join("node.toml").is_file() && dir.join("log").is_dir()))

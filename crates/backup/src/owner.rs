@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use super::encryption::fingerprint;
 use super::format::Header;
 
-/// Stands for the cluster of unnamed backups.
+/// The placeholder for the cluster of unnamed backups.
 pub const UNNAMED: &str = "none";
 
-/// Returns the name of the cluster `id` in backups. `None` for 0, which a member has until it joins.
+/// Returns the hash of `id` that names a cluster in backups. `None` for 0, the id before a join.
 pub fn cluster_name(id: u64) -> Option<String> {
-    // A node that knows the id itself could pass as a member.
+    // The id itself stays secret: whoever knows it could pose as a member.
     (id != 0).then(|| fingerprint(&id.to_le_bytes()))
 }
 

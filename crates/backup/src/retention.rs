@@ -18,8 +18,8 @@ use crate::listing::ListedBackup;
 /// Start of the error of a retention. The new backup is good in spite of this error.
 pub const NOT_REMOVED: &str = quire_base::phrases::NOT_REMOVED;
 
-/// Reading all kept backups would cost too much. One is read for each that is to be removed, the
-/// newest first. More are read up to this number, if the database has at most this size.
+/// Verifying all kept backups would cost too much. One is verified for each that is to be removed,
+/// the newest first. For a database up to `CHECKED_BYTES_MAX`, at least this many are.
 const CHECKED_MAX: usize = 4;
 const CHECKED_BYTES_MAX: u64 = 16 << 20;
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-/// Returns `$TMPDIR`, or `data_dir` if only that takes files, as under a read-only root. Blocks.
+/// Returns `$TMPDIR`, or `data_dir` if only that is writable, as under a read-only root. Blocks.
 pub fn directory(data_dir: Option<&Path>) -> PathBuf {
     let usual = std::env::temp_dir();
     let takes_files = |dir: &Path| tempfile::tempfile_in(dir).is_ok();

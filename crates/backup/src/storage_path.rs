@@ -66,7 +66,6 @@ pub enum StoragePath {
     },
 }
 
-/// Entry of a directory.
 pub(super) struct StorageEntry {
     pub(super) name: String,
     /// Size of a file. `None` for a directory.
@@ -106,7 +105,7 @@ impl StoragePath {
     pub fn parse(text: &str) -> BoxFuture<'_, Result<StoragePath>> {
         Box::pin(async move {
             let Some((scheme, rest)) = text.split_once("://") else {
-                // These are an unset variable, standard output, and a typing error.
+                // Catch an unset shell variable, `-` for standard output, and a mistyped URL.
                 if text.is_empty() || text == "-" || text.starts_with("s3:") {
                     bail!("`{text}`: write a path, or s3://bucket/prefix");
                 }
@@ -216,8 +215,8 @@ impl StoragePath {
                 let size = async {
                     match store.head(key).await {
                         Err(object_store::Error::NotFound { .. }) => Ok(None),
-                        // The answer to a HEAD has no body, so only a listing tells the cause.
-                        // S3 also denies a missing file, if a key may list only a prefix.
+                        // The answer to a HEAD has no body, so only a listing tells the cause. S3
+                        // also denies a missing file, if the credentials may list only a prefix.
                         Err(error) if !is_unanswered(&error) => list().await,
                         found => found.map(|found| Some(found.size)),
                     }
@@ -457,7 +456,7 @@ fn list_directory(path: &Path) -> io::Result<Vec<StorageEntry>> {
             // The file was removed meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound && !entry.path().is_symlink() => {
             }
-            // One that cannot be reached counts as empty, so that no older file is used instead.
+            // An unreadable entry counts as an empty file, so that no older file is used instead.
             Err(_) => found.push(StorageEntry { name, bytes: Some(0), modified: None }),
         }
     }

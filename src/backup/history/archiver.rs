@@ -1,14 +1,14 @@
 //! On the leader: writes the commits of one database to its archive.
 //!
-//! The work is three loops, one inside the other:
+//! The work is three nested loops:
 //!
-//! 1. [`Archiver::run`] begins again after any error, from the files that the destination has.
-//! 2. [`Archiver::write_runs`] begins a run, and another one after each gap.
+//! 1. [`Archiver::run`] restarts after any error, from the files that the destination has.
+//! 2. [`Archiver::write_runs`] begins an [`ArchiveRun`], and another one after each gap.
 //! 3. [`Archiver::copy_commits`] calls [`Archiver::catch_up`] once a second. That has the cursor
 //!    fill a batch from the log, and [`Archiver::append`] writes the batch as a segment.
 //!
-//! *Invariant*: the log is released only up to commits that were read back. A timeline that has
-//! lost files is followed by a new one, and the names of that one say that there is a gap.
+//! *Invariant*: the Raft log may be purged only up to commits that were written and read back. A
+//! timeline that has lost files is followed by a new one, whose file names record the gap.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ use quire_backup::history::{CommitTime, SegmentWriter};
 use quire_base::DatabaseName;
 use quire_store::pages::{Point, Snapshot};
 
-/// While an archive fails: time between two attempts to remove expired files, and their limit.
+/// While an archive fails: time between two attempts to remove expired files, and their timeout.
 const EXPIRY_EVERY: Duration = Duration::from_secs(10);
 
 /// The start of page 1, which ends with the schema cookie.
@@ -50,7 +50,7 @@ struct OpenRun {
     cursor: CommitCursor,
     /// The end of the last file, and so the start of the next batch.
     position: ArchivePosition,
-    /// Unknown from the start of a run until it has caught up.
+    /// The database's size. `None` until the run has caught up for the first time.
     page_use: Option<PageUse>,
 }
 
@@ -68,7 +68,7 @@ enum RunEnding {
     Dropped,
     /// Commits or files are missing.
     Gap,
-    /// The log is whole, and does not lead from the archive to the database.
+    /// No log entry is missing, yet the log does not lead from the archive to the database: a fork.
     OtherHistory,
 }
 
@@ -108,7 +108,7 @@ impl Archiver {
                 state.failed = state.tried;
             });
 
-            // The first backup comes late now, and a later leader must know that too.
+            // The first backup is late. Record the start, so that a later leader sees the gap.
             if self.has_commits() {
                 let _ = self.upkeep.record_start().await;
             }
@@ -116,7 +116,7 @@ impl Archiver {
             // Try again after a pause, or at once for a new request.
             let pause = async {
                 storage.wait_to_retry().await;
-                // If the destination is full, only this makes room. Its error would be the same.
+                // On a full destination, only expiry frees space. Its error would be a repeat.
                 if expired_at.is_none_or(|at| at.elapsed() >= EXPIRY_EVERY) {
                     let _ = tokio::time::timeout(EXPIRY_EVERY, self.upkeep.expire()).await;
                     expired_at = Some(Instant::now());
@@ -159,7 +159,7 @@ impl Archiver {
             self.upkeep.record_gaps(listed.gaps());
             state.send_modify(|state| state.version = None);
 
-            // Go on after the last segment if that is possible. Otherwise a backup comes first.
+            // Resume after the last segment if possible. Otherwise a backup comes first.
             let open = match (link, end) {
                 (RunLink::Continues(_), Some(end)) => {
                     Some(self.resume_timeline(&run, &listed, end))
@@ -172,7 +172,7 @@ impl Archiver {
             let Some(open) = open else { break };
             self.upkeep.record_start().await?;
 
-            // The upkeep never returns. It runs beside the copying, and ends with it.
+            // `keep_up` never returns. It runs concurrently with the copying, and ends with it.
             let ending = tokio::select! {
                 biased;
                 ending = self.copy_commits(&run, open).boxed() => ending?,
@@ -181,7 +181,7 @@ impl Archiver {
             gap = match ending {
                 RunEnding::Dropped => break,
                 RunEnding::Gap => Some(RunLink::Gap(self.replaced_run(&directory, &run).await?)),
-                // A gap that names no run leaves the files of the other history where they are.
+                // A gap that names no run replaces nothing, so the other history's files stay.
                 RunEnding::OtherHistory => Some(RunLink::Gap(0)),
             };
             tracing::error!(database = archive.database, "an archive has a gap, and begins again");
@@ -198,16 +198,16 @@ impl Archiver {
     ) -> Result<RunLink> {
         let Upkeep { member, archive, state, .. } = &self.upkeep;
 
-        // Go on from a segment that was written since the archive was turned on. An older one does
-        // not serve, because no log was held while the archive was off.
+        // Resume only from a segment that was written since the archive was last turned on. The log
+        // was not retained while it was off.
         if let Some(end) = end
             && end.position.index > archive.since
         {
             return Ok(RunLink::Continues(end.run));
         }
 
-        // A new timeline begins. If commits are missing before it, its names must say so, or an
-        // operator would take the archive as complete.
+        // A new timeline begins. If commits are missing before it, its file names must say so, or
+        // the archive would look complete.
         let has_damaged_end = end.is_none() && listed.has_segments();
         let has_lost_end = archives::has_started(member, archive, &self.upkeep.cluster()?).await?;
         // After an error the first backup comes late, so the times before it cannot be restored.
@@ -232,7 +232,7 @@ impl Archiver {
         Ok(if is_empty { run.id } else { last_run.min(run.id) })
     }
 
-    /// Goes on after the last segment of an earlier run.
+    /// Resumes after the last segment of an earlier run.
     fn resume_timeline(
         &self,
         run: &ArchiveRun,
@@ -285,8 +285,8 @@ impl Archiver {
         let file = self.upkeep.back_up(run, snapshot, &name, moment.end.time_ms).await?;
         drop(backup_permit);
 
-        // A backup has no index of the log. Without this segment, which has one, the next leader
-        // could not go on from the backup.
+        // A backup records no log index. The next leader needs the one in this empty segment to
+        // resume.
         let mut open = OpenRun {
             writer: SegmentWriter::new(run.clone(), name.to_string(), file),
             cursor,
@@ -340,8 +340,8 @@ impl Archiver {
                 storage.wake_failed_archives();
             }
 
-            // The archive has every commit that the cursor has passed. Release that part of the
-            // log, and answer the requests.
+            // The archive has every commit that the cursor has passed. Allow that part of the log
+            // to be purged, and answer the requests.
             state.send_modify(|state| {
                 state.needs = open.cursor.needs();
                 state.version = Some(open.position.version);
@@ -363,8 +363,8 @@ impl Archiver {
         }
     }
 
-    /// If the database has new commits, waits for the end of its interval, and then for its turn
-    /// among the tenants of its database set.
+    /// If the database has new commits, waits for its interval between segments, and then for the
+    /// rate limit of its database set (see `pace.rs`).
     async fn wait_for_turn(&self, open: &OpenRun, written_at: Option<Duration>) {
         let Upkeep { member, archive, state, storage, .. } = &self.upkeep;
         let store = member.catalog().by_id(archive.id);
@@ -385,7 +385,7 @@ impl Archiver {
     }
 
     /// Waits for a time on the monotonic clock. Returns false if the commits cannot wait that long:
-    /// after a request, a rename or a new interval, or if `watch` has ended the wait.
+    /// after a request, a rename or a new interval, or if `watch.rs` has ended the wait.
     async fn wait_until(&self, open: &OpenRun, turn: Duration) -> bool {
         let Upkeep { member, state, .. } = &self.upkeep;
         let every = state.borrow().every;
@@ -414,7 +414,7 @@ impl Archiver {
         // The time is read after the listing, so what has expired meanwhile is not missed.
         let has_lost = condition.has_lost_history(open.position.version, self.upkeep.start_ms());
         if has_lost {
-            // An empty mount point has lost nothing. That is an error to wait out, and no gap.
+            // An unmounted disk has lost nothing. That is an error to retry, and no gap.
             self.upkeep.checked_directory().await?;
         }
 
@@ -422,8 +422,8 @@ impl Archiver {
         Ok(has_lost)
     }
 
-    /// Waits until the database changes, or a request comes. Meanwhile the task of `watch` looks at
-    /// all idle databases, and releases the log for them.
+    /// Waits until the database changes, or a request comes. Meanwhile `watch.rs` polls all idle
+    /// databases, and lets the log be purged for them.
     async fn park(&self, open: &mut OpenRun) {
         let Upkeep { archive, state, .. } = &self.upkeep;
         let parked = ParkedArchiver {
@@ -439,7 +439,7 @@ impl Archiver {
         };
         self.upkeep.wait_until(is_woken).await;
 
-        // Skip the log that was released meanwhile. It has nothing for us, and may be purged.
+        // Skip the entries that `watch.rs` has passed. They have nothing for us, and may be purged.
         let mut quiet_until = None;
         state.send_modify(|state| {
             quiet_until = state.parked.take().and_then(|parked| parked.unchanged_until);
@@ -451,7 +451,7 @@ impl Archiver {
         }
     }
 
-    /// Writes all applied commits. Returns the reason if the run cannot go on.
+    /// Writes all applied commits. Returns the reason if the run must end.
     ///
     /// If a segment is wanted, one is written even without commits. It tells a restore that the
     /// database had no further commit until now.
@@ -460,7 +460,7 @@ impl Archiver {
         open: &mut OpenRun,
         is_segment_wanted: bool,
     ) -> Result<Option<RunEnding>> {
-        // Only a leader that is confirmed after this time knows all commits up to this time.
+        // Only a leader that a quorum confirms after this time has all commits up to it.
         let began_ms = self.upkeep.now_ms();
         if is_segment_wanted {
             self.upkeep.member.confirm_by_quorum().await?;
@@ -497,7 +497,7 @@ impl Archiver {
         open.cursor.mark_complete();
         open.page_use = open.page_use.or(goal.page_use);
         if is_renamed {
-            // The log had no time for this rename, so the new name holds from now on.
+            // The log has no timestamp for this rename, so the new name applies from now on.
             self.rename(open, &name).await?;
         }
         Ok(None)
@@ -519,7 +519,7 @@ impl Archiver {
             page_use = PageUse::read(point.page_count, &page_start);
         }
 
-        // Only the log has the time of a rename. During a failure, one may have been undone.
+        // Only the log has a rename's time. During a failure, a rename may have been reverted.
         let may_be_renamed =
             name.as_str() != open.writer.database() || state.borrow().error.is_some();
         let has_large_delta = moment.staged_from.is_some();
@@ -578,7 +578,7 @@ impl Archiver {
             name_after == Some(&rename.to) && rename.from.as_str() == open.writer.database();
 
         if let Some(kept) = name_after.filter(|after| **after != rename.to) {
-            // A drop that follows has this name, and so must the last segment.
+            // The rename was refused. A later drop has the old name, and so must the last segment.
             open.cursor.last_name = Some(kept.clone());
         }
         if has_succeeded {
@@ -591,7 +591,7 @@ impl Archiver {
         Ok(())
     }
 
-    /// Writes the first segment with a new name, which holds from the end of the last one.
+    /// Writes the first segment with a new name, which applies from the end of the last one.
     async fn rename(&self, open: &mut OpenRun, name: &DatabaseName) -> Result<()> {
         open.writer.rename(name.to_string());
         let mut empty = open.next_batch();
@@ -605,8 +605,8 @@ impl Archiver {
         self.write_segment(open, batch, resume_index).await
     }
 
-    /// Writes a batch as a segment, releases the log before `resume_index`, and merges small
-    /// segments. A later leader that goes on after this segment reads the log from that index.
+    /// Writes a batch as a segment, lets the log be purged before `resume_index`, and merges small
+    /// segments. A later leader that resumes after this segment reads the log from that index.
     async fn write_segment(
         &self,
         open: &mut OpenRun,
@@ -693,14 +693,14 @@ impl Archiver {
             open.writer.rename(name.to_string());
         }
 
-        // The log is released after this file, so the file must not go to an empty mount point.
+        // The log may be purged after this file, so the file must not go to an empty mount point.
         self.upkeep.checked_directory().await?;
         let keys = recipients(member).await?;
         open.writer.append_last(&batch, &keys).await?;
         Ok(())
     }
 
-    /// Adds to the end of a batch what a later leader needs to go on from there.
+    /// Adds to the end of a batch what a later leader needs to resume there.
     fn finish_batch(&self, batch: &mut CommitBatch, resume_index: u64) {
         let state = &self.upkeep.state;
         state.send_modify(|state| state.replay += batch.pages);
@@ -728,7 +728,7 @@ impl Archiver {
         Ok(())
     }
 
-    /// Moves the run to the `end` of a segment that was read back, and releases the log before it.
+    /// Moves the run to the `end` of a verified segment, and lets the log be purged up to it.
     fn advance_to(&self, open: &mut OpenRun, end: ArchivePosition, page_use: Option<PageUse>) {
         open.position = end;
         open.page_use = page_use;

@@ -24,7 +24,7 @@ use quire_base::DatabaseName;
 
 const COMMITS_MAX: u64 = 25;
 
-/// By this factor each stretch of a search is longer than the one before it.
+/// Each range of versions that a search replays is this many times as long as the previous one.
 const SEARCH_GROWTH: u64 = 8;
 
 /// Longest wait for the newest commits to reach the archive.
@@ -52,7 +52,7 @@ pub(crate) struct CommitFilter {
 }
 
 impl CommitFilter {
-    /// A table whose rows were not compared may have any number of changed ones.
+    /// True if `change` matches. A table whose rows were not compared matches any count.
     fn admits(&self, change: &TableChange) -> bool {
         change.name.eq_ignore_ascii_case(&self.table)
             && change.count(self.change).is_none_or(|rows| rows >= self.rows_min)
@@ -67,7 +67,7 @@ pub(crate) struct CommitListing {
     version: u64,
     /// The newest first.
     commits: Vec<ListedCommit>,
-    /// The version with which the next older page begins.
+    /// Cursor for pagination: the version with which the next older page begins.
     next: Option<u64>,
     /// Why the commits are missing.
     note: Option<String>,
@@ -188,9 +188,9 @@ async fn replay(
 
 /// Finds the newest commits of one table up to the version `last`.
 ///
-/// A walk runs forwards, so the search goes back in stretches. These grow, because a table with few
-/// commits needs long ones, and a busy table must not get them. When the time is up, the listing's
-/// `next` says where to go on.
+/// Replay runs forwards, so the search goes back in ranges of versions. These grow, because a table
+/// with few commits needs long ones, which would be too slow for a busy table. After the time
+/// limit, the listing's `next` says where to resume.
 async fn search(
     timelines: &[Timeline],
     last: u64,
@@ -223,7 +223,7 @@ async fn search(
         };
         let start = match stretch.await {
             Ok(start) => start,
-            // The next page begins with this stretch, and so meets a lasting error again.
+            // The next page begins with this range, and so reports the error if it persists.
             Err(error) if length.is_some() && !is_outdated(&error) => break,
             Err(error) => return Err(error),
         };

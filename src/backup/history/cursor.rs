@@ -4,8 +4,8 @@
 //! one to an entry. A delta has no time of its own: it gets that of the last *stamp*, an entry in
 //! which the leader records its clock.
 //!
-//! *Invariant*: it takes the deltas that the state machine has applied, by the same rules. The log
-//! also has refused deltas, and parts that never became a commit.
+//! *Invariant*: the cursor yields the deltas that the state machine has applied, by the same rules.
+//! The log also has refused deltas, and parts that never became a commit.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -24,7 +24,7 @@ use quire_base::{DatabaseId, DatabaseName, millis};
 use quire_store::log::{Entry, EntryKind, LogId};
 use quire_store::pages::{CatalogChange, DeltaHeader, DeltaPart, Snapshot};
 
-/// Returns the end of the applied log at this time. `last` is its last entry.
+/// Returns the end of the applied log, with the current time. `last` is its last entry.
 pub(super) fn applied_end(member: &Member, last: Option<LogId>) -> AppliedEnd {
     let (index, term) = last.map_or((0, 0), |last| (last.index + 1, last.term));
     AppliedEnd { index, term, time_ms: millis(member.env().clock.unix()) }
@@ -35,7 +35,7 @@ pub(super) struct DatabaseMoment {
     pub end: AppliedEnd,
     /// `None` after a drop.
     pub database: Option<(Snapshot, DatabaseName)>,
-    /// Index of the first part of a large delta that lacks its last one.
+    /// Index of the first part of a large delta whose last part is not applied yet.
     pub staged_from: Option<u64>,
 }
 
@@ -128,7 +128,6 @@ pub(super) struct Scan {
 
 /// Why [`CommitCursor::read`] has returned. A time is `None` if the entry had no stamp.
 pub(super) enum CursorStop {
-    /// The cursor has reached [`Scan::end`].
     End,
     /// The batch is large enough for a segment.
     Full,
@@ -140,7 +139,7 @@ pub(super) enum CursorStop {
     Dropped { time_ms: Option<u64> },
 }
 
-/// The time of the entries after `index` in one term.
+/// A leader's timestamp. It applies to the entries after `index` in the same term.
 #[derive(Clone, Copy)]
 struct ClockStamp {
     term: u64,
@@ -162,7 +161,7 @@ pub(super) struct CommitCursor {
     /// The name that the last rename asked for. After a [`CursorStop::Renamed`], the archiver corrects
     /// it if that rename was refused. A drop under another name counts as refused.
     pub last_name: Option<DatabaseName>,
-    /// True after it has skipped entries that no member has supplied.
+    /// True after it has skipped entries that all reachable members have purged.
     pub has_skipped: bool,
     /// True when the skipped entries may have had commits of this database.
     may_lack_commits: bool,
@@ -174,17 +173,17 @@ impl CommitCursor {
         CommitCursor { database, next, ..CommitCursor::default() }
     }
 
-    /// Returns a cursor for the commits after `moment`. If a large delta is on its way, the cursor
-    /// begins at its first part.
+    /// Returns a cursor for the commits after `moment`. If a large delta is partly applied, the
+    /// cursor begins at its first part.
     pub(super) fn at(database: DatabaseId, moment: &DatabaseMoment) -> CommitCursor {
         let index = moment.staged_from.unwrap_or(moment.end.index);
         CommitCursor::after(database, AppliedEnd { index, ..moment.end })
     }
 
-    /// Like [`CommitCursor::at`], for a database without a large delta on its way.
+    /// Like [`CommitCursor::at`], for a database without a partly applied large delta.
     pub(super) fn after(database: DatabaseId, end: AppliedEnd) -> CommitCursor {
-        // The stamp of the next deltas may stand before `end`, where the cursor does not see it.
-        // So assume the latest time that such a stamp can have.
+        // The stamp of the next deltas may lie before `end`, where the cursor does not see it. So
+        // assume the latest time that such a stamp can have.
         let stamp =
             ClockStamp { term: end.term, index: end.index, ms: end.time_ms + STAMP_LEAD_MAX_MS };
         CommitCursor { stamp: Some(stamp), ..CommitCursor::new(database, end.index) }
@@ -196,13 +195,12 @@ impl CommitCursor {
         self.may_lack_commits = false;
     }
 
-    /// Returns the index of the next entry to look at.
     pub(super) fn next_index(&self) -> u64 {
         self.next
     }
 
-    /// Returns the index at which another cursor would have to begin, to go on from here. It would
-    /// need the last stamp again, and all parts of an unfinished large delta.
+    /// Returns the index at which a new cursor must begin to resume from here. It would need the
+    /// last stamp again, and all parts of an unfinished large delta.
     pub(super) fn needs(&self) -> u64 {
         let mut index = self.next;
         if let Some(stamp) = self.stamp {
@@ -247,7 +245,7 @@ impl CommitCursor {
         Ok(CursorStop::End)
     }
 
-    /// Moves past entries that no member has supplied. This member's log begins at `first_index`.
+    /// Skips entries that no reachable member has. This member's log begins at `first_index`.
     ///
     /// If a commit is skipped, the fence refuses all later ones. So the archive gets no wrong
     /// commit, and the archiver sees that it has not reached the database.
@@ -299,11 +297,11 @@ impl CommitCursor {
                     return Ok(Some(CursorStop::Large { delta, time_ms }));
                 }
             }
-            // A stamp has the form of a discard, with the time in place of the sequence.
+            // A stamp is encoded as a `Discard` command, with the time in place of the sequence.
             DecodedCommand::Discard { database: STAMP, id } => {
                 self.stamp = Some(ClockStamp { term, index, ms: id.sequence });
             }
-            // The leader has given up a large delta.
+            // The leader has aborted a large delta.
             DecodedCommand::Discard { database, id } if database == self.database => {
                 let is_staged = self.staged.as_ref().is_some_and(|delta| delta.header.id == id);
                 if is_staged {

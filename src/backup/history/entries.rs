@@ -31,7 +31,7 @@ pub(super) async fn read_entries(member: &Member, wanted: Range<u64>) -> Result<
     let read = move || log.read(start, end, limits::LOG_READ_BYTES_MAX);
     let entries = member.env().executor.blocking(read).await.context("the node is stopping")??;
 
-    // A purge came first. That is an error and no gap, because another member may have the entry.
+    // A purge has raced with the read. That is no gap yet: a retry can ask another member.
     if entries.first().is_none_or(|first| first.id.index != start) {
         bail!("the log has lost its entry {start} meanwhile");
     }
@@ -60,7 +60,7 @@ async fn fetch_entries(member: &Member, wanted: Range<u64>) -> Result<Vec<Entry>
     Ok(Vec::new())
 }
 
-/// Reads the entries at the first of `indexes` from this member's log. Returns at least one.
+/// Reads the entries at a prefix of `indexes` from this member's log. Returns at least one.
 pub(super) async fn read_selected(member: &Member, indexes: Vec<u64>) -> Result<Vec<Entry>> {
     let log = member.log().clone();
     let read = move || {
@@ -73,7 +73,7 @@ pub(super) async fn read_selected(member: &Member, indexes: Vec<u64>) -> Result<
                 bail!("the log has lost its entry {start} meanwhile");
             }
 
-            // After a run that was cut short, a further one would leave out entries.
+            // After a short read, reading further would leave out entries.
             let is_whole = read.len() == run.len();
             bytes += read.iter().map(|entry| entry.payload.len()).sum::<usize>();
             entries.extend(read);

@@ -1,4 +1,5 @@
-//! Reads the erasures at the end of an archive, for an upload of an earlier state of its database.
+//! Reads from an archive whose personal data was erased, so that the upload of an earlier state of
+//! its database can erase it again. See `quire_backup::erasures`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use quire_base::DatabaseId;
 const END_MAX: Duration = Duration::from_secs(10);
 
 /// Returns the subjects that `archives` have erased after `state`, and whether no later erasure can
-/// be missing. The caller has those of the databases `read`.
+/// be missing. The caller has read the erasures of the databases `read` already.
 pub(crate) async fn read(
     member: &Arc<Member>,
     state: SavedState,

@@ -1,7 +1,7 @@
 //! On a leader that stops: writes the commits that the archives still lack.
 //!
 //! *Invariant*: it needs no quorum, because the other members may be stopping too. An archive that
-//! stays behind is named in the log.
+//! stays behind gets a warning.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,7 +74,7 @@ impl LaggingArchive {
             return None;
         }
 
-        // A check begins with the new commits. Unlike a request for a segment, it asks no quorum.
+        // A check archives new commits first. Unlike a request for a segment, it needs no quorum.
         ask(&behind.state, ArchiveState::ask_for_check);
         Some(behind)
     }

@@ -3,8 +3,8 @@
 //! it.
 //!
 //! *Invariant*: the file is written only when its content has changed, or a quarter of the shortest
-//! retention period has passed. So a bucket that removes files by their age spares it, and idleness
-//! costs little.
+//! retention period has passed. So a bucket's lifecycle rule spares it, and an idle cluster costs
+//! little.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use quire_backup::owner::{UNNAMED, cluster_name};
 use quire_base::{DatabaseId, DatabaseName, millis};
 use quire_store::log::LogId;
 
-/// Pause after an error, and the same for a destination that the cluster has left.
+/// Pause after an error, and the same for a destination that is no longer used.
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_AFTER_LEAVING: Duration = Duration::from_secs(10);
 
@@ -49,15 +49,15 @@ const WRITING_POLL: Duration = Duration::from_millis(50);
 #[derive(Clone, Default, PartialEq)]
 struct ManifestUpdate {
     manifest: Manifest,
-    /// The shortest time that is kept there. `None` after the last archive was turned off.
+    /// The shortest retention period there. `None` after the last archive was turned off.
     keep_ms: Option<u64>,
-    /// It grows when an archive is turned on, which may be at an emptied destination.
+    /// The log index of the last `archive on`. It forces a write: the destination may be empty.
     since: u64,
     /// Time of the last gap. A destination that has lost other files may lack the last manifest.
     gap_ms: Option<u64>,
-    /// True while an archive there is stuck. A restore must learn soon what that one lacks.
+    /// True while an archive there is stuck. The manifest must soon record what that lacks.
     has_stuck: bool,
-    /// The shortest interval of the users' databases there.
+    /// The shortest interval between segments of the users' databases there.
     every: Option<Duration>,
 }
 
@@ -65,13 +65,13 @@ struct ManifestUpdate {
 #[derive(Default)]
 struct PublishResult {
     error: Option<String>,
-    /// The last time at which another copy of the cluster wrote there, or 0.
+    /// The last time at which a fork of this cluster wrote there, or 0.
     other_copy_ms: u64,
 }
 
 struct Publisher {
     wanted: watch::Sender<ManifestUpdate>,
-    /// When the task last got work, and the versions that it got.
+    /// When the task was last told to write, and the versions that it got.
     sent_at: Instant,
     sent_versions: BTreeMap<DatabaseId, u64>,
     outcome: Arc<Mutex<PublishResult>>,
@@ -82,10 +82,10 @@ struct Publisher {
 struct TermState {
     tenure: LeaderTenure,
     manifest: Manifest,
-    /// The state of the catalog and of the node's own database that `manifest` has.
+    /// The state of the catalog and the version of `_quire` that `manifest` reflects.
     catalog: Option<(Option<LogId>, usize)>,
     system_version: Option<u64>,
-    /// By destination. That of a destination that was left stays, until it has written that.
+    /// By destination. That of an unused destination stays, to write a last manifest.
     publishers: BTreeMap<String, Publisher>,
 }
 
@@ -132,7 +132,7 @@ impl ManifestKeeper {
         self.0.as_ref().map(|it| it.tenure)
     }
 
-    /// True when another copy of the cluster has written its manifest to a destination within the
+    /// True when a fork of this cluster has written its manifest to a destination within the
     /// retention period.
     pub(super) fn has_rival(&self) -> bool {
         let Some(term) = &self.0 else { return false };
@@ -233,7 +233,7 @@ impl TermState {
     async fn publish(&mut self, member: &Member, all: &[Archive]) {
         let states = member.archiving().states.lock().clone();
         // The index is read last, so it covers all that the manifest says. A member that has
-        // applied entries of its successor must not claim them.
+        // applied a later leader's entries must not claim them.
         let applied = member.core().applied_index().unwrap_or(0);
         if self.manifest.next_index != applied + 1 {
             match read_entry(member, applied).await {
@@ -252,7 +252,7 @@ impl TermState {
                 wanted.add_state(member, archive, &state.borrow());
             }
         }
-        // A destination that was left gets one last file, which says so.
+        // A destination that is no longer used gets a last manifest, with no archives.
         for (destination, publisher) in &self.publishers {
             if publisher.wanted.borrow().keep_ms.is_some() {
                 destinations.entry(destination.clone()).or_insert_with(left);
@@ -281,13 +281,14 @@ impl ManifestUpdate {
         let databases = &mut self.manifest.databases;
         if let Ok(at) = databases.binary_search_by_key(&archive.id, |it| it.id) {
             databases[at].keep_ms = Some(archive.keep_ms);
-            // Its own files tell that, so its first commit need not cause a write here.
+            // Its files show if it is empty, so its first commit needs no new manifest.
             databases[at].is_empty = false;
         }
     }
 
-    /// Records the version that a restore must find in an archive. A sound archive lacks its last
-    /// interval, which must not stop a restore. But one that is stuck must not pass for current.
+    /// Records the version that a restore must find in an archive. A healthy one lags by its
+    /// interval, which must not stop a restore. A stuck one gets the applied version, to look
+    /// stale.
     fn add_state(&mut self, member: &Member, archive: &Archive, state: &ArchiveState) {
         let mut version = state.version;
         if state.error.is_some() || state.overdue(member.env().clock.monotonic()) > STUCK_AFTER {
@@ -382,7 +383,7 @@ async fn keep_written(
     }
 }
 
-/// Returns the manifests of the other copies of the cluster.
+/// Writes the manifest. Returns those of any forks of this cluster.
 async fn write(
     destination: &str,
     path: &OnceCell<StoragePath>,
@@ -424,7 +425,7 @@ pub(super) async fn wait_until_written(
     late
 }
 
-/// On the leader: names the cluster. It waits briefly until the destinations know that.
+/// On the leader: names the cluster. It waits briefly until the manifests have the name.
 pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Failure> {
     // `--from-cluster` takes a name or an id, so they must not look alike.
     if DatabaseName::new(name).is_err() || is_like_id(name) || name == UNNAMED {

@@ -18,14 +18,14 @@ use quire_base::codec::Reader;
 use quire_store::log::{Entry, EntryKind};
 use quire_store::pages::{CatalogChange, DeltaHeader};
 
-/// With no more archives than this, it is cheaper that each reads the whole log.
+/// With no more archives than this, it is cheaper for each to read the whole log.
 const FEW_ARCHIVES: usize = 4;
 
-/// Mentions that are remembered: at most, and without a look for purged ones. Each takes 8 bytes.
+/// Most mentions in the index, 8 bytes each, and the count up to which purged ones are not swept.
 const MENTIONS_MAX: usize = 8 << 20;
 const MENTIONS_UNSWEPT: usize = 1 << 16;
 
-/// Mentions of a database that one call selects.
+/// Most mentions of a database that one call selects.
 const SELECTED_MAX: usize = 1024;
 
 #[derive(Default)]
@@ -124,9 +124,8 @@ impl MentionIndex {
         &all[position(range.start)..position(range.end)]
     }
 
-    /// Selects the first entries in `wanted` that mention the database, each after the stamp that
-    /// gives it its time. The last entry of `wanted` follows the last of them, because it tells
-    /// the cursor the term.
+    /// Selects the first entries in `wanted` that mention the database, each after its timestamp
+    /// entry. The last entry of `wanted` is added at the end, so that the cursor learns the term.
     fn select(&self, database: DatabaseId, wanted: Range<u64>) -> Option<Vec<u64>> {
         if wanted.start < self.range.start {
             return None;

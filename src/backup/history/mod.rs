@@ -11,8 +11,8 @@
 //! 1. **Log.** A commit is a delta in the Raft log, and its client has its answer already.
 //!    `watch.rs` has started an archiver for the database, and wakes it if it was idle.
 //! 2. **Round.** Once a second, `catch_up` in `archiver.rs` brings the archive up to the database.
-//!    It waits longer for an interval that the operator has chosen, or if `pace.rs` makes many
-//!    busy tenants of a database set take turns.
+//!    It waits longer for an interval that the operator has chosen, or if `pace.rs` rate-limits
+//!    many busy tenants of a database set.
 //! 3. **Cursor.** `cursor.rs` finds the database's deltas in the log, and gives each its time.
 //!    `mentions.rs` tells it in which entries to look, and `entries.rs` reads them.
 //! 4. **Batch.** `history/segment.rs` collects them in memory. It also has the bytes of a segment.

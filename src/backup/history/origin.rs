@@ -11,7 +11,7 @@ use quire_store::pages::CatalogChange;
 
 pub(crate) struct Provenance {
     pub origin: Option<DatabaseOrigin>,
-    /// For a restored database: the first one that it continues.
+    /// For a restored database: the original that it descends from, as `CLUSTER-ID`.
     pub lineage: Option<String>,
 }
 
@@ -21,7 +21,7 @@ impl Provenance {
         Ok(Provenance::from_record(member, id, record).await)
     }
 
-    /// `record` is the database's row in the cluster's records.
+    /// `record` is the database's row among the recorded imports in `_quire`.
     pub(super) async fn from_record(
         member: &Member,
         id: DatabaseId,

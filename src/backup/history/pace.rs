@@ -1,8 +1,8 @@
-//! On the leader: the tenants of a database set, such as `t_*`, take turns to write their segments.
-//! A bucket charges for each request, and a thousand busy tenants would else make a thousand files
-//! a second.
+//! On the leader: a rate limit for the segments of a database set, such as `t_*`, whose tenants
+//! take turns. A bucket charges for each request, and a thousand busy tenants would make a thousand
+//! files a second.
 //!
-//! *Invariant*: no commit waits longer than [`WAIT_MAX`] for its turn. No request waits for one.
+//! *Invariant*: no commit waits longer than [`WAIT_MAX`] for its turn. A flush never waits for one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 /// Time between two turns in one set.
 const TURN: Duration = Duration::from_millis(50);
 
-/// Turns that nobody has taken are kept for this time. So a few tenants never wait.
+/// Unused turns accumulate for this time, as in a token bucket. So a few tenants never wait.
 const SAVED_MAX: Duration = Duration::from_secs(1);
 
 const WAIT_MAX: Duration = Duration::from_secs(60);

@@ -1,4 +1,4 @@
-//! On the leader: what an operator asks of the archives that are on.
+//! On the leader: requests to flush, renew and describe archives.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ fn flushed(member: &Member, all: Vec<Archive>) -> FlushedArchives {
     FlushedArchives { destinations, cluster, databases }
 }
 
-/// Waits until the archive has all acknowledged commits, and knows that there are no others.
+/// Waits until the archive has all acknowledged commits, and records that it is complete up to now.
 pub(crate) async fn flush(
     member: &Arc<Member>,
     name: &DatabaseName,
@@ -56,7 +56,7 @@ pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(
     all.retain(|it| it.id == id);
 
     for archive in &all {
-        // An inspection judges the files up to the archive's version, so that must be current.
+        // The files are checked only up to the archive's version, so that must be current.
         flush_all(member, std::slice::from_ref(archive)).await?;
         let state = state_of(member, archive).await?;
         let asked = ask(&state, ArchiveState::ask_for_backup);
@@ -95,7 +95,7 @@ pub(crate) async fn flush_set(
 }
 
 /// Before a drop or a replacement: waits until the database's archive has a backup. Without one,
-/// its commits in the log could never be restored. The destination need take no write for this.
+/// its commits in the log could never be restored. The destination need not be writable.
 pub(crate) async fn wait_for_backup(
     member: &Arc<Member>,
     name: &DatabaseName,
@@ -106,7 +106,7 @@ pub(crate) async fn wait_for_backup(
 
     let mut error = None;
     let begun = async {
-        // The files may have gone since the last inspection, and now is the last time for a backup.
+        // Files may be lost since the last inspection, and this is the last chance for a backup.
         let state = state_of(member, archive).await?;
         let asked = ask(&state, ArchiveState::ask_for_check);
         let is_over = |state: &ArchiveState| state.checks_done >= asked || state.error.is_some();
@@ -155,7 +155,7 @@ pub(crate) async fn statuses(
     let rows: BTreeSet<_> = all.iter().map(|it| (it.id, &it.destination)).collect();
     let mut found = status::all(member);
     found.retain(|it| rows.contains(&(it.id, &it.destination)));
-    // A fork is of the whole cluster, so the archive of its users and settings shows it.
+    // A fork concerns the whole cluster, so it is shown on the archive of `_quire`.
     let fork = member.archiving().fork.lock().clone();
     for status in &mut found {
         if fork.is_some() && status.database.starts_with('_') {
@@ -229,7 +229,7 @@ pub(super) async fn timelines_of(
     Ok(timelines)
 }
 
-/// `archive off` forgets the dropped databases of a name, although their files stay. Returns the
+/// `archive off` deletes the rows of a name's dropped databases, but not their files. Returns the
 /// directories of the newest ones, as the destination's manifest lists them.
 async fn forgotten_directories(
     member: &Member,
@@ -274,7 +274,7 @@ async fn replay(
     turn.run(work).await
 }
 
-/// The right to replay an archive. A replay blocks, so it gets a thread of its own, and one runs
+/// The lock for replaying an archive. A replay blocks, so it gets a thread of its own, and one runs
 /// at a time.
 pub(super) struct ReplayTurn(OwnedMutexGuard<()>);
 
@@ -293,7 +293,7 @@ impl ReplayTurn {
         let block_on_work = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             let result = runtime.block_on(work());
-            // A read of a disk that hangs must not hold back the answer.
+            // Do not wait for a disk read that hangs.
             runtime.shutdown_background();
             anyhow::Ok(result)
         };

@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 use crate::sqlite::tokens::quoted;
 use crate::sqlite::{ValueRef, json};
 
-/// This table has the keys of personal data. An erased key must not come back.
+/// The keys of personal data in `quire-events`. Listing its rows would reveal erased keys.
 const ERASABLE_KEYS: &str = "ev_key";
 
 /// How many more rows an answer may list.
@@ -28,7 +28,7 @@ impl RowBudget {
     pub(super) const NONE: RowBudget = RowBudget { rows: 0, bytes: 0 };
     pub(super) const FOR_ONE_COMMIT: RowBudget = RowBudget { rows: 10_000, bytes: 8 << 20 };
 
-    /// Takes the room for a row. Returns false if the row does not fit.
+    /// Charges a row to the budget. Returns false if the row does not fit.
     fn take(&mut self, row: &Row<'_>) -> bool {
         if self.rows == 0 {
             return false;
@@ -183,7 +183,7 @@ fn columns_of(connection: &Connection, table: &str, schema: &str) -> Result<Vec<
     Ok(names.query_map([table, schema], |row| row.get(0))?.collect::<Result<_, _>>()?)
 }
 
-/// What makes the rows of two versions the same row.
+/// How the rows of two versions are matched: by rowid, or by primary key.
 struct RowIdentity {
     /// A name of the rowid that no column hides. `None` for a table without rowids.
     rowid: Option<&'static str>,

@@ -1,7 +1,7 @@
 //! On the leader: turns archives and encryption on and off.
 //!
 //! *Invariant*: an archive begins only at a destination that the members share. A shorter retention
-//! period needs no write to the destination, because it is the cure for a full one.
+//! period needs no write to the destination, because it is how a full one is freed.
 
 pub(crate) mod sets;
 
@@ -22,21 +22,21 @@ use quire_backup::{StoragePath, destination};
 use quire_base::{DatabaseId, DatabaseName, limits, millis};
 use quire_cli::api::answers::ArchiveChange;
 
-/// The time that an archive keeps, in seconds: from one to that of a hundred years.
+/// The allowed retention periods, in seconds: up to a hundred years.
 const KEEP: std::ops::RangeInclusive<u64> = 1..=36_500 * 86_400;
 const KEEP_DEFAULT_MS: u64 = 30 * 86_400_000;
 
 /// The time between two segments, in seconds. The log must hold the commits meanwhile.
 const EVERY: std::ops::RangeInclusive<u64> = 1..=3600;
 
-/// What an operator asks of `quire archive on`.
+/// The arguments of `quire archive on`.
 pub(crate) struct ArchiveRequest {
     pub destination: String,
-    /// Without it, an archive that is on keeps its time.
+    /// The retention period. `None` leaves that of an existing archive unchanged.
     pub keep_seconds: Option<u64>,
-    /// Without it, the interval stays as it is.
+    /// The interval between segments. `None` leaves it unchanged.
     pub every_seconds: Option<u64>,
-    /// If history would be removed, nothing is changed.
+    /// If true, a request that would remove history changes nothing, so the client can confirm.
     pub keeps_history: bool,
 }
 
@@ -76,14 +76,14 @@ impl CheckedRequest {
         Ok(CheckedRequest { destination, keep_ms: keep_seconds.map(|seconds| seconds * 1000) })
     }
 
-    /// `kept_ms` is the time that is kept now.
+    /// `kept_ms` is the current retention period, which applies without `--keep`.
     fn target(&self, kept_ms: Option<u64>) -> ArchiveTarget {
         let keep_ms = self.keep_ms.or(kept_ms).unwrap_or(KEEP_DEFAULT_MS);
         ArchiveTarget { destination: self.destination.clone(), keep_ms }
     }
 
-    /// Returns the times that the archives at the destination kept last, by database. Without
-    /// `--keep`, one that is turned on again must keep no less.
+    /// Returns the last retention period of each database's archive at the destination. Without
+    /// `--keep`, one that is turned on again must not get a shorter one.
     async fn earlier_times(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
         if self.keep_ms.is_some() {
             return Ok(BTreeMap::new());
@@ -103,7 +103,7 @@ impl CheckedRequest {
             *longest_ms = known.keep_ms.unwrap_or(0).max(*longest_ms);
         }
 
-        // A database that has replaced another while the archive was off inherits its time.
+        // A database that has replaced another while the archive was off inherits its retention.
         let catalog = member.catalog();
         for known in stored.iter().flat_map(|it| it.databases.iter().rev()) {
             if catalog.by_id(known.id).is_none()
@@ -117,9 +117,9 @@ impl CheckedRequest {
         Ok(times)
     }
 
-    /// Archives that were turned off have left their files at the destination, and a restore of
-    /// those needs the users of their time. Returns the edit that keeps the users and settings for
-    /// that long, whatever the new archives keep. `is_new` tells their databases by name.
+    /// Returns the edit that extends the retention of `_quire` to that of the archives here that
+    /// are off. Their files have stayed, and restoring them needs the users and settings of their
+    /// time. `is_new` is true for the databases that are being turned on, which do not count.
     async fn keep_system_for_others(
         &self,
         member: &Member,
@@ -136,7 +136,7 @@ impl CheckedRequest {
         Some(ArchiveEdit::Put { id: system.id(), database: system.name().to_string(), target })
     }
 
-    /// Returns the longest time that one of `archives` keeps, if this setting shortens it.
+    /// Returns the longest retention period of `archives` here, if this request shortens it.
     fn shortened_ms<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Option<u64> {
         let here = archives.filter(|it| it.destination == self.destination);
         let longest_ms = here.map(|it| it.keep_ms).max()?;
@@ -184,9 +184,9 @@ impl CheckedRequest {
         edits
     }
 
-    /// Fails unless the members can use the destination, and see each other's files there. Gives it
-    /// its mark, and checks those of `archives` that are on there. Returns the edit that a missing
-    /// mark calls for.
+    /// Fails unless the members can use the destination, and see each other's files there. Writes
+    /// its marker file, and checks those of `archives` that are on there. If the marker was
+    /// missing, returns the edit that restarts them.
     async fn prepare(
         &self,
         member: &Arc<Member>,
@@ -199,7 +199,7 @@ impl CheckedRequest {
             return Ok(Some(ArchiveEdit::BeginAgain { destination: self.destination.clone() }));
         }
 
-        // The operator is told next that these have a backup, and an inspection may be an hour old.
+        // The command will report that these have a backup, and the last check may be an hour old.
         archives.retain(|it| it.destination == self.destination);
         check_all(member, &archives).await?;
         Ok(None)
@@ -219,7 +219,7 @@ fn exists(member: &Member, archive: &Archive) -> bool {
     member.catalog().by_id(archive.id).is_some()
 }
 
-/// Begins the archive of one database, or changes the time that it keeps.
+/// Begins the archive of one database, or changes its retention period.
 pub(crate) async fn turn_on(
     member: &Arc<Member>,
     name: &DatabaseName,
@@ -244,7 +244,7 @@ pub(crate) async fn turn_on(
     let needed = all.iter().filter(|it| it.id == id || it.is_system()).collect();
     let restart = if only_shortens { None } else { setting.prepare(member, needed).await? };
 
-    // Without `--keep`, it keeps as much as a rule for this destination, and no less than before.
+    // Without `--keep`, use the retention of a rule for this destination, but no less than before.
     let rules = archives::rules(member).await?;
     let mut targets = rules.target_of(name.as_str()).into_iter().chain(rules.targets());
     let of_rule = targets.find(|it| it.destination == setting.destination);
@@ -307,8 +307,8 @@ fn check_room(
     ))
 }
 
-/// Ends the archive of one database. The files stay. Under a rule, the name becomes an exception.
-/// Returns a warning if the files may lack the last commits.
+/// Ends the archive of one database. The files stay. If the rule of a set covers the name, it gets
+/// an exception. Returns a warning if the files may lack the last commits.
 pub(crate) async fn turn_off(
     member: &Arc<Member>,
     name: &DatabaseName,
@@ -338,8 +338,8 @@ pub(crate) async fn turn_off(
     Ok(finish_ending(member, &ended, Vec::from_iter(lack)).await)
 }
 
-/// Waits until the archives have stopped, and their destinations know that. Returns `warnings`,
-/// with a further one about each destination that does not.
+/// Waits until the archives have stopped, and the manifests record that. Returns `warnings`, with a
+/// further one about each destination whose manifest does not.
 async fn finish_ending(
     member: &Member,
     ended: &[Archive],

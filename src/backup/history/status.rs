@@ -9,7 +9,7 @@ use quire_backup::history::show_time;
 use quire_base::{DatabaseId, millis};
 use quire_cli::api::answers::ArchiveStatus;
 
-/// Lag at which an archive raises an alarm. The wait for its interval or its turn is extra.
+/// Lag at which an archive raises an alarm. Waits for its interval or the rate limit do not count.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// Time for which a gap raises an alarm.
@@ -63,7 +63,7 @@ fn trouble(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<Trou
 }
 
 fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) -> ArchiveStatus {
-    // The names of a run's files show its gap while its leader leads, so old gaps are hidden.
+    // A run's file names record its gap for as long as the run lasts, so hide old gaps.
     let since = member.env().clock.unix().saturating_sub(state.keep.max(GAP_TOLD_FOR));
     ArchiveStatus {
         id,
@@ -82,7 +82,7 @@ fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) 
     }
 }
 
-/// Returns none on a follower.
+/// Returns the status of each archive, or nothing on a follower.
 pub(crate) fn all(member: &Member) -> Vec<ArchiveStatus> {
     let states = member.archiving().states.lock().clone();
     states.into_iter().map(|(key, state)| status(member, key, &state.borrow())).collect()
@@ -94,8 +94,8 @@ pub(crate) fn unexpected_lag_seconds(status: &ArchiveStatus) -> f64 {
     (status.lag_seconds - chosen.as_secs_f64()).max(0.0)
 }
 
-/// Says so if two copies of the cluster have written to an archive within the retention period.
-/// That is found at the next write of the manifest, or at the next inspection of an archive.
+/// Returns an alarm if a clone of this cluster has also written to an archive within the retention
+/// period. That is found at the next write of the manifest, or the archive's next inspection.
 pub(super) fn fork(member: &Member, manifest: &ManifestKeeper) -> Option<String> {
     let now = member.env().clock.unix();
     let mut names = Vec::new();
@@ -106,7 +106,7 @@ pub(super) fn fork(member: &Member, manifest: &ManifestKeeper) -> Option<String>
         }
     }
 
-    // An operator knows the other databases better than `_quire`.
+    // Prefer to name a user's database over `_quire`.
     let (of, command) = match names.into_iter().min_by_key(|name| name.starts_with('_')) {
         Some(name) => (name.clone(), format!("history {name}")),
         None if manifest.has_rival() => {

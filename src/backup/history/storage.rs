@@ -1,5 +1,4 @@
-//! What the archives at one destination share, so that a thousand of them do not all begin at
-//! once, and do not all ask a destination that fails.
+//! The concurrency limits and the retry backoff that all archives at one destination share.
 
 use std::time::Duration;
 
@@ -14,12 +13,12 @@ use quire_base::Memory;
 
 use super::pace::Pace;
 
-/// Listings, rounds of archivers, and backups that run at the same time.
+/// Most concurrent listings, rounds (calls of an archiver's `catch_up`), and backups.
 const LISTINGS_MAX: usize = 16;
 const ROUNDS_MAX: usize = 16;
 const BACKUPS_MAX: usize = 4;
 
-/// Time between two attempts of the archives that fail, whatever their number.
+/// Time between two retries, across all failing archives.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
 /// After one archiver finds its last file in a bucket, the others skip that check for this time.
@@ -31,7 +30,7 @@ pub(super) struct SharedDestination {
     listings: Semaphore,
     rounds: Semaphore,
     backups: Semaphore,
-    /// Held during the pause before an attempt.
+    /// Held during the pause before a retry, so that retries take turns.
     retries: tokio::sync::Mutex<()>,
     recovered: Notify,
     /// When an archiver last found its last file, unless another one has missed its own since.
@@ -81,8 +80,8 @@ impl SharedDestination {
         self.recovered.notify_waiters();
     }
 
-    /// True if an archiver need not look for its last file before it adds the next. In a bucket that
-    /// costs a request, and no mount can fail. The upkeep finds a single lost file later.
+    /// True if an archiver need not check that its last file exists. In a bucket that costs a
+    /// request, and no mount can vanish. An inspection finds a single lost file later.
     pub(super) fn is_vouched_for(&self) -> bool {
         let is_bucket = matches!(self.path.get(), Some(StoragePath::Bucket { .. }));
         is_bucket && self.found_at.lock().is_some_and(|at| at.elapsed() < VOUCHED_FOR)
@@ -92,12 +91,12 @@ impl SharedDestination {
         *self.found_at.lock() = is_found.then(Instant::now);
     }
 
-    /// A round needs memory for a batch, and an open file.
+    /// Limits concurrent rounds. Each needs memory for a batch, and an open file.
     pub(super) async fn wait_for_room_for_round(&self) -> Result<SemaphorePermit<'_>> {
         Ok(self.rounds.acquire().await?)
     }
 
-    /// Take the snapshot only after this: it keeps old pages in memory while it waits.
+    /// Limits concurrent backups. Take the snapshot only after this: it pins old pages in memory.
     pub(super) async fn wait_for_turn_to_back_up(&self) -> Result<SemaphorePermit<'_>> {
         Ok(self.backups.acquire().await?)
     }

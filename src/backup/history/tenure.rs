@@ -1,8 +1,8 @@
-//! One member's time as the leader, as the archives know it. Two copies of a cluster count the same
-//! terms, so only a random token tells their leaders apart.
+//! One member's time as the leader. A cluster that was started from copied data directories has the
+//! same id and terms, so only a random token in the archives tells its leaders from ours.
 //!
-//! *Invariant*: a leader archives no log entry of a later term. Its files would look like those of
-//! a copy that has gone on beside its successor.
+//! *Invariant*: a leader archives no log entry of a later term. Its files would overlap the next
+//! leader's, and a restore would take them for a fork.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use quire_store::log::Entry;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct LeaderTenure {
     pub term: u64,
-    /// The source of the token, and of the id of each run.
+    /// The source of the token, which is also the low bits of each `ArchiveRun`'s id.
     pub random: u64,
 }
 
 impl LeaderTenure {
     pub(super) async fn begin(member: &Member, cluster: &str, term: u64) -> LeaderTenure {
-        // Without the list, a token is still very unlikely to repeat.
+        // If the earlier tokens cannot be read, a collision is still very unlikely.
         let earlier = cluster_info::leaders(member, cluster).await.unwrap_or_default();
         loop {
             let tenure = LeaderTenure { term, random: member.env().random.next_u64() };
@@ -57,7 +57,8 @@ impl LeaderTenure {
         Ok(all.into_iter().map(|(_, leader)| leader).collect())
     }
 
-    /// Finds the first entry of this term before `end`. In doubt it returns a later index.
+    /// Finds the first entry of this term before `end`. If entries are purged or unreadable, the
+    /// result can be too high.
     async fn first_index(self, member: &Member, end: u64) -> u64 {
         let mut low = 0;
         let mut high = end;

@@ -1,5 +1,5 @@
-//! On the leader: checks one archive, renews its files, and removes those that have expired. An
-//! idle database needs that too, because a bucket may remove files by their age.
+//! On the leader: checks one archive, writes new backups, and removes those that have expired. An
+//! idle database needs that too, because a bucket's lifecycle rule may remove old files.
 //!
 //! One round of this work is an *inspection*. The upkeep writes backups itself. For a segment, or
 //! to learn if files are lost, it asks the archiver through their shared [`ArchiveState`].
@@ -38,11 +38,11 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
 const PAUSE_WHILE_BUSY: Duration = Duration::from_secs(600);
 const PAUSE_WHILE_IDLE: Duration = Duration::from_secs(3600);
 
-/// Longest pause while the files of a dropped database are overdue, and have not gone yet.
+/// Longest pause while a dropped database's files have expired, but are not removed yet.
 const PAUSE_WHILE_OVERDUE_MS: u64 = 60_000;
 
 /// A bucket answers a listing with one request for this many files. An idle archive with more gets
-/// a longer pause, and so no more requests.
+/// a longer pause, so that its request rate stays the same.
 const FILES_PER_REQUEST: usize = 1000;
 
 /// A new backup is due when a restore would replay this many changed pages, and this many for each
@@ -56,7 +56,7 @@ fn idle_pause(keep: Duration, files: usize) -> Duration {
     PAUSE_WHILE_IDLE.saturating_mul(requests).min(keep / 4)
 }
 
-/// One archive, with all that is needed to look after its files. The archiver uses it too.
+/// One archive, with the handles that its inspections and its archiver share.
 #[derive(Clone)]
 pub(super) struct Upkeep {
     pub member: Arc<Member>,
@@ -82,7 +82,6 @@ impl Upkeep {
         cluster_name(self.member.network().cluster()).context("there is no cluster")
     }
 
-    /// Waits until the archive's state meets a condition.
     pub(super) async fn wait_until(&self, is_met: impl FnMut(&ArchiveState) -> bool) {
         // This cannot fail, because we hold the sender.
         let _ = self.state.subscribe().wait_for(is_met).await;
@@ -95,7 +94,7 @@ impl Upkeep {
         Ok(moment)
     }
 
-    /// Returns the archive's directory. Fails for a destination without its mark, which may be a
+    /// Returns the archive's directory. Fails for a destination without its marker, which may be a
     /// mount point without its storage. Commits that went there would be hidden by the next mount.
     pub(super) async fn checked_directory(&self) -> Result<StoragePath> {
         let destination = self.storage.path().await?;
@@ -118,7 +117,7 @@ impl Upkeep {
         // The listing that showed no backup may have been of an empty mount point.
         self.checked_directory().await?;
 
-        // The pages that the archiver counts during the backup are changes after it, and stay.
+        // Pages that the archiver counts during the backup are later changes, and stay counted.
         let replay_before = self.state.borrow().replay;
         let file = run.back_up(&header, time_ms, pieces(snapshot).boxed(), &keys).await?;
         self.state.send_modify(|state| state.replay -= replay_before);
@@ -154,7 +153,7 @@ impl Upkeep {
                 continue;
             };
 
-            // New encryption keys, a long replay and an operator call for a backup soon.
+            // Wake early for new encryption keys, a long replay, or a request for a backup.
             tokio::time::sleep_until(deadline(PAUSE_MIN)).await;
             let is_urgent = |state: &ArchiveState| {
                 let has_new_keys = state.keys.as_ref() != Some(&state.wanted_keys);
@@ -185,7 +184,7 @@ impl Upkeep {
         run: &ArchiveRun,
         mark_renewed_at: &mut Option<Instant>,
     ) -> Result<usize> {
-        // Each destination has one archive of the node's own database, which looks after the mark.
+        // Each destination has one archive of `_quire`, so that one refreshes the marker file.
         if self.archive.is_system() {
             self.keep_mark(mark_renewed_at).await?;
         }
@@ -199,13 +198,13 @@ impl Upkeep {
 
         let mut condition = RunCondition::of(run, &listed);
         if condition.has_lost_history(version, self.start_ms()) {
-            // A merge during the listing looks the same, so the task that merges must decide. If
-            // files are lost, it ends this run.
+            // A merge during the listing looks the same, so the archiver, which merges, must
+            // decide. If files are lost, it ends this run.
             self.wait_for_check().await;
             condition = RunCondition::of(run, &self.storage.list(&run.directory).await?);
         }
 
-        // On a full disk no backup succeeds until old files have gone. So the error waits.
+        // On a full disk no backup succeeds until old files are removed. So expire before failing.
         let renewed = self.renew(run, &condition, version).await;
         if listed.has_expired_files(self.start_ms()) {
             self.expire().await?;
@@ -214,10 +213,10 @@ impl Upkeep {
         Ok(listed.count_files())
     }
 
-    /// Writes the destination's mark again, before a rule for old files could remove it. Also
-    /// tidies the destination.
+    /// Rewrites the destination's marker file, before a lifecycle rule could remove it. Also
+    /// removes empty directories.
     async fn keep_mark(&self, renewed_at: &mut Option<Instant>) -> Result<()> {
-        // An empty mount point must not get a mark.
+        // An empty mount point must not get a marker.
         self.checked_directory().await?;
 
         let every = Duration::from_millis(self.archive.keep_ms / 2);
@@ -266,7 +265,7 @@ impl Upkeep {
             self.back_up(run, snapshot, &name, moment.end.time_ms.max(earliest_ms)).await?;
         }
 
-        // The next leader goes on from the newest segment, and a restore to a time needs it too.
+        // The next leader resumes from the newest segment, and a restore to a time needs it too.
         let is_segment_old =
             condition.segment_age_ms(self.now_ms()).is_none_or(|age| age > idle_age_max);
         if is_segment_old || replaces_segment {
@@ -292,7 +291,7 @@ impl Upkeep {
         self.wait_until(|state| state.checks_done >= request).await;
     }
 
-    /// Removes the expired files, unless this cluster may be a copy. Returns those that are left.
+    /// Removes the expired files, unless this cluster may be a clone of another. Returns the rest.
     pub(super) async fn expire(&self) -> Result<ArchiveListing> {
         let directory = self.checked_directory().await?;
         let left = if copies::may_delete(&self.member).await {
@@ -304,8 +303,8 @@ impl Upkeep {
         Ok(left)
     }
 
-    /// Returns the longest time that any copy of the cluster keeps. They share the older files, so
-    /// we must not remove what another copy still needs.
+    /// Returns the longest retention period among the forks of this cluster. They share the older
+    /// files, so we must not remove what another one still needs.
     async fn longest_keep_ms(&self) -> Result<u64> {
         let all = Manifest::read_all(self.storage.path().await?, &self.cluster()?).await?;
         let rivals =
@@ -319,7 +318,7 @@ impl Upkeep {
         self.state.send_modify(|state| state.add_gaps(runs.into_iter().map(began_ms)));
     }
 
-    /// After a drop: waits until the retention period is over, and removes files and setting.
+    /// After a drop: waits out the retention period, and removes the files and the archive's row.
     pub(super) async fn wait_for_expiry(&self) -> Result<()> {
         let keep_ms = self.archive.keep_ms;
         loop {
@@ -351,14 +350,14 @@ impl Upkeep {
         Ok(settings.edit(vec![ArchiveEdit::remove(&self.archive)]).await?)
     }
 
-    /// Records in the cluster that the archive should have files, so that a later leader misses
-    /// them.
+    /// Records in the cluster that the archive should have files, so that a later leader notices
+    /// their loss.
     pub(super) async fn record_start(&self) -> Result<()> {
         let cluster = self.cluster()?;
         if !archives::has_started(&self.member, &self.archive, &cluster).await?
             && let Err(error) = archives::record_start(&self.member, &self.archive, &cluster).await
         {
-            // A cluster that takes no writes needs its archive all the more.
+            // Only a warning: a cluster that cannot write needs its archive all the more.
             tracing::warn!(database = self.archive.database, %error, "cannot note an archive's start");
         }
         Ok(())
@@ -369,7 +368,7 @@ impl Upkeep {
 mod tests {
     use super::*;
 
-    /// A process test counts the requests of one look. This one holds how often a look is made.
+    /// An integration test counts the requests of one inspection. This checks how often it runs.
     #[test]
     fn an_idle_archive_of_any_size_is_listed_with_one_request_an_hour() {
         let keep = Duration::from_secs(30 * 86_400);

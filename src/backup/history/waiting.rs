@@ -1,6 +1,6 @@
 //! On the leader: how a request waits for an archiver.
 //!
-//! *Invariant*: each wait ends with the leader's term, and after [`WAIT_MAX`].
+//! *Invariant*: each wait ends with the leader's term, or after [`WAIT_MAX`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub(super) fn ask(state: &SharedArchiveState, request: fn(&mut ArchiveState) -> 
     number
 }
 
-/// Returns all archives, as the confirmed leader has them now.
+/// Confirms the leadership with a quorum, and returns all archives.
 pub(super) async fn listed(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
     member.confirm_by_quorum().await?;
     archives::follow_catalog(member).await
@@ -93,7 +93,7 @@ pub(super) async fn while_leading(
 }
 
 /// Waits until each archive has looked for lost files. Afterwards, one that has lost some shows an
-/// error, or no version until it has a new backup. The destination need not take any write.
+/// error, or no version until it has a new backup. The destination need not be writable.
 pub(super) async fn check_all(member: &Member, all: &[&Archive]) -> Result<(), Failure> {
     // An archiver that has not started yet looks at its files by itself.
     let mut requests = Vec::new();
@@ -119,8 +119,8 @@ pub(super) async fn check_all(member: &Member, all: &[&Archive]) -> Result<(), F
     Ok(())
 }
 
-/// Waits until each archive has checked its files, has all acknowledged commits, and knows that
-/// there are no others. An archive that fails is not waited for.
+/// Waits until each archive has checked its files, has all acknowledged commits, and records that
+/// it is complete up to now. An archive that fails is not waited for.
 pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Failure> {
     let mut requests = Vec::new();
     let ask_each = async {

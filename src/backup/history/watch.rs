@@ -1,6 +1,6 @@
-//! Each member's task for the archives. On the leader it runs an archiver for each, and wakes
-//! those of idle databases. A follower asks the leader what they still need of the log, because it
-//! may be the next to lead.
+//! Each member's task for the archives. On the leader it runs an archiver for each, and wakes those
+//! of idle databases. A follower asks the leader which log entries they still need, because it may
+//! be the next to lead.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -25,14 +25,14 @@ use crate::member::{Alarm, ArchiveKey, ArchiveState, Member, ParkedArchiver, tab
 use crate::raft::messages::PeerQuestion;
 use quire_base::DatabaseId;
 
-/// Time between two rounds of the task. It grows with their work.
+/// Pause between two polls. Each archive adds to it.
 const POLL_EVERY: Duration = Duration::from_millis(250);
 const POLL_PER_ARCHIVE: Duration = Duration::from_micros(50);
 
-/// Archivers stop waiting for their intervals and turns when they hold this much log, or `limits.log_keep_bytes`.
+/// Archivers stop waiting to write when they retain this much log, or `limits.log_keep_bytes`.
 const WAITING_BYTES_MAX: u64 = 64 << 20;
 
-/// Databases that are looked at while the state machine waits.
+/// Databases that are checked under one lock of the state machine.
 const WATCHED_AT_ONCE: usize = 256;
 
 /// Time limit of a member's answer.
@@ -57,7 +57,7 @@ impl ArchiverTask {
     }
 }
 
-/// What holds for each archive, beyond its own row.
+/// The settings that all archives share.
 #[derive(Default)]
 struct CommonSettings {
     rules: ArchiveRules,
@@ -75,16 +75,16 @@ impl CommonSettings {
     }
 }
 
-/// Follows the settings of the archives and the leadership, until the node stops.
+/// Starts and stops archivers as settings and leadership change, until the node stops.
 pub(crate) async fn keep(member: Arc<Member>) {
     let mut all = Vec::new();
     let mut common = CommonSettings::default();
     let mut running = BTreeMap::new();
     let mut manifest = manifest::ManifestKeeper::default();
-    // What the settings were last read for. While this differs, each round reads them again.
+    // The state at which the settings were last read. They are read again when it changes.
     let mut seen = None;
     loop {
-        // The settings are rows of the node's own database, and follow the catalog.
+        // The settings are rows of `_quire`, and must track changes of the catalog.
         let catalog = member.catalog();
         let term = member.leading_term().ok();
         let system_version = tables::version(&member);
@@ -131,7 +131,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
     }
 }
 
-/// Stops and starts archivers, so that one runs for each of `all`. Without a tenure, none runs.
+/// Stops and starts archivers, so that one runs for each of `all`, or none on a follower.
 fn run_archivers(
     member: &Arc<Member>,
     running: &mut BTreeMap<ArchiveKey, ArchiverTask>,
@@ -193,10 +193,10 @@ fn run_archivers(
 }
 
 /// Returns the state of an archiver that has not looked at its files yet. Until it has, it needs
-/// all of the log that this member has held for the archives.
+/// all of the log that this member has retained for the archives.
 fn first_state(member: &Member, archive: &Archive) -> ArchiveState {
     let held_from = member.archiving().needs();
-    // If only archives of dropped databases ran, the log was not held.
+    // If only archives of dropped databases ran, the log was not retained.
     let needs = if held_from == u64::MAX { 0 } else { held_from };
 
     ArchiveState {
@@ -225,8 +225,8 @@ fn release_log(member: &Member) {
     member.archiving().set_needs(needs.unwrap_or(0));
 }
 
-/// Ends the archivers' waits for their intervals and turns: that of a dropped database, and all
-/// before a purge could remove their commits from the log.
+/// Ends the waits for an interval or the rate limit: for a dropped database, and for all if a purge
+/// could soon remove their commits from the log.
 fn end_waits(member: &Member, archives: &[(DatabaseId, SharedArchiveState)]) {
     let now = member.env().clock.monotonic();
     let waiting: Vec<_> = archives.iter().filter(|(_, it)| it.borrow().turn_at > now).collect();
@@ -286,7 +286,7 @@ pub(crate) fn answer(member: &Member) -> Bytes {
     [&member.archiving().needs().to_le_bytes(), alarm.as_bytes()].concat().into()
 }
 
-/// On a follower: holds as much of the log as the leader does, and repeats the leader's alarm.
+/// On a follower: retains as much of the log as the leader does, and repeats the leader's alarm.
 /// Without an answer, both stay as they are.
 async fn ask_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };
@@ -298,8 +298,8 @@ async fn ask_leader(member: &Member) {
         return;
     };
 
-    // A leader that has not seen the setting yet needs nothing. That must not release the entries
-    // that are still to come.
+    // A leader that has not yet seen the new archive needs no log. That must not let future entries
+    // be purged.
     let next_index = member.core().applied_index().unwrap_or(0) + 1;
     member.archiving().set_needs(u64::from_le_bytes(*needs).min(next_index));
 

@@ -1,9 +1,9 @@
-//! Sends a small request again if it gets no answer, and takes the first answer.
+//! Hedged requests: resends a small request that gets no answer, and uses the first answer.
 //!
-//! The time limit of a request must suit a large part on a slow link, so it is minutes. A shorter
-//! one for small requests would fail all of them on a link that such parts fill.
+//! The timeout is minutes, to suit a part of a multipart upload on a slow link. A shorter one for
+//! small requests would fail them all while such parts saturate the link.
 //!
-//! *Invariant*: no request is given up here, so a repeat never fails what would have succeeded.
+//! *Invariant*: no request is cancelled early, so hedging never fails what would have succeeded.
 
 use std::time::Duration;
 
@@ -65,7 +65,7 @@ fn first_wait(request: &HttpRequest) -> Option<Duration> {
         .then(|| WAIT_MIN + Duration::from_secs(bytes.into()) / SLOW_BYTES_PER_SECOND)
 }
 
-/// An answer can also hang after its head. One without a length is a page of a listing, or shorter.
+/// A response can also hang after its headers. One without a length is at most a listing's page.
 async fn read_if_small(answer: HttpResponse) -> HedgedResult {
     let length = answer.headers().get(CONTENT_LENGTH);
     let bytes = length.and_then(|it| it.to_str().ok()?.parse::<u64>().ok());

@@ -1,4 +1,4 @@
-//! Each request to a bucket passes here. It is counted, and it waits while the store is busy.
+//! HTTP middleware for buckets: counts requests, and backs off while the store is throttling.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const HOUR_SECONDS: u64 = 3600;
 /// Requests are counted for the present hour, and for this many before it.
 const HOURS_KEPT: u64 = 24;
 
-/// The pause of all requests after the store has said that it is busy. It doubles while that lasts.
+/// The backoff of all requests after a 429 or 503. It doubles while those continue.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
@@ -26,7 +26,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RequestCounts {
-    /// The time in which they were sent.
+    /// The period that the counts cover.
     pub seconds: u64,
     pub writes: u64,
     pub listings: u64,

@@ -1,4 +1,4 @@
-//! What the leader finds when it inspects the files of its own run.
+//! The leader's check of its own [`ArchiveRun`]: are files lost, old, or for old keys?
 //!
 //! *Invariant*: a [`RunCondition`] comes from one listing, and reads no file.
 
@@ -105,12 +105,12 @@ impl RunCondition {
         segments.map(|it| now_ms.abs_diff(time_of(it))).min()
     }
 
-    /// True when the newest backup was written for these keys. This reads its first bytes.
+    /// True when the newest backup was encrypted for these keys. This reads its first bytes.
     pub async fn is_backup_for(&self, keys: &Recipients) -> Result<bool> {
         is_for(self.backup(), keys).await
     }
 
-    /// The same for the newest segment.
+    /// Like [`RunCondition::is_backup_for`], for the newest segment.
     pub async fn is_segment_for(&self, keys: &Recipients) -> Result<bool> {
         is_for(self.segment(), keys).await
     }

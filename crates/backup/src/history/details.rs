@@ -1,5 +1,5 @@
-//! Finds the SQL and the tables of notable commits. It replays the archive into a temporary file,
-//! and asks SQLite about the versions before and after each commit.
+//! Finds the SQL and the tables of *notable* commits: schema changes and large ones. It replays the
+//! archive into a temporary file, and compares the versions before and after each commit.
 //!
 //! *Invariant*: no file of an archive stores these details. So an encrypted archive shows them only
 //! to the holder of its key, and writing an archive costs nothing for them.
@@ -25,10 +25,10 @@ use crate::encryption::{Identities, KeyError};
 use crate::file::read_header;
 use schema::SchemaRows;
 
-/// The size of backups and segments up to which a caller should replay without being asked to.
+/// Default limit of the backups and segments that are replayed for details.
 pub const REPLAYED_BYTES_MAX: u64 = 256 << 20;
 
-/// Finding the tables reads the whole database. A smaller change of the schema does without.
+/// Finding the tables reads the whole database, so it is skipped for smaller schema changes.
 const LARGE_PAGES_MIN: u32 = 16;
 
 const TABLES_MAX: usize = 20;
@@ -37,7 +37,7 @@ const TABLES_MAX: usize = 20;
 #[error("that takes a long replay, which `quire history --full` makes")]
 struct ReplayTooLong;
 
-/// The notable commits that one backup leads to.
+/// The notable commits that are replayed from the same backup.
 struct ReplayGroup<'a> {
     timeline: &'a Timeline,
     backup: &'a TimelineFile,
@@ -138,7 +138,7 @@ impl ReplayGroup<'_> {
         for TimelineFile { file, to } in segments {
             let mut each = |_: &segment::SegmentHead, record: DeltaRecord<'_>| {
                 let version = record.header.base_version + 1;
-                // A segment may begin before the backup, and go on in another timeline.
+                // A segment may begin before the backup, and end in another timeline.
                 if version <= rebuilt.version || version > last.min(*to) {
                     return Ok(());
                 }
@@ -174,7 +174,6 @@ fn file_bytes(segments: &[&TimelineFile]) -> u64 {
     segments.iter().map(|it| it.file.bytes).sum()
 }
 
-/// Adds the numbers of the pages that a record changes.
 fn add_pages(pages: &mut BTreeSet<PageNo>, record: &DeltaRecord<'_>) -> Result<()> {
     let mut reader = Reader::new(record.pages);
     while !reader.is_empty() {

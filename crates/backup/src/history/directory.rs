@@ -5,7 +5,7 @@
 //!
 //! *Invariant*: a timeline has one history. The newest backup before the retention period stays,
 //! with all files after it. So does a timeline that no later run has replaced: another cluster may
-//! have it.
+//! still write it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ use crate::storage_path::{DestinationError, StoragePath};
 const CLOCK: &str = "clock";
 
 /// Leaves out the copies that other programs make beside a file, such as `…_shop-copy.log.zst`.
-/// They would pass for a rename. `files` are those of one run.
+/// They would look like a rename. `files` are those of one run.
 fn remove_stray_copies(files: &mut Vec<Arc<ArchiveFile>>) {
     // A copy differs only in a longer name of the database, so it sorts right after its original.
     let key =
@@ -40,7 +40,7 @@ fn remove_stray_copies(files: &mut Vec<Arc<ArchiveFile>>) {
 }
 
 impl Timeline {
-    /// Lists its files again, because a leader may have merged some. It gets no further runs.
+    /// Lists its files again, because a leader may have merged some. New runs are ignored.
     pub async fn list_again(&mut self) -> Result<()> {
         let mut listed = ArchiveListing::list_names(self.directory.clone()).await?;
         listed.retain_runs(|run| self.runs.contains(&run));
@@ -49,7 +49,7 @@ impl Timeline {
     }
 }
 
-/// The last segment of a timeline, from which the next run goes on.
+/// The last segment of a timeline, where the next run resumes.
 pub struct ArchiveEnd {
     pub run: u64,
     pub position: ArchivePosition,
@@ -69,9 +69,9 @@ pub struct ArchiveListing {
     tips: BTreeMap<u64, Arc<ArchiveFile>>,
     /// The last run of each timeline, the newest first.
     ends: Vec<u64>,
-    /// Time of the destination when it got the file [`CLOCK`].
+    /// The modification time of the file [`CLOCK`].
     clock_ms: Option<u64>,
-    /// Time of the destination when it got the newest file of any kind.
+    /// The latest modification time of any file.
     newest_file_ms: Option<u64>,
 }
 
@@ -135,7 +135,7 @@ impl ArchiveListing {
         }
 
         // From the newest run back: a run ends a timeline of its own, unless a timeline so far has
-        // all its commits. A deposed leader may have written on beside its successor.
+        // all its commits. A deposed leader may have kept writing after its successor began.
         let mut timelines: Vec<Timeline> = Vec::new();
         'runs: for (run, files) in self.runs.iter().rev() {
             let parent = self.parent(*run);
@@ -151,7 +151,6 @@ impl ArchiveListing {
         Ok(())
     }
 
-    /// True when the database has had this name.
     pub(super) fn has_name(&self, database: &str) -> bool {
         self.runs.values().flatten().any(|it| it.name.database == database)
     }
@@ -184,7 +183,7 @@ impl ArchiveListing {
     ///
     /// If that run has no file left, the one before it counts as the parent in two cases. Either
     /// their versions meet, and nothing is missing. Or there is no backup from `run` on, so a
-    /// restore must start earlier. Then the timeline has a hole.
+    /// restore needs an earlier one. Then the timeline has a hole.
     fn parent(&self, run: u64) -> Option<u64> {
         let files = self.runs.get(&run)?;
         let RunLink::Continues(named) = files.first()?.name.link else { return None };
@@ -206,7 +205,7 @@ impl ArchiveListing {
         is_needed.then_some(found)
     }
 
-    /// Returns a timeline for each run that no other run has taken over, the newest last.
+    /// Returns a timeline for each run that no other run continues or repeats, the newest last.
     pub fn timelines(&self) -> Vec<Timeline> {
         let mut timelines: Vec<Timeline> =
             self.ends.iter().rev().map(|run| self.timeline(*run)).collect();
@@ -226,10 +225,10 @@ impl ArchiveListing {
         timelines
     }
 
-    /// Returns the start of the timeline that has replaced `timeline`, if `later` has one.
+    /// Returns the link by which a timeline in `later` has replaced `timeline`, if any.
     fn replacement(&self, timeline: &Timeline, later: &[Timeline]) -> Option<RunLink> {
         let run = timeline.run();
-        // Versions only grow. A timeline that begins lower is that of a copy of the cluster.
+        // Versions only grow. A timeline that begins lower is from a fork of the cluster.
         let mut possible = later.iter().filter(|it| it.first_version() >= timeline.last_version());
         if timeline.tip.is_none() {
             // A leader made a backup, and lost its leadership before the first segment.
@@ -299,7 +298,7 @@ impl ArchiveListing {
                     file: file.name.to_string(),
                     is_dropped: file.name.kind == ArchiveFileKind::Last,
                 })),
-                // A failure of the storage may pass. It must not begin a new timeline.
+                // A failure of the storage may be transient. It must not begin a new timeline.
                 Err(error) if error.is::<DestinationError>() => Err(error),
                 Err(error) => {
                     tracing::warn!(target: "quire::backup::history", %error, "an archive is damaged");
@@ -333,7 +332,7 @@ impl ArchiveListing {
                 }
             }
 
-            // The next leader goes on from the last segment.
+            // The next leader resumes from the last segment.
             if let Some(tip) = &timeline.tip {
                 needed.insert(tip.name.to_string());
             }
@@ -351,7 +350,7 @@ impl ArchiveListing {
         !self.expired(start_ms).is_empty()
     }
 
-    /// Returns the last time that two sides of a fork have, or 0.
+    /// Returns the last time up to which two sides of a fork were both written, or 0.
     pub fn forked_until_ms(&self) -> u64 {
         let sides = self.timelines().into_iter().filter(Timeline::is_fork);
         let mut ends: Vec<u64> = sides.map(|timeline| timeline.latest_ms()).collect();
@@ -380,13 +379,13 @@ impl ArchiveListing {
             // destination too, from a new file, and take the earlier of the two.
             let stamped = path.join(CLOCK).put(now_ms.to_string().into()).await;
             let listed = ArchiveListing::list(path.clone()).await?;
-            // A full disk takes no file, and only this removal can make room there. The time of
-            // the newest file that it has is safe too, because the true time is later.
+            // A full disk rejects that file, and only this removal can free space. The newest
+            // file's time is safe too, because the true time is later.
             let destination_ms =
                 if stamped.is_ok() { listed.clock_ms } else { listed.newest_file_ms };
             let now_ms = destination_ms.unwrap_or(0).min(now_ms);
 
-            // No restore to a time that is still kept needs these files.
+            // No restore within the retention period needs these files.
             for file in listed.expired(now_ms.saturating_sub(keep_ms)) {
                 file.path.remove().await?;
             }

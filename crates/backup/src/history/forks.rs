@@ -1,10 +1,10 @@
-//! Tells a run that only repeats the commits of a timeline from a run with another history.
+//! Distinguishes a run that only duplicates a timeline's commits from a fork.
 //!
-//! A deposed leader can write a last segment after its successor has begun. A copy of the cluster
-//! writes other commits under the same versions. The heads of their files differ, and no private
-//! key is needed to read those.
+//! A deposed leader can write a last segment after its successor has begun. A cluster started from
+//! copied data directories writes other commits under the same versions. The headers of their files
+//! differ, and no private key is needed to read those.
 //!
-//! *Invariant*: in doubt, a run is a fork. A restore then asks, and no file of it expires.
+//! *Invariant*: in doubt, a run is a fork. The operator then chooses, and its files never expire.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ const SKEW_MS: u64 = 100;
 /// A run that still leads this long after the start of its successor is that of another cluster.
 const OVERLAP_MAX_MS: u64 = 5000;
 
-/// Heads that are read to order the segments that end with one version.
+/// Most headers that are read to order the segments that end with the same version.
 const HEADS_MAX: usize = 64;
 
 /// Returns `None` for a file that is damaged, or was merged since the listing.
@@ -49,7 +49,7 @@ pub(super) async fn last_segment(files: &[Arc<ArchiveFile>]) -> Result<Option<Ar
         return Ok(last.pop());
     }
 
-    // Otherwise only the heads know: each names the file before it.
+    // Otherwise use the headers: each names the previous file.
     let mut heads = Vec::new();
     for file in last.split_off(last.len().saturating_sub(HEADS_MAX)) {
         heads.push((head_of(&file).await?, file));
@@ -111,7 +111,7 @@ pub(super) async fn contains(
         return Ok(false);
     }
 
-    // The run must not say that this version was still the newest when the timeline had another.
+    // It is a fork if the run still had this version after the timeline's next commit.
     let Some(after) = later.iter().find(|it| (it.file.name.from..it.to).contains(&version)) else {
         let has_more = timeline.last_version() > version;
         return Ok(!has_more || own.end.time.ms <= successor_ms + OVERLAP_MAX_MS);
@@ -130,8 +130,8 @@ fn repeats(own: &SegmentHead, other: &SegmentHead, began_ms: u64) -> bool {
         return (own.end.digest, own.end.delta) == (other.end.digest, other.end.delta);
     }
 
-    // The ids of deltas grow along one history. A member's count goes on from its earlier terms,
-    // so an id does not say which versions the leader of that term has made.
+    // The ids of deltas grow along one history. A member's sequence continues across its terms, so
+    // an id does not show which versions were made in its term.
     if own.end.delta >= other.end.delta {
         return false;
     }

@@ -5,8 +5,8 @@
 //! A leader is known by a random *token*. That tells it from the leaders of a *copy*: a second
 //! cluster with the same id, which was started from copies of the data directories.
 //!
-//! *Invariant*: a database's time in the list is never shorter than its real one. So a restore may
-//! name too many missing databases, but not too few.
+//! *Invariant*: a database's recorded lifetime (`since_ms` to `until_ms`) covers the real one. So a
+//! restore may name too many missing databases, but not too few.
 
 use std::collections::BTreeMap;
 
@@ -22,17 +22,17 @@ use crate::storage_path::{DestinationError, StoragePath};
 
 const FORMAT: u32 = 1;
 
-/// The file's name is the cluster's and the leader's token, with this end.
+/// The file's name is `CLUSTER-TOKEN` with this suffix.
 const SUFFIX: &str = "-facts.json";
 
-/// Dropped databases that stay in the list, and the limit of the file.
+/// Most dropped databases that stay in the list.
 const DROPPED_MAX: usize = 2000;
 const BYTES_MAX: u64 = 256 << 20;
 
 /// Earlier names of a database that stay in the list.
 const EARLIER_NAMES_MAX: usize = 8;
 
-/// Reads of a file that keeps changing.
+/// Attempts to read a file that keeps changing.
 const READS_MAX: usize = 4;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,22 +71,22 @@ pub struct ManifestEntry {
     /// The names that it had before, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_names: Vec<String>,
-    /// `None` if neither the cluster's records nor its log told it.
+    /// `None` if neither the cluster's records nor its log show it.
     pub origin: Option<DatabaseOrigin>,
-    /// For a restored database: the first one that it continues, as `CLUSTER-ID`.
+    /// For a restored database: the original that it descends from, as `CLUSTER-ID`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<String>,
     /// True for a database without an archive here that has never had a commit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_empty: bool,
-    /// True for a database with a schema gate, until a client writes to it.
+    /// True while its only commits are the migrations that nodes run at startup (the schema gate).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unwritten: bool,
     /// The last time at which it did not exist yet, or 0.
     pub since_ms: u64,
     /// The first time at which it was found dropped or replaced.
     pub until_ms: Option<u64>,
-    /// The time that its archive at this destination keeps, or kept last.
+    /// Retention of its archive at this destination; the last one if the archive is off.
     pub keep_ms: Option<u64>,
 }
 
@@ -123,7 +123,7 @@ pub enum DatabaseOrigin {
 }
 
 impl DatabaseOrigin {
-    /// True if someone has chosen the database's name and content, which no stray client does.
+    /// True if an operator has chosen its name and content. A client's mere open does not.
     pub fn is_deliberate(self) -> bool {
         self != DatabaseOrigin::Created
     }
@@ -146,7 +146,6 @@ impl LeaderRecord {
 }
 
 impl Manifest {
-    /// Makes the manifest of a cluster without a name and without databases.
     pub fn new(cluster: &str) -> Manifest {
         Manifest { format: FORMAT, cluster: cluster.to_owned(), ..Manifest::default() }
     }
@@ -174,7 +173,7 @@ impl Manifest {
         self.leaders.iter().skip_while(|it| it.token != token).nth(1)
     }
 
-    /// True when this manifest is of a later leader that has in its log all that `earlier` knew.
+    /// True when a later leader wrote this manifest, and its log has all entries of `earlier`.
     pub(crate) fn succeeds(&self, earlier: &Manifest) -> bool {
         let next = self.leader_after(earlier.token());
         next.is_some_and(|next| earlier.next_index <= next.first_index)
@@ -190,9 +189,8 @@ impl Manifest {
         self.recovered_from.iter().any(|it| it.cluster == cluster)
     }
 
-    /// True when this cluster may have replaced the one that is called `name`. It has no
-    /// name. And it began after `named` had ended, or later than `named` and with a restored copy
-    /// of one of its databases.
+    /// True when this unnamed cluster may have replaced `named`, which is called `name`. It began
+    /// after `named` had ended, or it began later and has a restored database of the same name.
     pub(super) fn may_stand_for(&self, name: &str, named: &Manifest) -> bool {
         if self.name.is_some() || named.name.as_deref() != Some(name) {
             return false;
@@ -244,7 +242,7 @@ impl Manifest {
         self.written_ms = 0;
     }
 
-    /// Returns the part of `stored` that is also true of this copy of the cluster.
+    /// Returns the closest manifest of `stored`, cut back to any fork from this one.
     fn nearest_in(&self, stored: &[Manifest]) -> Option<Manifest> {
         let last_shared =
             |other: &Manifest| self.leaders.iter().rposition(|it| other.has_leader(it.token));
@@ -260,7 +258,7 @@ impl Manifest {
         Some(manifest)
     }
 
-    /// Adds what an earlier leader has written. `self` is what the present one has seen.
+    /// Merges an earlier leader's manifest into the current leader's.
     fn inherit(&mut self, stored: Manifest) {
         for (id, version) in &mut self.archived {
             *version = stored.archived.get(id).copied().unwrap_or(0).max(*version);
@@ -288,7 +286,7 @@ impl Manifest {
         let mut dropped = stored.databases;
         dropped.retain(|earlier| self.database(earlier.id).is_none());
         for earlier in &mut dropped {
-            // It may have been written just before a drop that no leader saw.
+            // The database may have been written to just before a drop that no leader saw.
             earlier.is_empty &= earlier.until_ms.is_some();
             earlier.until_ms = earlier.until_ms.or(Some(self.written_ms));
         }

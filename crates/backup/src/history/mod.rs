@@ -11,7 +11,7 @@
 //! |---|---|
 //! | `name` | what the name of a file says |
 //! | `segment` | the bytes of a segment |
-//! | `root` | the directory of all archives at a destination, and its mark |
+//! | `root` | the directory of all archives at a destination, and its marker |
 //! | `manifest` | a cluster's name, its databases, and the clusters that it was recovered from |
 //! | `timeline` | a timeline and its files |
 //! | `forks` | tells a run that repeats commits from one with another history |
@@ -24,7 +24,7 @@
 //! | `choosing` | finds the versions that an operator means |
 //!
 //! *Invariant*: a file never changes. It is removed only after another one has its commits, or
-//! after they have left the time that is kept.
+//! after they have left the retention period.
 
 mod choosing;
 mod condition;

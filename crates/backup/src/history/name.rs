@@ -18,7 +18,7 @@ pub(super) fn token_of(run: u64) -> u64 {
     run & ((1 << RANDOM_BITS) - 1)
 }
 
-/// How a run begins, with the id of the run before it, or 0.
+/// How a run begins. It has the id of the previous run, or 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunLink {
     /// With the commits after a version of that run.

@@ -1,7 +1,7 @@
 //! Makes an SQLite file of one version: a backup, and the commits after it.
 //!
 //! *Invariant*: the pages of a result have the digest that the leader gave that version. A damaged
-//! file is passed over only if other files have the same commits.
+//! file is skipped only if other files have the same commits.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -47,7 +47,7 @@ pub fn lacks_start(error: &anyhow::Error) -> bool {
     error.downcast_ref().is_some_and(|hole: &Hole| hole.reached.is_none())
 }
 
-/// True for an error that a new listing may cure, because a leader has merged files meanwhile.
+/// True for an error that listing again may fix, because a leader has merged files meanwhile.
 pub fn is_outdated(error: &anyhow::Error) -> bool {
     error.downcast_ref().is_some_and(|hole: &Hole| hole.is_missing)
         || DestinationError::is_missing(error)
@@ -68,7 +68,7 @@ pub struct RebuiltFile {
     pub pages: u32,
     /// A time at which this was the newest version.
     pub time_ms: u64,
-    /// The damaged files that were passed over.
+    /// The errors of the damaged files that were skipped.
     pub faults: Vec<String>,
     /// Pages that are newer than those in `file`.
     changed: HashMap<PageNo, Vec<u8>>,
@@ -113,7 +113,7 @@ impl RebuiltFile {
         let page_size = self.page_size as usize;
         let misfit = || anyhow!("{file} does not fit version {}", header.base_version);
 
-        // The fence: a segment of another history may have the same versions.
+        // The delta's fence: a segment of another history may have the same versions.
         let is_next = header.base_version == self.version && header.digest_before == self.digest;
         ensure!(is_next, misfit());
 
@@ -262,7 +262,6 @@ pub async fn rebuild(
     }
 }
 
-/// Why [`build`] has failed.
 struct BuildError<'a> {
     /// The file that was being read. `None` if the last step has failed, which checks the result.
     piece: Option<&'a TimelineFile>,
@@ -324,7 +323,7 @@ async fn name_missing(timeline: &Timeline, after: Option<u64>) -> String {
     }
 }
 
-/// Names the times that lie between two segments of one version, and that no segment has. The lost
+/// Reports each period between two segments of the same version that no segment covers. The lost
 /// file had no commit, but it may have had a rename.
 fn name_lost_times(timeline: &Timeline) -> Vec<String> {
     let first_backup =

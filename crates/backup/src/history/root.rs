@@ -7,9 +7,9 @@ use quire_base::DatabaseId;
 
 use crate::storage_path::{DestinationError, StoragePath};
 
-/// No database can have this name, so backups may use the same prefix.
+/// No database can have this name, so plain backups can share the destination.
 const ROOT: &str = "_archive";
-/// A file that tells the destination from an empty one, such as a mount point without its storage.
+/// A marker file. An empty mount point lacks it.
 const MARK: &str = "mark";
 const MARK_TEXT: &str = "Quire keeps archives here.\n";
 /// Requests that are made at the same time.
@@ -36,7 +36,7 @@ pub async fn mark(archive: &StoragePath) -> Result<bool> {
     Ok(is_new)
 }
 
-/// Writes the mark again, so that a rule that removes files by their age spares it.
+/// Writes the mark again, so that a bucket's lifecycle rule spares it.
 pub async fn renew_mark(archive: &StoragePath) -> Result<()> {
     root_of(archive).join(MARK).put(MARK_TEXT.into()).await
 }

@@ -38,7 +38,7 @@ const SKEW_MAX_MS: u64 = 1000;
 /// Position of the number of free pages in page 1.
 const FREE_PAGES: std::ops::Range<usize> = 36..40;
 
-/// Bits of a record: its time is from a stamp, and it completes its delta.
+/// Flags of a record: its time is known (see [`CommitTime`]), and it completes its delta.
 const IS_KNOWN: u8 = 1;
 const IS_LAST: u8 = 2;
 
@@ -52,7 +52,7 @@ pub struct CommitTime {
     pub is_known: bool,
 }
 
-/// All that the next leader needs to go on from a version.
+/// All that the next leader needs to resume the archive from a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchivePosition {
     pub version: u64,
@@ -64,13 +64,13 @@ pub struct ArchivePosition {
     /// SQLite's schema cookie, which changes with each change of the schema.
     pub cookie: [u8; 4],
     pub time: CommitTime,
-    /// No later commit, and none of their stamps, is before this index of the log.
+    /// The log index to resume from: no later commit or its timestamp entry comes before it.
     pub index: u64,
     /// Changed pages since the last backup.
     pub replay: u64,
 }
 
-/// A commit that an operator may look for.
+/// A notable commit: a schema change, or one of the largest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitSummary {
     pub version: u64,
@@ -100,7 +100,7 @@ impl PageUse {
     }
 }
 
-/// The start of a segment. It is readable even if the records are encrypted.
+/// A segment's header. It is readable even if the records are encrypted.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SegmentHead {
     format: u32,
@@ -124,7 +124,7 @@ pub struct CommitBatch {
     pub(super) latest_ms: u64,
     pub(super) records: Vec<u8>,
     notable: Vec<CommitSummary>,
-    /// Room for page 1. Only its cookie and its number of free pages are right.
+    /// A buffer for page 1. Only its schema cookie and its count of free pages are valid.
     first_page: Vec<u8>,
 }
 
@@ -144,12 +144,11 @@ impl CommitBatch {
         }
     }
 
-    /// True when the batch has no commit.
     pub fn is_empty(&self) -> bool {
         self.begin.version == self.end.version
     }
 
-    /// True when the batch should be written: it is large, or its head is filling up.
+    /// True when the batch should be written: it is large, or has many schema changes.
     pub fn is_full(&self) -> bool {
         self.records.len() >= BATCH_BYTES || self.schema_changes() >= SCHEMA_CHANGES_MAX / 2
     }
@@ -158,7 +157,7 @@ impl CommitBatch {
         self.notable.iter().filter(|it| it.changes_schema).count()
     }
 
-    /// The fence: true when the delta was made on the last version of this batch.
+    /// Checks the delta's fence: true when the delta was made on the last version of this batch.
     pub fn is_followed_by(&self, header: &DeltaHeader) -> bool {
         header.base_version == self.end.version
             && header.digest_before == self.end.digest
@@ -382,7 +381,7 @@ pub(super) async fn read(
         let mut reader = Reader::new(&records[..]);
         while !reader.is_empty() {
             let record = decode_record(&mut reader, unfinished).map_err(|_| damaged())?;
-            // The fence: a delta that was made on another version would give wrong pages.
+            // A delta that was made on another version would give wrong pages.
             if record.header.base_version != version || record.header.digest_before != digest {
                 return Err(damaged());
             }

@@ -19,7 +19,6 @@ const SCHEMA_CHANGES_MAX: usize = 100;
 const LARGEST_MAX: usize = 10;
 const FAULTS_MAX: usize = 10;
 
-/// The first second that has no year of four digits.
 const YEAR_10000_MS: u64 = 253_402_300_800_000;
 
 pub fn show_time(ms: u64) -> impl fmt::Display {
@@ -29,7 +28,7 @@ pub fn show_time(ms: u64) -> impl fmt::Display {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SpanEnd {
-    /// The archive may go on.
+    /// The archive may still grow.
     Open,
     /// The archive was turned off.
     Off,
@@ -111,7 +110,7 @@ pub struct HistoryReport {
     pub spans: Vec<VersionSpan>,
     /// Ordered by time.
     pub commits: Vec<NotableCommit>,
-    /// Files that cannot be read.
+    /// Errors of files that cannot be read.
     pub faults: Vec<String>,
     /// Why details are missing.
     pub notes: Vec<String>,

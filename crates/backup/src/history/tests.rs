@@ -377,7 +377,7 @@ fn the_last_name_does_not_depend_on_a_clock() -> Result<()> {
         }
         assert_eq!(archive.timelines().await?[0].database(), "store");
 
-        // The next leader goes on from that file, and makes no fork.
+        // The next leader resumes from that file, and makes no fork.
         archive.write_to(6).await?;
         assert_eq!(archive.timelines().await?.len(), 1);
         Ok(())

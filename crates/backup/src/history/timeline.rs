@@ -30,7 +30,7 @@ impl TimelineFile {
     }
 }
 
-/// What has come after a lost cluster. Its *successor* was restored to replace it.
+/// The clusters that have replaced a lost one. Its *successor* was restored from it.
 pub(crate) struct Succession {
     /// The successor, and all that were restored or recovered from it in turn.
     pub clusters: BTreeSet<String>,
@@ -43,7 +43,7 @@ pub struct Timeline {
     /// `CLUSTER-ID`, and the run if the database has several timelines.
     pub name: String,
     pub(super) directory: StoragePath,
-    /// How the run began that has replaced this timeline.
+    /// If a later timeline has replaced this one: the link of its first run.
     pub(super) replaced_by: Option<RunLink>,
     /// Ordered by their first version, and the longest first.
     pub(super) pieces: Vec<TimelineFile>,
@@ -59,7 +59,7 @@ pub struct Timeline {
     /// them.
     pub(super) end: Option<ArchivePosition>,
     pub(super) manifest: Option<Arc<Manifest>>,
-    /// After a fork of the cluster: its first version that not all copies have.
+    /// After a fork of the cluster: this timeline's first version that another side lacks.
     pub(super) disputed_from: Option<u64>,
     /// If its cluster was recovered: the index after the last log entry that the recovery has kept.
     pub(super) recovered_until: Option<u64>,
@@ -67,7 +67,7 @@ pub struct Timeline {
     pub(super) begin: Option<ArchivePosition>,
     /// Set if its cluster has a successor, which was restored to replace it.
     pub(super) succession: Option<Arc<Succession>>,
-    /// In a survey of one name: other clusters that had such a database, but no timeline here.
+    /// In a survey of one name: other clusters that had the name, but no timeline here.
     pub(super) namesakes: Vec<Arc<Manifest>>,
 }
 
@@ -141,7 +141,6 @@ impl Timeline {
         self.pieces.iter().map(|it| it.file.name.latest_ms).max().unwrap_or(0)
     }
 
-    /// Returns the size of its files.
     pub fn bytes(&self) -> u64 {
         self.pieces.iter().map(|it| it.file.bytes).sum()
     }
@@ -163,7 +162,7 @@ impl Timeline {
     pub(super) fn chain(&self, from: u64, to: u64) -> (Vec<&TimelineFile>, u64) {
         let mut chain = Vec::new();
         let mut reached = from;
-        // A merged segment stands before those that it replaces, so they are passed over.
+        // A merged segment sorts before its inputs, so they are skipped.
         for piece in self.segments() {
             let has_next_commit = (piece.file.name.from..piece.to).contains(&reached);
             if reached < to && has_next_commit {

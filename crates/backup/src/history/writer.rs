@@ -16,13 +16,13 @@ use crate::format::{Header, compress};
 use crate::storage_path::StoragePath;
 use crate::threads::blocking;
 
-/// This many segments become one, and this many of those become one again.
+/// Number of segments of one level that are merged into one.
 pub(super) const MERGED: usize = if cfg!(test) { 3 } else { 16 };
 
 /// Size of the records that a writer keeps for merging. A segment of this size is large enough.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// The same for all writers of a leader together.
+/// The limit for all writers of a leader together.
 const ALL_KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// What one leader writes to one archive without a break. The name of each file has its run.
@@ -86,7 +86,7 @@ pub struct SegmentWriter {
     database: String,
     /// Name of the last file.
     previous: String,
-    /// The newest segments, the oldest first. No other segment stands between them or after them.
+    /// The newest segments, consecutive and the oldest first.
     kept: Vec<RecentSegment>,
     kept_bytes_max: usize,
 }
@@ -102,7 +102,7 @@ impl SegmentWriter {
         &self.database
     }
 
-    /// Gives later files a new name of the database.
+    /// Sets the database's name for later files.
     pub fn rename(&mut self, database: String) {
         self.database = database;
         // A merge would give the new name to older commits too.
@@ -116,7 +116,7 @@ impl SegmentWriter {
         self.kept.drain(..old);
     }
 
-    /// Makes it keep no more than its share of the memory, among this many writers.
+    /// Limits its merge buffer to an equal share among `writers`.
     pub fn share_memory_among(&mut self, writers: usize) {
         self.kept_bytes_max = KEPT_BYTES_MAX.min(ALL_KEPT_BYTES_MAX / writers.max(1));
     }
@@ -127,7 +127,7 @@ impl SegmentWriter {
         Ok(size.is_none().then(|| self.previous.clone()))
     }
 
-    /// Adds a segment. One without commits says that the database had none in its time.
+    /// Adds a segment. An empty one records that its period had no commit.
     pub fn append<'a>(
         &'a mut self,
         batch: CommitBatch,

@@ -2,10 +2,10 @@
 
 use std::io::IsTerminal as _;
 
-/// Lines on one topic that are shown one by one.
+/// Most lines on one topic that are all shown.
 const SHOWN_MAX: usize = 2;
 
-/// Databases that get a line of results each on a terminal.
+/// Most databases that each get a line of results on a terminal.
 const LISTED_MAX: usize = 5;
 
 /// True if each of this many databases gets its line of results. A script may search for it.
@@ -31,7 +31,7 @@ impl<T: PartialEq> TopicSummary<T> {
         }
     }
 
-    /// Removes the lines. Of many on one topic it returns the first, with the number of the others.
+    /// Drains the lines. Many on one topic become the first, with a count of the others.
     pub(super) fn take(&mut self) -> Vec<String> {
         let mut shown = Vec::new();
         for (_, mut lines) in self.topics.drain(..) {

@@ -9,10 +9,10 @@
 //! 3. **Apply.** `apply` imports the databases, and `report` says what became of them.
 //!
 //! A database must always come back as it was. So the leader refuses only pages that do not match
-//! their digest. A fault that an import would refuse gives a warning.
+//! their digest. A defect for which a plain import would be refused only gives a warning.
 //!
-//! *Invariant*: nothing changes before the plan is made. After that, no fault of one database keeps
-//! another away. An older version is never used instead of a damaged one.
+//! *Invariant*: nothing changes before the plan is made. After that, one database's failure does
+//! not stop the others. An older version is never used instead of a damaged one.
 
 mod apply;
 mod archives;
@@ -112,16 +112,16 @@ pub struct RestoreArgs {
 /// The databases that a command names.
 enum RestoreExtent {
     One(DatabaseName),
-    /// Without the users and settings.
+    /// A pattern such as `t_*`. Its restore leaves out the users and settings.
     Set(DatabaseSet),
     All,
 }
 
-/// A command whose words fit together.
+/// A restore command with validated arguments.
 struct RestoreRequest<'a> {
     args: &'a RestoreArgs,
     extent: RestoreExtent,
-    /// Only the archive of one database can be found without it.
+    /// `None` only for the archive of one database, which the running cluster can locate.
     destination: Option<&'a str>,
 }
 
@@ -189,7 +189,7 @@ impl<'a> RestoreRequest<'a> {
         }
     }
 
-    /// A command that names only backups expects no more than the last saved state.
+    /// True with `--allow-stale`, and without `--as-of`: backups are expected to lag.
     fn accepts_stale(&self) -> bool {
         self.args.allow_stale || self.args.past.as_of.is_none()
     }
@@ -257,7 +257,7 @@ async fn check_target(args: &RestoreArgs) -> Result<()> {
     Ok(())
 }
 
-/// A restore into a file needs no running cluster, and gets an empty one.
+/// Reads the destination and the running cluster. With `--file`, the latter is left empty.
 async fn survey(
     request: &RestoreRequest<'_>,
     keys: &Identities,

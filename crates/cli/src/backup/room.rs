@@ -7,7 +7,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// Small databases that are read at the same time.
 pub(super) const AT_ONCE: usize = 32;
 
-/// A database counts as one more for each this many bytes of its files.
+/// A database takes one permit, and one more for each this many bytes of its files.
 const SHARE_BYTES: u64 = 512 << 10;
 
 pub(super) struct ReadBudget(Semaphore);
@@ -17,7 +17,7 @@ impl ReadBudget {
         ReadBudget(Semaphore::new(AT_ONCE))
     }
 
-    /// Callers get their room in the order in which they have asked.
+    /// Acquires the permits for `bytes`, first come, first served.
     pub(super) async fn wait_for(&self, bytes: u64) -> Result<SemaphorePermit<'_>> {
         let shares = (1 + bytes / SHARE_BYTES).min(AT_ONCE as u64);
         Ok(self.0.acquire_many(u32::try_from(shares)?).await?)

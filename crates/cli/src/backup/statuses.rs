@@ -41,7 +41,7 @@ impl ArchiveList {
         DatabaseSet::patterns_of(name).find_map(find).filter(|it| it.destination.is_some())
     }
 
-    /// True when the most exact pattern for the name is an exception.
+    /// True when the name's narrowest pattern is an exception.
     pub(crate) fn leaves_out(&self, name: &str) -> bool {
         let find = |pattern| self.rules.iter().find(|it| it.pattern == pattern);
         DatabaseSet::patterns_of(name).find_map(find).is_some_and(|it| it.destination.is_none())
@@ -73,12 +73,11 @@ impl ArchiveStatus {
     }
 }
 
-/// Returns the route for the archives of `set`.
 pub(crate) fn route_of(set: &DatabaseSet) -> String {
     if set.is_all() { "/archives".to_owned() } else { format!("/archives/{set}") }
 }
 
-/// Writes a time as `--keep` takes it.
+/// Formats a duration as `--keep` accepts it.
 pub(crate) fn show_keep(seconds: u64) -> String {
     if seconds.is_multiple_of(86_400) {
         return format!("{}d", seconds / 86_400);
@@ -163,8 +162,8 @@ fn print_own_intervals(listed: &ArchiveList) {
     }
 }
 
-/// A leader that has counted for less than a day gives an estimate. Its first minutes would make
-/// that far too high, because it then lists and checks each archive.
+/// Describes the requests to a bucket, extrapolated to a day. A new leader's first minutes would
+/// make that far too high, because it then lists and checks each archive.
 fn describe_requests(requests: &RequestCounts) -> String {
     const DAY_SECONDS: u64 = 86_400;
     const START_SECONDS: u64 = 600;
@@ -190,7 +189,7 @@ fn describe_requests(requests: &RequestCounts) -> String {
 }
 
 /// After a change of keys: waits until each archive has a backup for them, at most for the time
-/// limit of a request. The keys are set in any case, so the rest is a warning.
+/// limit of a request. The keys are set in any case, so a timeout is only a warning.
 pub(crate) async fn wait_for_new_keys(api: &Api) {
     let deadline = Instant::now() + api.timeout;
     let advice = "`quire archive verify --all --identity KEY` shows what a key can restore";

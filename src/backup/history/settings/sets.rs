@@ -68,7 +68,7 @@ pub(crate) async fn turn_on(
     let needed = all.iter().filter(|it| is_in(set, it) || it.is_system()).collect();
     let restart = if only_shortens { None } else { setting.prepare(member, needed).await? };
 
-    // The history of the node's own database is as long as that of any other at its destination.
+    // The retention of `_quire` is as long as that of any other archive at its destination.
     let system = member.catalog().by_name(&DatabaseName::system());
     let earlier = setting.earlier_times(member).await?;
     let is_unused = all.iter().all(|it| it.destination != setting.destination);
@@ -96,7 +96,7 @@ pub(crate) async fn turn_on(
     let ended = warn_of_ended_exceptions(set, &settings.rules, except);
     // The exceptions are stored before the rule, which would else cover their databases.
     edits.extend(replace_exceptions(set, &settings.rules, except));
-    // So are the archives that kept more than the rule will.
+    // So are the archives that had a longer retention than the rule has.
     for (id, keep_ms) in earlier.into_iter().filter(|(_, keep_ms)| *keep_ms > target.keep_ms) {
         let Some(name) = member.catalog().by_id(id).map(|it| it.name()) else { continue };
         if is_covered(&name) && !has_archive(&settings.archives, id) {
@@ -104,7 +104,7 @@ pub(crate) async fn turn_on(
             edits.push(ArchiveEdit::Put { id, database: name.to_string(), target });
         }
     }
-    // Only `--keep` may replace the time that an archive which is off, or a narrower set, keeps.
+    // Only `--keep` may change the retention of an archive that is off, or of a narrower set.
     if setting.keep_ms.is_some() {
         let here = resumed.iter().filter(|it| it.destination == setting.destination);
         edits.extend(here.map(ArchiveEdit::forget));
@@ -154,7 +154,7 @@ fn replace_exceptions(
         .collect()
 }
 
-/// An operator who only wants another time may have forgotten to repeat `--except`.
+/// Warns of exceptions that end: whoever only changes `--keep` may have forgotten `--except`.
 fn warn_of_ended_exceptions(
     set: &DatabaseSet,
     rules: &ArchiveRules,
@@ -194,7 +194,7 @@ fn change_narrower_rules(
     edits
 }
 
-/// Returns the time that the rule of `set` keeps. Fails if it has another destination.
+/// Returns the retention period of the rule of `set`. Fails if it has another destination.
 fn kept_for(
     set: &DatabaseSet,
     rules: &ArchiveRules,

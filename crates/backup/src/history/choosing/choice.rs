@@ -1,18 +1,18 @@
 //! Finds the version that an operator means. [`select`] takes these steps:
 //!
-//! 1. It keeps the timelines that the operator's flags allow, which must be of one cluster. Of a
-//!    lost cluster and the successor that was restored from it, the time says which one is meant
+//! 1. It keeps the timelines that the operator's flags allow, which must be of one cluster. The
+//!    wanted time decides between a lost cluster and the successor that was restored from it
 //!    (`succession.rs`).
 //! 2. It finds all *readings* in those timelines: the versions that `--as-of` could mean.
 //! 3. It drops the readings of databases that did not have the name then.
-//! 4. It looks for a reason why the only reading may be the wrong one.
+//! 4. It checks that the remaining reading is not stale, or of another cluster or database.
 //!
 //! A name is not enough to find a database. Several clusters may write to one destination. And
 //! within a cluster, a name passes from one database to another by a drop, a rename or an import.
 //! Each such database is a *holder* of the name, and has its own id and its own timelines. A
 //! *family* is a cluster with the clusters that it was recovered from.
 //!
-//! *Invariant*: if a target fits several versions, or none for certain, nothing is chosen. The
+//! *Invariant*: if `--as-of` fits several versions, or none for certain, nothing is chosen. The
 //! error then lists what the archive has.
 
 use anyhow::{Result, bail};
@@ -34,12 +34,12 @@ pub struct VersionQuery<'a> {
     pub from_cluster: Option<&'a str>,
     /// Names of timelines.
     pub timelines: &'a [String],
-    /// The running cluster. A timeline of an unrelated one is then taken only if it is asked for.
+    /// The running cluster. An unrelated cluster's timeline is then used only if a flag names it.
     pub own: Option<&'a str>,
     /// True when the operator means the archive of `own`, whatever else its destination has.
     pub is_own_meant: bool,
-    /// True when `latest` may give the end of an archive that was turned off. The caller then
-    /// judges that.
+    /// True when `latest` may give the end of an archive that was turned off. The caller must then
+    /// check whether it is stale.
     pub accepts_off: bool,
 }
 
@@ -54,8 +54,8 @@ pub(super) fn list_spans(timelines: &[&Timeline]) -> String {
     listed(timelines.iter().flat_map(|timeline| spans(timeline)).map(|span| span.to_string()))
 }
 
-/// Returns the timelines that a value of `--line` names. A timeline's present name goes before an
-/// earlier name of another timeline.
+/// Returns the timelines that a value of `--line` names. A timeline's present name takes precedence
+/// over an earlier name of another timeline.
 pub(crate) fn named<'a>(timelines: &[&'a Timeline], word: &str) -> Vec<&'a Timeline> {
     let is_exact = timelines.iter().any(|it| it.name == word);
     let is_meant = |timeline: &&Timeline| {
@@ -68,14 +68,14 @@ pub(crate) fn named<'a>(timelines: &[&'a Timeline], word: &str) -> Vec<&'a Timel
     timelines.iter().copied().filter(is_meant).collect()
 }
 
-/// True when the cluster of `own` has gone on from that of `timeline`. After a restore the versions
-/// begin again, so a version means none from before it.
+/// True when the cluster of `own` was recovered or restored from that of `timeline`. A restore
+/// resets the versions, so it does not count if `as_of` is a version.
 fn is_past_of(timeline: &Timeline, own: &Timeline, as_of: AsOf) -> bool {
     let is_restored = timeline.succeeded_ms(own.cluster()).is_some();
     own.descends_from(timeline.cluster()) || (is_restored && !matches!(as_of, AsOf::Version(_)))
 }
 
-/// Returns the timelines among which the operator wants to choose.
+/// Filters the timelines by `--line`, `--from-cluster` and the running cluster.
 fn narrow<'a>(all: &'a [Timeline], wanted: &VersionQuery<'_>) -> Result<Vec<&'a Timeline>> {
     let mut timelines: Vec<&Timeline> = all.iter().collect();
     if !wanted.timelines.is_empty() {
@@ -125,7 +125,7 @@ fn narrow<'a>(all: &'a [Timeline], wanted: &VersionQuery<'_>) -> Result<Vec<&'a 
     Ok(timelines)
 }
 
-/// False only if the database of this timeline certainly did not have the target.
+/// False only if this timeline's database certainly had no state that `as_of` means.
 fn may_fit(timeline: &Timeline, as_of: AsOf) -> bool {
     match as_of {
         AsOf::Latest => true,
@@ -140,8 +140,8 @@ fn may_fit(timeline: &Timeline, as_of: AsOf) -> bool {
     }
 }
 
-/// Leaves the timelines of one cluster, and of those that it was recovered from. It reads no file,
-/// so it needs no key of another cluster.
+/// Keeps only the timelines of one cluster, and of those that it was recovered from. It reads no
+/// file, so it needs no key of another cluster.
 fn keep_one_family(timelines: &mut Vec<&Timeline>, as_of: AsOf) -> Result<()> {
     let possible: Vec<&Timeline> =
         timelines.iter().copied().filter(|it| may_fit(it, as_of)).collect();
@@ -192,7 +192,7 @@ fn keep_by_name(found: &mut Vec<VersionChoice<'_>>, database: &str, as_of: AsOf)
         };
         found.extend(renamed.into_iter().filter(is_last_holder));
     } else {
-        // A timeline that was turned off stays open. It yields to a later database that had the
+        // An archive that was turned off records no drop. So prefer a later database that had the
         // name at the wanted time.
         let exact: Vec<&Timeline> =
             named.iter().filter(|it| !it.is_past_end).map(|it| it.timeline).collect();
@@ -204,7 +204,7 @@ fn keep_by_name(found: &mut Vec<VersionChoice<'_>>, database: &str, as_of: AsOf)
     found.append(&mut named);
 }
 
-/// True when the manifest says another database had the name last, and the destination lacks that.
+/// True when the manifest says another database had the name last, and it has no timeline here.
 fn is_name_taken(choice: &VersionChoice<'_>, all: &[Timeline], database: &str) -> bool {
     let timeline = choice.timeline;
     let Some(manifest) = &timeline.manifest else { return false };
@@ -229,7 +229,7 @@ fn has_listed_holder(timeline: &Timeline, database: &str, ms: u64) -> bool {
         .any(|it| it.has_had_name(database) && it.id != timeline.id() && existed(it))
 }
 
-/// Returns the last version of `timeline` that all copies of its cluster have.
+/// Returns the last version of `timeline` from before its cluster forked (see `copies.rs`).
 fn last_shared_version(timeline: &Timeline) -> Option<u64> {
     match timeline.disputed_from {
         Some(first) => (first > timeline.first_version()).then(|| first - 1),
@@ -379,7 +379,7 @@ fn why_outdated(choice: &VersionChoice<'_>, wanted: &VersionQuery<'_>) -> Option
     Some(format!("{as_of} fits only an outdated state of {database}, because {why}"))
 }
 
-/// Names a recovered cluster in which the database has gone on, if the destination lacks its files.
+/// Names a recovered cluster that still has the database, but no files of it at this destination.
 fn why_outlived(timeline: &Timeline, wanted: &VersionQuery<'_>) -> Option<String> {
     // A recovered cluster keeps its name, so only the id says that the old one is meant.
     if !wanted.timelines.is_empty() || wanted.from_cluster == Some(timeline.cluster()) {

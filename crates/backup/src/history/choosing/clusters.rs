@@ -1,6 +1,6 @@
 //! Finds the cluster that an operator means, among those that have written to one destination.
 //!
-//! *Invariant*: a cluster is chosen only if it rules out all others that the operator may mean.
+//! *Invariant*: a cluster is chosen only if the flags and the wanted time exclude all others.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,21 +27,21 @@ pub struct PlanScope<'a> {
     pub from_cluster: Option<&'a str>,
     /// The running cluster.
     pub own: Option<&'a str>,
-    /// Names of timelines, or of a copy of the cluster.
+    /// The values of `--line`: timelines, or one side of a forked cluster (see `copies.rs`).
     pub timelines: &'a [String],
-    /// True when an archive that is known to end too early may give its last version.
+    /// True for `--allow-stale`: an archive's last version may be used even if it is outdated.
     pub allows_stale: bool,
     /// True when the command may repeat a restore into the running cluster that was interrupted.
     pub may_continue: bool,
 }
 
-/// Returns the cluster, if `word` is the name of a copy.
+/// Returns the cluster, if `word` has the form `CLUSTER-copy-TOKEN`.
 fn cluster_of_copy(word: &str) -> Option<&str> {
     word.split_once("-copy-").map(|(cluster, _)| cluster)
 }
 
 impl ArchiveSurvey {
-    /// Also returns a cluster that has lost all files but its manifest.
+    /// Returns all clusters at the destination, even one of which only the manifest is left.
     fn clusters(&self) -> BTreeSet<&str> {
         let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
         let listed = self.manifests.iter().filter(|(_, it)| it.living().next().is_some());
@@ -49,7 +49,7 @@ impl ArchiveSurvey {
         self.timelines.iter().map(Timeline::cluster).chain(unread).chain(listed).collect()
     }
 
-    /// Says what tells a cluster from others.
+    /// Describes a cluster, so that an operator can choose it.
     pub fn describe_cluster(&self, cluster: &str) -> String {
         let title = show_cluster(cluster, self.manifest_of(cluster));
         let timelines = self.timelines_in(cluster);
@@ -86,7 +86,7 @@ impl ArchiveSurvey {
         let others = self.timelines_in(other);
 
         if let Some(until_ms) = recovery_ms(cluster, other) {
-            // A database may have gone on, and been dropped, between two recoveries.
+            // A database may have been written, and dropped, between two recoveries.
             let is_own = |it: &&Timeline| {
                 it.cluster() == cluster || recovery_ms(cluster, it.cluster()).is_some()
             };
@@ -158,7 +158,7 @@ impl ArchiveSurvey {
         scope.own == Some(cluster) && !self.timelines_in(cluster).iter().any(|it| it.was_written())
     }
 
-    /// Of a cluster and its successor, leaves the one that is meant.
+    /// Removes a lost cluster or its successor from `possible`, whichever is not meant.
     fn follow_successions(&self, possible: &mut Vec<&str>, scope: &PlanScope<'_>) {
         // A restore may have been interrupted after it had turned on the new cluster's archives.
         // Its repetition must still read those of the old cluster.

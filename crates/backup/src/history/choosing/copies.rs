@@ -1,6 +1,6 @@
-//! Tells apart the copies of one cluster that have written to a destination. Such copies were
-//! started from copies of the data directories. They have the same id, but each has its own list of
-//! leaders, and the id of a run ends with the token of its leader.
+//! A *copy* is one side of a forked cluster: it was started from copied data directories. Copies
+//! have the same cluster id, so their files are told apart by the leader's random *token*. It ends
+//! each run's id, and each copy's manifest lists the tokens of its own leaders.
 //!
 //! *Invariant*: a fork concerns the whole cluster. A restore of all databases takes the files of
 //! one copy, also for a database to which only the other copy has written.
@@ -19,7 +19,7 @@ use crate::history::name::{began_ms, token_of};
 use crate::history::summary::show_time;
 use crate::history::timeline::{Timeline, TimelineFile};
 
-/// Databases that describe a copy.
+/// Most databases that the description of a copy lists.
 const NAMES_MAX: usize = 8;
 
 impl Timeline {
@@ -29,11 +29,11 @@ impl Timeline {
     }
 }
 
-/// Returns the last leader that wrote `timeline`, and an index below which it had all entries.
+/// Returns the token of the last leader that wrote `timeline`, and a log index that it had reached.
 fn last_writer(timeline: &Timeline) -> Option<(u64, u64)> {
     let (tip, end) = timeline.tip.as_ref().zip(timeline.end)?;
-    // A segment's index can be that of its last commit's stamp, and so one too low. Only a fork of
-    // the database itself proves that the leader has gone on there.
+    // A segment's index can be that of the timestamp entry before its last commit, and so one too
+    // low. Only a fork of the database itself proves that the leader wrote past that index.
     let has_gone_on = timeline.is_fork() && tip.name.from < tip.name.to;
     Some((token_of(tip.name.run), end.index + u64::from(has_gone_on)))
 }
@@ -44,14 +44,14 @@ impl Manifest {
         format!("{}-copy-{:05x}", self.cluster, self.token())
     }
 
-    /// True when a leader wrote the end of `timeline` from log entries that this copy lacks,
-    /// because it had gone on under its next leader before them.
+    /// True when the end of `timeline` comes from log entries that this copy lacks, because its
+    /// next leader had taken over before them.
     fn has_left(&self, timeline: &Timeline) -> bool {
         let Some((token, next_index)) = last_writer(timeline) else { return false };
         self.leader_after(token).is_some_and(|next| next_index > next.first_index)
     }
 
-    /// Returns the manifest that the leader before `next` had, as far as this one tells.
+    /// Reconstructs the manifest of the leader before `next`, as far as this one allows.
     fn before(&self, next: &LeaderRecord) -> Manifest {
         let mut manifest = self.clone();
         manifest.leaders = self.leaders.iter().copied().take_while(|it| it != next).collect();
@@ -63,7 +63,7 @@ impl Manifest {
 
 /// Returns the last manifest of each copy. `stored` and `timelines` are those of one cluster.
 pub(crate) fn find(mut stored: Vec<Manifest>, timelines: &[&Timeline]) -> Vec<Arc<Manifest>> {
-    // A leader may have gone on after its last manifest, and a copy may have removed that.
+    // A leader may have archived more after its last manifest, or another copy may have removed it.
     let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
     for (token, next_index) in timelines.iter().filter_map(|timeline| last_writer(timeline)) {
         let index = reached.entry(token).or_default();
@@ -111,7 +111,7 @@ pub(crate) fn owners<'a>(
 /// Orders the timelines of one copy, after those of the others were removed. A leader that found
 /// another copy's files has begun a new timeline, which then replaces its own earlier one.
 pub(super) fn order_timelines(all: &mut [Timeline], copy: &Manifest) {
-    // The timelines of a database stand together, the newest last.
+    // The timelines of a database are adjacent, the newest last.
     let is_same = |a: &Timeline, b: &Timeline| (a.cluster(), a.id()) == (b.cluster(), b.id());
     for timelines in all.chunk_by_mut(is_same) {
         let Some((newest, earlier)) = timelines.split_last_mut() else { continue };
@@ -150,8 +150,8 @@ pub(super) fn first_disputed(timeline: &Timeline, copies: &[Arc<Manifest>]) -> O
 }
 
 impl ArchiveSurvey {
-    /// False if the cluster has no manifest here, or if a later leader has written files but none,
-    /// as one of 0.15 does.
+    /// False if the cluster has no manifest here, or if a later leader wrote archives but no
+    /// manifest, as those of Quire 0.15 do.
     pub fn has_current_manifest(&self, cluster: &str) -> bool {
         let Some(manifest) = self.manifests.get(cluster) else { return false };
         let since_ms = manifest.leaders.last().map_or(0, |it| it.since_ms);
@@ -159,7 +159,7 @@ impl ArchiveSurvey {
         !self.timelines_in(cluster).iter().any(|timeline| is_later(timeline.run()))
     }
 
-    /// Says what tells `copy` from the others.
+    /// Describes `copy` by the commits that only it has.
     pub fn describe_copy(&self, copy: &Manifest) -> String {
         let copies = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
         let is_own = |timeline: &&Timeline| match owners(timeline, copies)[..] {

@@ -1,4 +1,4 @@
-//! Which timeline followed which, and what tells timelines apart.
+//! The order of timelines, and their descriptions for operators.
 //!
 //! *Invariant*: no clock orders two timelines. The order comes from the links between runs, from
 //! positions in the log, and from the recoveries that a cluster has recorded.
@@ -57,8 +57,8 @@ impl Timeline {
         !self.is_forked && self.disputed_from.is_none()
     }
 
-    /// True when `backup` is a later state in the one history of its database. After the archive was
-    /// turned off, that may be its last version too.
+    /// True when `backup` has a later state of the same database, and there is no fork. If the
+    /// archive was turned off, a later backup of its last version counts too.
     pub fn is_continued_by(&self, backup: &Header) -> bool {
         let is_after_end = self.is_off() && backup.log_index > self.end_index();
         (backup.cluster.as_deref(), backup.database_id) == (Some(self.cluster()), Some(self.id()))
@@ -94,7 +94,7 @@ impl Timeline {
             || self.origin().is_some_and(DatabaseOrigin::is_deliberate)
     }
 
-    /// Returns the first database that this one continues, which may be itself, as `CLUSTER-ID`.
+    /// Returns the original database that this one was restored from, or itself, as `CLUSTER-ID`.
     pub fn lineage(&self) -> String {
         let restored = self.known().and_then(|it| it.lineage.clone());
         restored.unwrap_or_else(|| format!("{}-{}", self.cluster(), self.id()))
@@ -105,12 +105,11 @@ impl Timeline {
         self.end.filter(|end| end.version == version).map(|end| end.digest)
     }
 
-    /// True when the destination has the manifest of its cluster.
     pub fn has_manifest(&self) -> bool {
         self.manifest.is_some()
     }
 
-    /// Returns each name that the database has in a file, or in its cluster's list. Some repeat.
+    /// Returns the database's names, from its files and from the manifest, with duplicates.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let in_files = self.pieces.iter().map(|it| &it.file.name.database);
         let listed =
@@ -118,7 +117,7 @@ impl Timeline {
         in_files.chain(listed).map(String::as_str)
     }
 
-    /// Returns the id of the database that has `name`, by the last list of its cluster.
+    /// Returns the id of the database that has `name` in the cluster's manifest.
     pub fn holder_of(&self, name: &str) -> Option<DatabaseId> {
         self.manifest.as_ref()?.living().find(|it| it.name == name).map(|it| it.id)
     }
@@ -130,7 +129,7 @@ impl Timeline {
         all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
     }
 
-    /// True when the database was dropped, and the leader's log no longer had all entries before that.
+    /// True when log entries before the database's drop were purged before they were archived.
     pub fn has_gap_before_drop(&self) -> bool {
         self.is_dropped() && self.end.is_some_and(|end| !end.time.is_known)
     }
@@ -170,7 +169,7 @@ impl Timeline {
         if self.is_off() {
             return Some(format!("its archive here was turned off after {end}"));
         }
-        // The other side of a fork may have what the manifest says.
+        // The manifest's version may be on the other side of a fork.
         if self.is_forked {
             return None;
         }
@@ -219,8 +218,8 @@ impl Timeline {
             return earlier.replaced_by.is_some() && self.run() > earlier.run();
         }
 
-        // An id is the position at which a database was made. A rename can give an older database
-        // the name of a newer one, so the positions at which the timelines end come first.
+        // An id is the log index at which a database was created. A rename can give an older
+        // database the name of a newer one, so compare the timelines' last log indexes first.
         match self.end.zip(earlier.end) {
             Some((own, other)) => (own.index, self.id()) > (other.index, earlier.id()),
             None => self.id() > earlier.id(),
@@ -238,7 +237,7 @@ impl Timeline {
     /// versions may not show that, because new writes take the numbers of the lost ones.
     fn outlasts_recovery(&self) -> bool {
         let Some((first_lost, end)) = self.recovered_until.zip(self.end) else { return false };
-        // An equal index is the end of the old log, or else the stamp of a commit that was lost.
+        // An equal index is the old log's end, or else the timestamp entry of a lost commit.
         let is_log_longer = self.manifest.as_ref().is_some_and(|it| it.next_index > first_lost);
         end.index > first_lost || (end.index == first_lost && is_log_longer)
     }
@@ -259,7 +258,8 @@ impl Timeline {
         self.succession.as_ref().map_or(0, |it| it.clusters.len())
     }
 
-    /// Like `ArchiveSurvey::yields_to`, for two timelines with one name. A version may be of either.
+    /// True when `as_of` means `other`, of a successor or a predecessor, and not this timeline.
+    /// Like `ArchiveSurvey::yields_to`, for two timelines of one database name.
     pub(super) fn yields_to(&self, other: &Timeline, as_of: AsOf) -> bool {
         match (as_of, self.succeeded_ms(other.cluster()), other.succeeded_ms(self.cluster())) {
             // If the restore has failed for this database, a client may have created it empty.
@@ -286,7 +286,7 @@ impl Timeline {
         rest.is_empty() || self.runs.iter().any(|run| rest == format!("-{run:x}"))
     }
 
-    /// Says what tells this timeline from others.
+    /// Describes this timeline, so that an operator can choose it.
     pub fn describe(&self) -> String {
         let began = match (self.link, self.origin()) {
             (RunLink::Gap(0), _) => {

@@ -1,8 +1,8 @@
 //! Finds the version of each database that a cluster had at one time. [`plan`] takes these steps:
 //!
-//! 1. It finds out what the timelines of each database say about that time.
-//! 2. It gives each name to one of the databases that claim it.
-//! 3. It adds the databases that have no timeline, from the cluster's list.
+//! 1. It looks up that time in the timelines of each database.
+//! 2. It gives each name to one of the databases that may have had it.
+//! 3. It adds the databases that have no timeline, from the cluster's manifest.
 //!
 //! *Invariant*: each database that existed then is a target, or is missing with its reason. There
 //! is no plan while it is unclear which cluster or fork is meant. An ambiguity in one database
@@ -65,7 +65,7 @@ impl MissingDatabase {
 pub enum MissingCause {
     /// The destination has no file of it.
     Files,
-    /// Its archive at this destination was turned off. It may have gone on at another one.
+    /// Its archive at this destination was turned off. It may continue at another one.
     Off,
     /// Its archive lacks the wanted time, or cannot be read.
     Version,
@@ -79,14 +79,14 @@ struct NameConflict<'a> {
     timelines: Vec<&'a Timeline>,
 }
 
-/// What the timelines of one database say about the wanted time.
+/// The result of looking up the wanted time in one database's timelines.
 enum DatabaseFinding<'a> {
     Target(VersionChoice<'a>),
     Absent(&'static str),
     /// The time is before its first version.
     TooEarly,
     Missing(String),
-    /// The readings of a time, after a clock was set back.
+    /// The time matches several versions, because a clock was set back.
     SeveralReadings(Vec<VersionChoice<'a>>),
     /// The last timeline of each side.
     Fork(Vec<&'a Timeline>),
@@ -147,8 +147,8 @@ fn fork_options<'a>(timelines: impl IntoIterator<Item = &'a Timeline>) -> Vec<Al
     timelines.into_iter().map(Alternative::of_timeline).collect()
 }
 
-/// Returns the option for `timeline`, if a database with its name was dropped before its cluster
-/// was recovered. A plan has only one cluster, so the dropped database must be restored alone.
+/// Returns the `--line` for `timeline`, if another database of its name was dropped before the
+/// cluster's recovery. A plan has only one cluster, so that one must be restored alone.
 fn option_after_recovery(timeline: &Timeline, name: &str, all: &[Timeline]) -> Option<Alternative> {
     let earlier = || all.iter().filter(|it| timeline.descends_from(it.cluster()));
     let was_given_name =
@@ -169,7 +169,7 @@ fn option_after_recovery(timeline: &Timeline, name: &str, all: &[Timeline]) -> O
     Some(option)
 }
 
-/// Fails if the operator wants the last state of a cluster that has gone on at another destination.
+/// Fails if the last state is wanted of a cluster that has turned off all its archives here.
 fn check_not_left(survey: &ArchiveSurvey, cluster: &str, scope: &PlanScope<'_>) -> Result<()> {
     let wants_current = scope.as_of == AsOf::Latest && !scope.allows_stale;
     let manifest = survey.manifest_of(cluster).filter(|it| it.archived.is_empty() && wants_current);
@@ -186,7 +186,7 @@ fn check_not_left(survey: &ArchiveSurvey, cluster: &str, scope: &PlanScope<'_>) 
     bail!(AmbiguityError { why, options })
 }
 
-/// Groups `timelines` by their database. A timeline of `asked` stands alone for its database.
+/// Groups `timelines` by database. A timeline of `asked` excludes its database's other ones.
 fn by_database<'a>(
     timelines: &[&'a Timeline],
     asked: &[&Timeline],
@@ -202,14 +202,14 @@ fn by_database<'a>(
 }
 
 /// Plans the restore of the databases that have had a name which `is_wanted`. Others may be listed
-/// as missing, but nothing is asked about them.
+/// as missing, but cause no ambiguity error.
 pub async fn plan<'a>(
     survey: &'a ArchiveSurvey,
     scope: &PlanScope<'_>,
     keys: &Identities,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<ClusterPlan<'a>> {
-    // A plan has the timelines of one cluster, and of one copy of it.
+    // A plan has the timelines of one cluster, and of one side of any fork.
     let as_of = scope.as_of;
     let asked = survey.asked_timelines(scope.timelines)?;
     let is_asked = |timeline: &Timeline| asked.iter().any(|it| it.name == timeline.name);
@@ -231,7 +231,7 @@ pub async fn plan<'a>(
         absent: Vec::new(),
     };
 
-    // These findings can be judged only when all databases are known.
+    // These findings can be resolved only when all databases are known.
     let mut choices = Vec::new();
     let mut too_early = Vec::new();
     let mut ambiguous = Vec::new();
@@ -270,7 +270,7 @@ pub async fn plan<'a>(
     for readings in ambiguous {
         disputes.extend(plan.add_ambiguous(&readings, as_of, is_asked));
     }
-    // The other databases may be of either copy too, so none is restored.
+    // The other databases may be on either side of the fork too, so none is restored.
     if has_forks && !disputes.is_empty() {
         let why = format!(
             "{as_of} fits several histories, because two copies of the cluster wrote here. Give \
@@ -291,7 +291,7 @@ pub async fn plan<'a>(
     for (first, newest) in too_early {
         plan.judge_early(first, newest, &own, as_of);
     }
-    // One side of a fork may be chosen for its drop.
+    // `--line` may name the side of a fork on which the database was dropped.
     let is_ignored = |timeline: &Timeline| scope.timelines.contains(&timeline.name) && !has_forks;
     if let Some((timeline, why)) = plan.absent.iter().find(|(timeline, _)| is_ignored(timeline)) {
         bail!(
@@ -313,7 +313,7 @@ pub async fn plan<'a>(
 }
 
 impl<'a> ClusterPlan<'a> {
-    /// Returns the databases for which the plan says what becomes of them.
+    /// Returns the databases that are targets, absent or missing.
     pub fn ids(&self) -> BTreeSet<DatabaseId> {
         let targets = self.targets.values().map(|it| it.timeline.id());
         let absent = self.absent.iter().map(|(timeline, _)| timeline.id());
@@ -324,7 +324,7 @@ impl<'a> ClusterPlan<'a> {
         self.missing.push(MissingDatabase::new(id, database, why, MissingCause::Version));
     }
 
-    /// Records a name that the operator must give to one of its databases.
+    /// Records that the operator must choose among several databases with one name.
     fn add_conflict(&mut self, NameConflict { name, timelines }: NameConflict<'a>, as_of: AsOf) {
         let Some((last, others)) = timelines.split_last() else { return };
         self.targets.remove(name);
@@ -334,7 +334,7 @@ impl<'a> ClusterPlan<'a> {
         self.missing.push(MissingDatabase::new(last.id(), name, why, lack));
     }
 
-    /// Returns `choice`, unless it ends a timeline that its database is known to have outlived.
+    /// Returns `choice`, unless it is the end of an archive that is known to be stale.
     fn unless_stale(
         &mut self,
         choice: VersionChoice<'a>,
@@ -356,7 +356,7 @@ impl<'a> ClusterPlan<'a> {
             return None;
         }
 
-        // An application must not start on old rows that pass for current ones.
+        // An application must not start on stale rows unnoticed.
         let Some(why) = timeline.why_stale().filter(|_| !scope.allows_stale) else {
             return Some(choice);
         };
@@ -367,7 +367,7 @@ impl<'a> ClusterPlan<'a> {
     }
 
     /// Leaves out each database that a client may have created after a drop. It may be empty, and
-    /// the dropped one the one to restore. `all` are the timelines of the destination.
+    /// the operator may want the dropped one. `all` are the timelines of the destination.
     fn leave_out_created_again(&mut self, all: &[Timeline], is_asked: impl Fn(&Timeline) -> bool) {
         let mut dropped: BTreeMap<&str, Vec<&Timeline>> = BTreeMap::new();
         for (timeline, _) in self.absent.iter().filter(|(timeline, _)| timeline.last_version() > 0)
@@ -396,8 +396,8 @@ impl<'a> ClusterPlan<'a> {
         });
     }
 
-    /// Gives each name to one of the databases that claim it. Returns the names that the operator
-    /// must give.
+    /// Gives each name to one of the databases that may have had it. Returns the names for which
+    /// the operator must choose.
     fn assign_names(
         &mut self,
         choices: Vec<VersionChoice<'a>>,
@@ -411,7 +411,7 @@ impl<'a> ClusterPlan<'a> {
 
         let mut disputes = Vec::new();
         for (name, mut rivals) in claims {
-            // A timeline that was turned off stays open when its database loses the name.
+            // An archive that was turned off does not record that its database lost the name.
             let beats = |a: &VersionChoice<'_>, b: &VersionChoice<'_>| {
                 if is_asked(a.timeline) || is_asked(b.timeline) {
                     return !is_asked(b.timeline);
@@ -528,9 +528,8 @@ impl<'a> ClusterPlan<'a> {
         }
     }
 
-    /// Adds the databases whose timeline has ended after the list of databases was written. The
-    /// destination may have been copied, or the cluster lost, before it got the files of a
-    /// replacement.
+    /// Reports as missing each database whose drop is later than the manifest. It may have been
+    /// replaced, and the destination copied or the cluster lost before the new files arrived.
     fn add_unexplained_ends(&mut self, manifest: &Manifest) {
         let is_unexplained = |timeline: &Timeline| {
             let is_listed =

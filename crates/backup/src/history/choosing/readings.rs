@@ -20,7 +20,7 @@ use crate::history::timeline::{ArchiveFile, Timeline, TimelineFile};
 /// A step back of this size means that a clock was set. A smaller one is skew between members.
 pub(super) const STEP_MIN_MS: u64 = 1000;
 
-/// A busy leader may read the clock for its manifest this long before it reads the versions.
+/// How much older than its versions the timestamp of a busy leader's manifest may be.
 const MANIFEST_LEAD_MAX_MS: u64 = 10_000;
 
 /// One version of one timeline.
@@ -29,13 +29,13 @@ pub struct VersionChoice<'a> {
     pub version: u64,
     /// Name that the database had then.
     pub database: &'a str,
-    /// Two timelines share the files before their fork.
+    /// The file with this version. Two timelines share the files before their fork.
     file: Option<&'a Arc<ArchiveFile>>,
     /// True if the wanted time is after the timeline's end. The database may have changed by then.
     pub(super) is_past_end: bool,
-    /// For a wanted time: the next time that the archive has after it.
+    /// For a wanted time: the first timestamp in the archive after it.
     pub(crate) until_ms: Option<u64>,
-    /// For a wanted time: from the last time that the archive has before it, up to the wanted one.
+    /// For a wanted time: from the last timestamp in the archive before it, up to the wanted time.
     unseen_ms: Option<RangeInclusive<u64>>,
 }
 
@@ -73,7 +73,7 @@ impl<'a> VersionChoice<'a> {
         Alternative { flags, description: self.timeline.describe() }
     }
 
-    /// `other` is of the same timeline, or of a later one.
+    /// True if both are the same state. `other` is of the same timeline, or of a later one.
     fn equals(&self, other: &VersionChoice<'_>) -> bool {
         let shares_file = self.file.zip(other.file).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
         let is_joint =
@@ -90,7 +90,7 @@ struct TimedVersion {
     time: CommitTime,
 }
 
-/// A version, with two times at which it was the newest.
+/// A version, and the period in which it was the newest.
 struct VersionPeriod {
     version: u64,
     from: CommitTime,
@@ -229,7 +229,7 @@ async fn fitting<'a>(
     let mut found = match as_of {
         AsOf::Latest => return Ok(vec![VersionChoice::last(timeline)]),
         AsOf::Version(version) => {
-            // A missing file has its versions too. The restore then names that file.
+            // A version in a missing file counts too, so that the restore can name that file.
             let piece = timeline.pieces.iter().find(|it| version <= it.to);
             Vec::from_iter(piece.map(|piece| VersionChoice::new(timeline, piece, version)))
         }
@@ -240,7 +240,7 @@ async fn fitting<'a>(
         }
     };
 
-    // Older files that have not expired yet lack their backup.
+    // Unexpired segments before the first backup cannot be restored.
     let first = timeline.backups().next().map_or(0, |backup| backup.to);
     found.retain(|it| it.version >= first);
     Ok(found)

@@ -1,4 +1,4 @@
-//! Lists a destination, and reads what an [`ArchiveSurvey`] needs of its files.
+//! Lists a destination, and reads the manifests and segment headers for an [`ArchiveSurvey`].
 //!
 //! *Invariant*: a part that cannot be read is recorded, and does not hide the others.
 
@@ -23,7 +23,7 @@ use crate::storage_path::StoragePath;
 #[derive(Clone, Copy)]
 enum DirectoryFilter<'a> {
     All,
-    /// Those that the manifests do not rule out for this name, and those of these databases.
+    /// Only those of databases that may have had this name, by the manifests, or have these ids.
     Likely(&'a str, &'a [DatabaseId]),
 }
 
@@ -38,7 +38,7 @@ impl DirectoryFilter<'_> {
     }
 }
 
-/// One copy of a cluster with a fork, and all its copies.
+/// The chosen side of a forked cluster, and all its sides (see `copies.rs`).
 type CopyView<'a> = (&'a Arc<Manifest>, &'a [Arc<Manifest>]);
 
 /// Reads `CLUSTER-ID`. Other programs leave directories such as `CLUSTER-ID (1)`.
@@ -53,9 +53,9 @@ impl ArchiveSurvey {
         ArchiveSurvey::read_view(archive, database, DirectoryFilter::All, None).await
     }
 
-    /// Like [`ArchiveSurvey::read`] for one name, but the manifests spare it the listings of all other
-    /// databases. They can lag behind a rename, so `ids` are those that have the name in a running
-    /// cluster. If the files show that a manifest is outdated, it lists all.
+    /// Like [`ArchiveSurvey::read`] for one name, but it uses the manifests to skip the directories
+    /// of other databases. They can lag behind a rename, so `ids` are those that have the name in a
+    /// running cluster. If the files show that a manifest is outdated, it lists all.
     pub async fn read_one(
         archive: &StoragePath,
         name: &str,
@@ -130,7 +130,7 @@ impl ArchiveSurvey {
             }
         }
 
-        // Each timeline gets the manifest of the copy that wrote it. A view drops the other copies.
+        // Each timeline gets the manifest of the copy that wrote it. `view` drops the others.
         for (cluster, stored) in stored {
             match view.filter(|(copy, _)| copy.cluster == cluster) {
                 Some((copy, all)) => {
@@ -164,15 +164,14 @@ impl ArchiveSurvey {
         Ok(survey)
     }
 
-    /// Tells each timeline how much of its cluster's log a recovery has kept, and with what a
-    /// timeline after a recovery begins.
+    /// Sets `recovered_until` and `begin` in the timelines before and after a recovery.
     async fn add_recoveries(&mut self) {
         let mut reads = Vec::new();
         for timeline in &mut self.timelines {
             let successors =
                 self.manifests.values().filter(|it| it.descends_from(timeline.cluster()));
             let first_leaders = successors.filter_map(|it| it.leaders.first());
-            // The recovery's own entry stands between the kept ones and those of the first leader.
+            // The recovery's own entry lies between the kept ones and those of the first leader.
             timeline.recovered_until =
                 first_leaders.map(|it| it.first_index.saturating_sub(1)).min();
 
@@ -190,8 +189,8 @@ impl ArchiveSurvey {
         stream::iter(reads).buffer_unordered(REQUESTS_MAX).count().await;
     }
 
-    /// Tells each timeline which unrelated or later clusters had a database `name` that the
-    /// destination lacks.
+    /// Sets each timeline's `namesakes`: the unrelated or later clusters that had a database
+    /// `name`, but have no files of it here.
     fn add_namesakes(&mut self, name: &str) {
         let mut without_timelines: Vec<&Arc<Manifest>> = self.manifests.values().collect();
         without_timelines.retain(|manifest| {

@@ -1,9 +1,9 @@
 //! Tells a cluster that has replaced a lost one from a second cluster beside it, such as staging.
 //!
-//! A restore of all databases records its *predecessor* in the new cluster, unless it is a trial.
-//! That cluster is the *successor* if it has no other name, and if the predecessor has written no
-//! database since. Of several such clusters, only one may have commits of its own: it succeeds the
-//! others too. Anything else needs the operator's choice.
+//! A restore of all databases records its *predecessor* in the new cluster, except with
+//! `--no-archives`. That cluster is the *successor* if it has no other name, and if the predecessor
+//! has written no database since. If several clusters qualify, at most one may have new commits,
+//! and that one succeeds all others. Anything else needs the operator's choice.
 //!
 //! *Invariant*: a successor has its own ids and versions. So a restore takes the timelines of one
 //! of the two clusters, and never joins them.
@@ -19,12 +19,12 @@ use crate::format::Predecessor;
 use crate::history::manifest::{DatabaseOrigin, Manifest, ManifestEntry};
 use crate::history::timeline::{Succession, Timeline};
 
-/// What a destination knows of one cluster.
+/// A cluster that may be the successor of those that it was restored from.
 pub struct SuccessorClaim<'a> {
     pub cluster: &'a str,
     pub name: Option<&'a str>,
     pub restored_from: &'a [Predecessor],
-    /// True if it has more than its restore has brought.
+    /// True if clients have written to it since its restore.
     pub is_written: bool,
 }
 
@@ -66,8 +66,8 @@ fn is_system(database: &str) -> bool {
 }
 
 impl ArchiveSurvey {
-    /// Returns the sum of the versions of the databases that `cluster` archives here. The manifest
-    /// tells those whose timelines this survey has not read.
+    /// Returns the sum of the versions of the databases that `cluster` archives here. For timelines
+    /// that this survey has not read, it uses the manifest.
     fn commits_of(&self, cluster: &str) -> u64 {
         let Some(manifest) = self.manifest_of(cluster) else { return 0 };
         let mut versions = manifest.archived.clone();
@@ -100,8 +100,8 @@ impl ArchiveSurvey {
         self.commits_of(cluster) > *commits || times.any(|ms| ms > *latest_ms)
     }
 
-    /// Returns what a cluster must record when it is restored from `cluster`. That restore has also
-    /// settled what becomes of the clusters that `cluster` was recovered from.
+    /// Returns the predecessors to record in a restore from `cluster`: itself, and the clusters
+    /// that it was recovered from.
     pub fn predecessors(&self, cluster: &str) -> Vec<Predecessor> {
         let ancestors = self.manifest_of(cluster).into_iter().flat_map(|it| &it.recovered_from);
         let all = ancestors.map(|it| it.cluster.as_str()).chain([cluster]);
@@ -118,8 +118,8 @@ impl ArchiveSurvey {
     /// an operator has restored or dropped them since. Each comes with the predecessor that had it.
     pub fn left_behind(&self, cluster: &str) -> Vec<(&str, &str)> {
         let Some(own) = self.manifest_of(cluster) else { return Vec::new() };
-        // Any client can create an empty database of that name. A restore from its own archive only
-        // continues that one.
+        // An empty database that a client has created under that name does not count as restored.
+        // Nor does a later restore of that database.
         let lineage = |it: &ManifestEntry| {
             it.lineage.clone().unwrap_or_else(|| format!("{cluster}-{}", it.id))
         };
@@ -159,7 +159,7 @@ impl ArchiveSurvey {
         manifest.databases.iter().any(is_changed)
     }
 
-    /// Returns the last cluster that has gone on from `cluster`, which may be itself.
+    /// Returns the last cluster that was recovered or restored from `cluster`, or else itself.
     pub fn last_heir<'a>(&'a self, cluster: &'a str) -> &'a str {
         let follows = |earlier: &str, later: &Manifest| {
             later.descends_from(earlier) || self.succeeded_ms(earlier, &later.cluster).is_some()

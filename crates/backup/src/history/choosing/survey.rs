@@ -10,17 +10,17 @@ use crate::history::timeline::{Succession, Timeline};
 
 #[derive(Default)]
 pub struct ArchiveSurvey {
-    /// A timeline stands after the timelines of its cluster that began before it.
+    /// Within a cluster, ordered by database id, and then by age.
     pub timelines: Vec<Timeline>,
     /// By cluster. Quire 0.15 wrote none.
     pub manifests: BTreeMap<String, Arc<Manifest>>,
-    /// The last manifest of each copy, for the clusters that have a fork.
+    /// For each forked cluster: the last manifest of each side (see `copies.rs`).
     pub copies: BTreeMap<String, Vec<Arc<Manifest>>>,
     /// Why a manifest cannot be read, by cluster.
     pub unread_manifests: BTreeMap<String, anyhow::Error>,
     /// Why a database's directory cannot be read, by its name.
     pub unread_directories: BTreeMap<String, anyhow::Error>,
-    /// By the cluster that has a successor.
+    /// The successors of each lost cluster.
     pub(super) successions: BTreeMap<String, Arc<Succession>>,
 }
 

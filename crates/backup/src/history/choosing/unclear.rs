@@ -1,4 +1,4 @@
-//! The error for a target that fits several versions, with the flags that choose each.
+//! The error for an ambiguous `--as-of`, with the flags that choose each alternative.
 
 use std::fmt;
 
@@ -7,7 +7,6 @@ use crate::history::timeline::Timeline;
 /// Limit of the items that an error lists.
 const LISTED_MAX: usize = 8;
 
-/// The error for a target that the operator must say more about.
 #[derive(Clone, Debug)]
 pub struct AmbiguityError {
     pub why: String,
@@ -19,7 +18,6 @@ pub struct AmbiguityError {
 pub struct Alternative {
     /// The flags that choose it.
     pub flags: String,
-    /// What tells it from the others.
     pub description: String,
 }
 

@@ -1,4 +1,4 @@
-//! Replays consecutive commits, and shows the database before and after each of them to SQLite.
+//! A *walk* replays consecutive commits, and opens the database before and after each in SQLite.
 //!
 //! *Invariant*: between two commits, both temporary files hold the same version.
 
@@ -152,8 +152,8 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// The pages of one table. A commit that changes its rows changes one of these, even if it only adds
-/// a page below them.
+/// The pages of one table. A commit that changes its rows changes one of these, even if it only
+/// adds a child page.
 struct WatchedTable<'a> {
     name: &'a str,
     pages: BTreeSet<PageNo>,

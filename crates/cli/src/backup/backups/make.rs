@@ -70,7 +70,7 @@ pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -
     if to.is_empty() && (!is_file || is_encrypted) {
         to = match cluster_keys(&client, args.at.as_deref()).await {
             Ok(keys) => keys,
-            // A node of libdqlite has no keys, and cannot be asked for them.
+            // A node inside Quire's libdqlite has no keys, and no route that returns them.
             Err(_) if !is_file && !has_encrypted(&destination, &names).await? => {
                 Recipients::default()
             }
@@ -84,7 +84,7 @@ pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -
         );
     }
 
-    // Only the leader answers this, and a backup from one member must work without a leader.
+    // Only the leader answers this, and a backup with `--at` must work without a leader.
     let named = match args.at {
         Some(_) => None,
         None => look_up::<ClusterIdentity>(&client, None, "/cluster/name").await.ok(),
@@ -139,7 +139,7 @@ async fn back_up_in_turn(copier: &Copier<'_>, names: &[String], is_all: bool) ->
     let mut failures = Vec::new();
     for name in names {
         let Err(error) = copier.back_up(name).await else { continue };
-        // One bad database must not cost the others their backups.
+        // A failure must not stop the backups of the other databases.
         failures.push(if is_all { error.context(name.clone()) } else { error });
         if failures.len() == FAILURES_MAX && names.last() != Some(name) {
             failures.push(anyhow!("no further database was tried"));
@@ -191,16 +191,16 @@ struct Copier<'a> {
     client: Client,
     destination: StoragePath,
     is_file: bool,
-    /// Has `destination`, if the backup goes to standard output.
+    /// The temporary file behind `destination`, if the backup goes to standard output.
     spool: Option<PipeSpool>,
     to: Recipients,
-    /// The cluster's name, once it is known.
+    /// The cluster's id as backups record it, once it is known.
     cluster: OnceCell<String>,
     /// The name that an operator has given to it.
     given_name: Option<String>,
-    /// A set has one bar for all its databases.
+    /// False for a set, which has one progress bar for all its databases.
     shows_progress: bool,
-    /// What each name had when it was copied.
+    /// The id, version and digest of each database when it was copied.
     copied: RefCell<BTreeMap<String, Digest>>,
 }
 
@@ -214,10 +214,10 @@ fn explain_for(name: &str, error: DriverError) -> anyhow::Error {
 }
 
 impl Copier<'_> {
-    /// Also returns which database had the name.
+    /// Backs up one database. Also returns its id.
     async fn back_up(&self, name: &str) -> Result<(DatabaseId, BackupOutcome)> {
         let Copier { args, client, destination, is_file, to, .. } = self;
-        // The node ends a copy that is not read. So the destination is read before the copy begins.
+        // The node aborts a dump that is not read. So list the destination before the dump begins.
         let mut earlier = Vec::new();
         if args.keep.is_some() || args.skip_unchanged {
             earlier = listing::survey(destination, &DatabaseName::new(name)?).await?;
@@ -233,7 +233,7 @@ impl Copier<'_> {
 
         let (mut dump, digest) = self.begin_copy(name).await?;
         if digest.pages == 0 && !*is_file {
-            // Its backups would push useful ones out, if a client's Open created it after a drop.
+            // A client may have recreated it after a drop. Its backups would evict useful ones.
             say(format_args!("{name} is empty, and gets no backup"));
             return Ok((digest.database, BackupOutcome::Empty));
         }
@@ -241,7 +241,7 @@ impl Copier<'_> {
         let page_size = dump.bytes().checked_div(digest.pages).unwrap_or(PAGE_SIZE as u64);
         let mut header = self.header_of(name, &digest, u32::try_from(page_size)?).await?;
         if args.at.is_none() {
-            // Without an answer, a restore only asks more often which backup is meant.
+            // On an error these stay unset, and a restore may have to ask which backup is meant.
             let path = format!("/cluster/name?database_id={}", digest.database);
             let identity: ClusterIdentity = look_up(client, None, &path).await.unwrap_or_default();
             header.is_imported = identity.is_imported == Some(true);
@@ -274,7 +274,7 @@ impl Copier<'_> {
             say(format_args!("{file}: {}", describe(&header, bytes)));
         }
 
-        // Older backups go only now that the new one was read back.
+        // Remove older backups only now that the new one is verified.
         self.remove_old(&header, earlier).await?;
         Ok((digest.database, BackupOutcome::Made))
     }
@@ -285,7 +285,7 @@ impl Copier<'_> {
         Ok((dump, digest))
     }
 
-    /// Leaves the list of `set`, after each of its databases was copied.
+    /// Writes the [`Inventory`] of `set`, after all its databases were copied.
     async fn write_list(&self, set: &DatabaseSet) -> Result<()> {
         let copied = self.copied.take();
         // The names were listed just before the first copy.
@@ -318,7 +318,7 @@ impl Copier<'_> {
         list.write(&self.destination).await
     }
 
-    /// Returns the database's id if the newest of `earlier` can stand for a new backup.
+    /// Returns the database's id if the newest of `earlier` makes a new backup needless.
     async fn id_if_unchanged(
         &self,
         name: &str,

@@ -68,7 +68,7 @@ async fn read(args: &HistoryArgs) -> Result<HistoryReport> {
 
     let api = cluster.api();
     let path = format!("/db/{database}/archive");
-    // An archive that is behind still has a history.
+    // If this flush fails, the archive can still be listed.
     let flushed = api.call(Method::POST, &path, Json::Null).await;
     // Each further request would wait for a leader just as long.
     let flushed = match flushed {

@@ -1,8 +1,8 @@
 //! Makes a file of a past version, for `quire restore --as-of` and `quire sql --as-of`. The cluster
-//! only says where its archive is, and brings that up to date.
+//! only says where its archive is, and *flushes* it: writes all commits to it.
 //!
 //! *Invariant*: a version that the archive has can be read without a write to its destination. Each
-//! timeline that a command passes over is named.
+//! timeline that a command skips is named.
 
 use std::path::Path;
 use std::time::Duration;
@@ -38,15 +38,15 @@ use crate::data::upload::{UNCHANGED, UnchangedError};
 use crate::events::erasures::{ErasureSources, LocatedState};
 use crate::process::{note, shell_word, unless_interrupted};
 
-/// A leader may merge files while they are read. This is the most listings of one restore.
+/// Attempts to read a timeline. A leader may merge its files meanwhile.
 const LISTINGS_MAX: usize = 4;
 
-/// Longest wait for a cluster to complete an archive that may have the target already, and the
-/// pause between two polls of its state.
+/// Longest wait for the flush of an archive that may have the wanted version already, and the
+/// polling interval.
 const PATIENCE: Duration = Duration::from_secs(5);
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
-/// Timelines that a command describes when it passes them over. The rest are counted.
+/// Most skipped timelines that a command describes. The rest are counted.
 const PASSED_MAX: usize = 4;
 
 #[derive(Clone, Debug, Default, Args)]
@@ -76,7 +76,7 @@ pub(super) async fn timelines_at(destination: &str, name: &DatabaseName) -> Resu
 struct ArchiveSource {
     destinations: Vec<StoragePath>,
     /// The databases that have the name in a running cluster. `None` if that cluster may have
-    /// renamed one just now, and does not tell which.
+    /// renamed one just now, so that its id is unknown.
     ids: Option<Vec<DatabaseId>>,
     /// The running cluster, if it archives the database.
     cluster: Option<String>,
@@ -95,7 +95,7 @@ struct ArchiveProgress {
 }
 
 impl ArchiveProgress {
-    /// Returns `None` if the cluster has no such archive, or does not tell this caller.
+    /// Returns `None` if the cluster has no such archive, or the request fails.
     async fn get(api: &Api, database: &DatabaseName) -> Option<ArchiveProgress> {
         let mut own = ArchiveList::get(api, Some(database.as_str())).await.ok()?.archives;
         own.retain(|it| it.database == database.as_str());
@@ -122,7 +122,7 @@ impl ArchiveProgress {
 }
 
 impl ArchiveSource {
-    /// Has the cluster complete the archive. With `destination`, no cluster need answer.
+    /// Has the cluster flush the archive. With `destination`, no cluster need answer.
     async fn find(
         api: &Api,
         database: &DatabaseName,
@@ -222,13 +222,13 @@ impl ArchiveSource {
     }
 }
 
-/// Has the cluster complete the archive of `database`. Returns false if that is stuck.
+/// Has the cluster flush the archive of `database`. Returns false if that fails or hangs.
 pub(crate) async fn complete(api: &Api, database: &DatabaseName) -> bool {
     ArchiveSource::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
 }
 
-/// Has the cluster complete the archives of `database`, and returns their destinations. There are
-/// none if it has no such archive, or only those of the databases `except`.
+/// Has the cluster flush the archives of `database`, and returns their destinations. There are none
+/// if it has no such archive, or only those of the databases `except`.
 pub(crate) async fn completed_destinations(
     api: &Api,
     database: &DatabaseName,
@@ -245,7 +245,7 @@ pub(crate) async fn completed_destinations(
     Ok(source.destinations)
 }
 
-/// Only a running cluster can tell that the newest file is missing.
+/// Returns the note that an archive may lack its newest file. Only a running cluster could tell.
 pub(crate) fn open_end(timeline: &Timeline) -> String {
     format!(
         "the archive of {} ends with version {} at {}. No running cluster has confirmed that, so \
@@ -312,7 +312,7 @@ pub(crate) async fn print_other_clusters(api: &Api, database: &DatabaseName) {
     }
 }
 
-/// Shows each reading of an unclear target on a line of its own. Returns the error without them.
+/// Prints each alternative of an [`AmbiguityError`] on a line. Returns the error without them.
 pub(crate) fn list_readings(error: anyhow::Error) -> anyhow::Error {
     let Some(unclear) = error.downcast_ref::<AmbiguityError>() else { return error };
     for option in &unclear.options {
@@ -321,7 +321,7 @@ pub(crate) fn list_readings(error: anyhow::Error) -> anyhow::Error {
     UnchangedError(anyhow!(unclear.summary())).into()
 }
 
-/// Returns the flags for the end of the timeline before this one, if `all` has one of its database.
+/// Returns the flags that restore the end of the same database's previous timeline in `all`.
 pub(crate) fn earlier_flags<'a>(
     timeline: &Timeline,
     all: impl Iterator<Item = &'a Timeline>,
@@ -343,7 +343,7 @@ pub(crate) fn offer_earlier(error: anyhow::Error, flags: Option<&str>) -> anyhow
     }
 }
 
-/// Says so if the database that comes back as `database` had another name at last.
+/// Returns a note if the database that is restored as `database` was later renamed.
 pub(crate) fn why_renamed(database: &str, timeline: &Timeline) -> Option<String> {
     let last_name = timeline.database();
     (last_name != database).then(|| {
@@ -354,7 +354,8 @@ pub(crate) fn why_renamed(database: &str, timeline: &Timeline) -> Option<String>
     })
 }
 
-/// The destination may have lost all files of an earlier database of this name, so none is offered.
+/// Returns a warning if the database began empty after another of its name was dropped. It offers
+/// no flags, because the files of the dropped one may be lost.
 pub(crate) fn why_emptied(timeline: &Timeline) -> Option<String> {
     let time = show_time(timeline.earlier_drop_ms()?);
     Some(format!(
@@ -388,8 +389,8 @@ pub(crate) async fn rebuild(
     history::rebuild(&timeline, version, keys, directory).await
 }
 
-/// True when `own` has written or restored the database, and its name tells it from each other
-/// cluster in `timelines` that it has not gone on from, as production from staging.
+/// True when `own` has written or restored the database, and all unrelated clusters in `timelines`
+/// have other names, as staging differs from production.
 fn is_named_apart(own: Option<&str>, timelines: &[Timeline]) -> bool {
     let is_restored =
         |own: &Timeline| timelines.iter().any(|it| it.succeeded_ms(own.cluster()).is_some());
@@ -412,7 +413,7 @@ pub(crate) struct ChosenVersion {
     pub version: u64,
     /// The result of [`earlier_flags`].
     pub earlier: Option<String>,
-    /// What was taken, and what was passed over.
+    /// Notes on the chosen timeline and the skipped ones.
     pub notes: Vec<String>,
 }
 
@@ -436,7 +437,7 @@ impl VersionRequest<'_> {
         source: &ArchiveSource,
         timelines: &'a [Timeline],
     ) -> Result<VersionChoice<'a>> {
-        // A cluster without timelines at a named destination is to get another cluster's data.
+        // At an explicit destination, a cluster without timelines is only the restore's target.
         let own = if self.destination.is_some() {
             source.own_in(timelines)
         } else {
@@ -455,7 +456,7 @@ impl VersionRequest<'_> {
         history::select(timelines, &wanted, self.keys).await
     }
 
-    /// Finds the archive. It waits for the cluster to complete it only if the target needs that.
+    /// Finds the archive. It waits for a stuck flush only if the wanted version needs it.
     async fn find_source(&self, api: &Api) -> Result<ArchiveSource> {
         let (source, stuck) =
             ArchiveSource::find_soon(api, self.database, self.destination).await?;
@@ -478,7 +479,7 @@ impl VersionRequest<'_> {
 
         let completed = ArchiveSource::find(api, self.database, self.destination).await;
         let completed = completed.map_err(|error| anyhow!("{lack:#}; {error:#}"))?;
-        // With a named destination, that also succeeds if the archive is still stuck.
+        // With an explicit destination, `find` succeeds even if the flush has failed.
         Ok(if completed.cluster.is_some() { completed } else { source })
     }
 
@@ -568,7 +569,7 @@ pub async fn query(
     }
     note(format_args!("{database} at {}", describe(&rebuilt)));
 
-    // A past version still has the keys that were erased since, and must not show their data.
+    // A past version still has the keys of personal data that was erased since.
     let sources = ErasureSources::new(cluster, &keys)?;
     let found =
         LocatedState { state: SavedState::of_timeline(&timeline, version), destination: None };
@@ -580,7 +581,7 @@ pub async fn query(
 
     let connection =
         Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-    // The file loses its name, so it does not outlive a killed command.
+    // Unlink the file now, so that it does not outlive a killed command.
     drop(rebuilt);
     functions(&connection)?;
     let mut statements = rusqlite::Batch::new(&connection, sql);

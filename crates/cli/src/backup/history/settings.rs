@@ -1,4 +1,4 @@
-//! Reads the users and settings of a cluster from a copy of its `_quire`.
+//! Reads the users and settings of a cluster from a copy of its system database, `_quire`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,7 +13,7 @@ use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use crate::access::users::accounts::AccountsBody;
 use crate::access::users::saved::SavedSchedule;
 
-/// A cluster has only the tables that it has used.
+/// A cluster creates these tables on first use, so the copy may lack some.
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS settings(key, value);
     CREATE TABLE IF NOT EXISTS users(name, password);
@@ -69,19 +69,19 @@ pub(crate) enum ArchivedKeys {
 
 #[derive(Deserialize)]
 pub(crate) struct ArchivedSettings {
-    /// The public keys.
+    /// The public keys for encryption.
     #[serde(skip)]
     pub recipients: Vec<String>,
     /// The databases of which readers may keep replicas.
     pub readers: BTreeSet<String>,
     pub lease_reads: BTreeSet<DatabaseId>,
-    /// In seconds, by name or set.
+    /// The time between two segments, in seconds, by database name or set.
     intervals: BTreeMap<String, u64>,
-    /// The tokens of the leaders. Those of Quire 0.15 have none.
+    /// The random tokens that identify the cluster's leaders. Those of Quire 0.15 have none.
     leaders: Vec<u64>,
     /// Ordered by id.
     pub archives: Vec<SavedArchive>,
-    /// A set stands before each narrower one.
+    /// Wider sets come before narrower ones.
     pub rules: Vec<SavedRule>,
     exceptions: BTreeSet<String>,
     pub schedules: Vec<SavedSchedule>,
@@ -105,7 +105,7 @@ pub(crate) struct SavedRule {
 }
 
 impl ArchivedSettings {
-    /// It changes the copy.
+    /// Reads the settings from `copy`. It adds missing tables to that file.
     pub(crate) fn read(copy: &Path) -> Result<ArchivedSettings> {
         let connection = Connection::open(copy)?;
         connection.execute_batch(TABLES)?;
@@ -116,8 +116,8 @@ impl ArchivedSettings {
         Ok(archived)
     }
 
-    /// True when a leader that keeps a manifest has written to `system`, the timeline of these
-    /// settings. If the destination has no manifest all the same, it is lost.
+    /// True when a leader that writes manifests has archived `system`, the timeline of these
+    /// settings. If the destination then has no manifest, it was lost.
     pub(crate) fn implies_manifest(&self, system: &Timeline) -> bool {
         self.leaders.iter().any(|token| system.has_file_of(*token))
     }
@@ -137,7 +137,7 @@ impl ArchivedSettings {
         DatabaseSet::patterns_of(name).find_map(|pattern| self.intervals.get(&pattern).copied())
     }
 
-    /// True when the most exact pattern for the name is an exception, so that it gets no archive.
+    /// True when the name's narrowest pattern is an exception, so that it gets no archive.
     pub(crate) fn is_left_out(&self, name: &str) -> bool {
         let is_rule = |pattern: &String| self.rules.iter().any(|it| it.set == *pattern);
         let mut patterns = DatabaseSet::patterns_of(name).take_while(|it| !is_rule(it));
@@ -155,12 +155,12 @@ impl ArchivedSettings {
         own.or(rule.map(|it| &*it.destination))
     }
 
-    /// Returns the rule of the narrowest set that has the name, whether it makes an exception or not.
+    /// Returns the rule of the narrowest set that has the name, ignoring exceptions.
     pub(crate) fn rule_for(&self, name: &str) -> Option<&SavedRule> {
         DatabaseSet::patterns_of(name).find_map(|set| self.rules.iter().find(|it| it.set == set))
     }
 
-    /// Returns what the rule of `set` must leave out when it is restored. It must not capture the
+    /// Returns what the rule of `set` must leave out when it is restored. It must not cover the
     /// databases that have a destination of their own, nor the narrower sets, whose rules follow.
     pub(crate) fn exceptions_of(&self, set: &DatabaseSet) -> BTreeSet<&str> {
         let has_own_destination = |archive: &&SavedArchive| {

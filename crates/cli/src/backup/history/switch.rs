@@ -47,7 +47,7 @@ impl Selector {
     }
 }
 
-/// Writes a time so that no unit can be mistaken: `6m` is "6 minutes".
+/// Formats a duration with whole words: `6m` is "6 minutes".
 fn in_words(seconds: u64) -> String {
     quire_config::duration::in_words(Duration::from_secs(seconds))
 }
@@ -121,7 +121,6 @@ pub(super) async fn turn_on(api: &Api, args: &OnArgs) -> Result<()> {
     report(&listed.context("the archive is on, but has no backup yet")?, &which, except)
 }
 
-/// Says what is archived now.
 fn report(listed: &ArchiveList, which: &Selector, except: &[String]) -> Result<()> {
     let mut own = covered(listed, which);
     let failure = own.iter().find_map(|it| it.error.clone());
@@ -169,8 +168,8 @@ fn report(listed: &ArchiveList, which: &Selector, except: &[String]) -> Result<(
     Ok(())
 }
 
-/// Returns the archive of one database, or those of a set at the destination of its rule. That of
-/// the users and settings at their destination is among them.
+/// Returns the archive of one database, or those of a set at the destination of its rule. Includes
+/// the archive of `_quire` at that destination.
 fn covered<'a>(listed: &'a ArchiveList, which: &Selector) -> Vec<&'a ArchiveStatus> {
     let live = listed.archives.iter().filter(|it| !it.is_dropped);
     // A replaced database has the same name, and is listed first.
@@ -200,7 +199,7 @@ async fn wait_for_backups(api: &Api, which: &Selector, may_fail: bool) -> Result
             if may_fail {
                 return Ok(listed);
             }
-            // Without the users and settings, the whole destination probably fails.
+            // If even the archive of `_quire` fails, the whole destination is probably down.
             if which.name().is_some() || failed.iter().any(|(name, _)| *name == SYSTEM) {
                 bail!("{error}");
             }
@@ -251,7 +250,7 @@ pub(super) async fn turn_off(api: &Api, which: &Selector) -> Result<()> {
         }
     };
 
-    // The change is made, so a failure to say more is none of the command.
+    // The change is made, so an error of this request does not fail the command.
     let listed = ArchiveList::get(api, Some(SYSTEM)).await;
     if listed.is_ok_and(|listed| listed.exceptions().any(|it| it == pattern)) {
         note(format_args!(

@@ -1,8 +1,8 @@
-//! Reads the value of `--as-of`: a version, or a time as people type it. `forms` lists the
-//! accepted forms, and `zone` finds its offset from UTC.
+//! Reads the value of `--as-of`: a version, or a time as people type it. `forms` lists the accepted
+//! formats, and `zone` finds its offset from UTC.
 //!
-//! *Invariant*: a text with two plausible readings is refused. A time is rounded down, so that it
-//! includes no later commit.
+//! *Invariant*: an ambiguous text is refused. A time is rounded down, so that it includes no later
+//! commit.
 
 mod forms;
 #[cfg(test)]

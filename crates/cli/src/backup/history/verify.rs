@@ -32,14 +32,14 @@ use crate::data::sets::{self, progress_bar};
 use crate::process::{note, say};
 use crate::scratch;
 
-/// The leader merges and removes files while they are read. So a timeline gets several checks.
+/// Attempts to check a timeline. The leader may merge and remove its files meanwhile.
 const ATTEMPTS_MAX: usize = 3;
 
 async fn flush(api: &Api, path: &str) -> Result<FlushedArchives> {
     api.call_as(Method::POST, path, Json::Null).await
 }
 
-/// What the files of one timeline have shown.
+/// The result of checking one timeline.
 #[derive(Default)]
 struct TimelineVerdict {
     /// What can be restored.
@@ -86,7 +86,7 @@ async fn check_timeline(timeline: &mut Timeline, keys: &Identities) -> Result<Ti
     Ok(verdict)
 }
 
-/// Some files of `timeline` need another key. Tells whether its last version does.
+/// Checks whether the last version can be restored, when some files need another key.
 async fn check_end(
     timeline: &Timeline,
     keys: &Identities,
@@ -116,7 +116,7 @@ struct ArchiveCheck<'a> {
     is_verbose: bool,
     faults: usize,
     lacks_key: bool,
-    /// Those that many databases may have, by topic.
+    /// Warnings that may repeat for many databases, by topic.
     warnings: TopicSummary<&'static str>,
 }
 
@@ -126,7 +126,7 @@ impl<'a> ArchiveCheck<'a> {
         ArchiveCheck { keys, set, is_verbose, faults: 0, lacks_key: false, warnings }
     }
 
-    /// A set cannot be restored without the list of archives in the users and settings.
+    /// True for the databases to check. `_quire` always is: a restore needs its list of archives.
     fn wants(&self, name: &str) -> bool {
         self.set.is_all() || self.set.contains(name) || name == SYSTEM
     }
@@ -208,7 +208,7 @@ impl<'a> ArchiveCheck<'a> {
             self.fault(format_args!("the users and settings of the cluster {cluster} are missing"));
             return None;
         };
-        // The check of that timeline has named the cause of an error.
+        // An error here was reported by the check of that timeline.
         let settings = last_settings(system, self.keys).await.ok()?;
         if settings.implies_manifest(system) && !survey.has_manifest_file(cluster) {
             self.fault(format_args!("the file _archive/{cluster}-*-facts.json is missing"));
@@ -236,7 +236,7 @@ impl<'a> ArchiveCheck<'a> {
     }
 
     /// Checks that a restore of all databases would not refuse the destination. `running` is the
-    /// cluster that keeps it up to date, if that knows of no recent fork.
+    /// cluster that has just flushed to it, unless that has an alarm or a recent fork.
     fn usability(&mut self, survey: &ArchiveSurvey, running: Option<&str>) {
         let mut forked = BTreeSet::new();
         for (cluster, copies) in &survey.copies {
@@ -278,8 +278,8 @@ impl<'a> ArchiveCheck<'a> {
         }
     }
 
-    /// Checks that the destination does not end between the two halves of a replacement, as a copy
-    /// of it can. Only the plan of a restore tells that from a drop.
+    /// Checks that the destination does not end after the drop of a replaced database, but before
+    /// its replacement's files, as a copied destination can. Only a restore's plan detects that.
     async fn last_replacement(&mut self, survey: &ArchiveSurvey, cluster: &str) {
         let scope = PlanScope {
             as_of: AsOf::Latest,
@@ -380,7 +380,7 @@ impl<'a> ArchiveCheck<'a> {
         }
     }
 
-    /// Checks that the archive has not ended before its database, unless it was turned off.
+    /// Reports an archive that is stale, unless it was turned off.
     fn currency(&mut self, timeline: &Timeline) {
         let Some(text) = past::why_outdated(timeline) else { return };
         if timeline.has_gap_before_drop() {
@@ -486,7 +486,7 @@ pub(super) async fn one(
             (destinations, Some(cluster), true)
         }
         (None, Err(error)) => {
-            // A destination that takes no writes can still be read.
+            // A destination that rejects writes can still be read.
             let Ok(listed) = ArchiveList::get(api, Some(name)).await else { return Err(error) };
             let destinations: Vec<String> =
                 listed.destinations_of(name).map(str::to_owned).collect();
@@ -623,7 +623,7 @@ async fn check_destination(
             warn_of_missing_manifest(cluster);
         }
         let settings = check.cluster(&survey, cluster, &timelines, text).await;
-        // A cluster that has a successor has ended, and what it lacked is past.
+        // A cluster that a restored one has replaced needs none of the following warnings.
         if timelines.iter().any(|it| it.count_successors() > 0) {
             continue;
         }
@@ -661,7 +661,7 @@ fn has_recent_fork(survey: &ArchiveSurvey, running: Option<&str>, system: &Archi
     matches!(ends[..], [.., other, newest] if (newest - other) / 1000 < system.keep_seconds)
 }
 
-/// Has the cluster check and complete its archives. Returns false if one of `live` may be behind.
+/// Has the cluster check and flush its archives. Returns false if one of `live` may be behind.
 async fn complete(api: &Api, live: &[&ArchiveStatus], check: &mut ArchiveCheck<'_>) -> bool {
     let flushed = flush(api, &route_of(check.set)).await;
     // The cluster may have found a loss just now. An archive elsewhere is no fault here.

@@ -35,7 +35,7 @@ use crate::events::erasures::{ErasureSources, UnrepeatedErasures};
 use crate::process::{note, say, unless_interrupted};
 use settings::SettingsChanges;
 
-/// Imports that run at the same time. Other clients may need the rest.
+/// Imports that run at the same time. Half of the node's limit is left to other clients.
 const UPLOADS_MAX: usize = limits::IMPORTS_MAX / 2;
 
 struct RestoreApplier<'a> {
@@ -113,7 +113,7 @@ impl RestoreApplier<'_> {
         Ok(())
     }
 
-    /// Returns the databases that are back. Fails if the restore cannot go on.
+    /// Returns the restored databases. Fails after a signal, or if the cluster is unreachable.
     async fn restore_databases<'s>(
         &self,
         steps: &[&'s SavedVersion],
@@ -124,7 +124,7 @@ impl RestoreApplier<'_> {
         let mut restored = Vec::new();
         let mut end = None;
 
-        // The gated database waits for all others.
+        // The database with the schema gate comes last: the application starts once it is there.
         let is_gated = |it: &&SavedVersion| self.running.gated.as_deref() == Some(it.name.as_str());
         for group in steps.chunk_by(|a, b| is_gated(a) == is_gated(b)) {
             let restore =
@@ -178,7 +178,7 @@ impl RestoreApplier<'_> {
         answer.is_err_and(|error| error.is::<UnansweredRequest>() || is_interruption(&error))
     }
 
-    /// Lets a later restore know that this cluster has replaced the saved one.
+    /// Records in this cluster that it has replaced the saved one, for later restores.
     async fn record_predecessors(&self, report: &mut RestoreReport<'_>) -> Result<()> {
         let args = self.request.args;
         let identity = &self.running.identity;
@@ -192,7 +192,7 @@ impl RestoreApplier<'_> {
             return Ok(());
         }
 
-        // Backups have no settings, so nothing shows that this cluster goes on where that one did.
+        // A restore of backups has no settings, and so does not pass on the old cluster's name.
         let lacks_name = identity.name.is_none() && self.source.settings.is_none();
         if let Some(name) = self.source.cluster_name.as_deref().filter(|_| lacks_name) {
             report.add(Diagnostic::new(DiagnosticKind::Remark, settings::advise_name(name)));
@@ -237,7 +237,7 @@ impl RestoreApplier<'_> {
         Ok(())
     }
 
-    /// Names the databases that stay as they are.
+    /// Names the existing databases that the restore has left unchanged.
     fn report_unrestored(&self, back: &[&SavedVersion], report: &mut RestoreReport<'_>) {
         let all = DatabaseSet::all();
         let is_partial = self.request.args.only_missing;

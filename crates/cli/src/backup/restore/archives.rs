@@ -35,13 +35,13 @@ use crate::backup::history::past::{self, list_readings};
 use crate::backup::history::settings::ArchivedSettings;
 use crate::backup::statuses::{SYSTEM, show_keep};
 
-/// Archives that are completed one by one.
+/// Most archives that are flushed with a request each.
 const COMPLETED_ALONE_MAX: usize = 20;
 
 const UNSEPARATED: &str = "this destination fits several histories, and does not show all that \
     each copy of the cluster has written or dropped: check each database with `quire history`";
 
-/// What the backups have settled already. It stands for `--from-cluster` and `--line`.
+/// The cluster and the timeline that the backups imply. They replace `--from-cluster` and `--line`.
 #[derive(Clone, Copy, Default)]
 pub(super) struct PriorChoice<'a> {
     pub cluster: Option<&'a str>,
@@ -95,7 +95,7 @@ pub(super) async fn one(
     })
 }
 
-/// `is_end` is true if the version is the wanted one only because the archive has no later one.
+/// `is_end` is true if the version was chosen only as the archive's last, and so may be stale.
 pub(super) fn saved_of(
     name: &DatabaseName,
     timeline: &Timeline,
@@ -140,16 +140,16 @@ struct ClusterSurvey<'a> {
     /// With `--only-missing`: the databases that exist.
     existing: BTreeSet<String>,
     destination: StoragePath,
-    /// After a fork, only the files of the chosen copy.
+    /// After a fork, only the files of the chosen side.
     survey: &'a ArchiveSurvey,
     plan: &'a ClusterPlan<'a>,
-    /// False if the last leader has kept no list of the databases.
+    /// False if the last leader wrote no manifest, as in Quire 0.15.
     has_current_manifest: bool,
     /// The timelines of the chosen cluster, by their databases.
     timelines: BTreeMap<u64, Vec<&'a Timeline>>,
 }
 
-/// `cluster` is that of [`PriorChoice`].
+/// Surveys the archives of a set or a whole cluster. `cluster` is that of [`PriorChoice`].
 pub(super) async fn several(
     request: &RestoreRequest<'_>,
     as_of: AsOf,
@@ -189,7 +189,7 @@ async fn survey_several(
 
     let is_completed = complete_archives(&api, request).await?;
     let whole = ArchiveSurvey::read(&destination, None).await?;
-    // No live database is set back to a backup that the operator has not asked for.
+    // Never replace a live database with a backup that the operator has not asked for.
     let takes_backups =
         |cluster: &str| as_of == AsOf::Latest && !(args.replace && own.continues(cluster));
     if takes_backups("") && has_only_backups(request, &destination, &whole).await? {
@@ -202,7 +202,7 @@ async fn survey_several(
         }
     }
 
-    // After a fork, all databases must come from one copy of the cluster.
+    // After a fork of the cluster, all databases must come from the same side, or *copy*.
     let copy = whole.copy_for(&scope).map_err(explain)?;
     let of_copy = match &copy {
         Some(copy) => Some(whole.read_copy(&destination, copy).await?),
@@ -217,7 +217,7 @@ async fn survey_several(
         cluster: plan.cluster.clone(),
         cluster_name: survey.manifests.get(&plan.cluster).and_then(|it| it.name.clone()),
         predecessors: whole.predecessors(&plan.cluster),
-        // After a fork, the running cluster may be the other copy.
+        // After a fork, the running cluster may be the other side.
         is_completed: is_completed && own.cluster == plan.cluster && copy.is_none(),
         is_chosen: copy.is_some(),
         ..RestoreSource::default()
@@ -254,8 +254,8 @@ async fn survey_several(
     Ok(source)
 }
 
-/// True if the destination has no archive, or if all were turned off before a run of backups that
-/// covers the request.
+/// True if the destination has no archive, or if all were turned off before the last backup of the
+/// requested databases.
 async fn has_only_backups(
     request: &RestoreRequest<'_>,
     destination: &StoragePath,
@@ -274,9 +274,8 @@ async fn has_only_backups(
     Ok(list.is_some_and(|it| it.inventory.log_index + 1 >= manifest.next_index))
 }
 
-/// If the running cluster archives here, it first completes its archives. They may lack the last
-/// second, and an idle one does not show that a copy of the cluster has forked it. Returns true if
-/// it has done that.
+/// Has the running cluster flush its archives at this destination. They may lack the last second,
+/// and an idle archive shows no fork until it is written. Returns true if all were flushed.
 async fn complete_archives(api: &Api, request: &RestoreRequest<'_>) -> Result<bool> {
     let Some(listed) = unless_refused(ArchiveList::get(api, None).await)? else { return Ok(false) };
     let destinations = BTreeSet::from_iter(listed.archives.iter().map(|it| &*it.destination));
@@ -364,7 +363,7 @@ impl ClusterSurvey<'_> {
             diagnostics.push(Diagnostic::new(DiagnosticKind::PassedCluster, text));
         }
 
-        // The newest is most likely the one that an operator misses.
+        // Newest first: that is most likely the one that an operator is looking for.
         for (timeline, why) in plan.absent.iter().rev() {
             let what = timeline.describe();
             let text = format!(
@@ -422,7 +421,8 @@ impl ClusterSurvey<'_> {
         known.into_iter().map(|it| (it.name.clone(), it.id)).collect()
     }
 
-    /// A database that the list lacks was made after the list was written.
+    /// Returns the ids of all databases that the destination knows, so that newer ones can be
+    /// found. `None` if the wanted time is not after the manifest.
     fn known_ids(&self) -> Option<BTreeSet<u64>> {
         let manifest = self.survey.manifests.get(&self.plan.cluster)?;
         if matches!(self.as_of, AsOf::Time(ms) if ms <= manifest.written_ms) {

@@ -34,7 +34,7 @@ pub(super) async fn one(
 ) -> Result<RestoreSource> {
     let text = request.destination.unwrap_or_default();
     let destination = StoragePath::parse(text).await?;
-    // The key of a bucket may be valid only below the prefix. So the listing comes first there.
+    // A bucket's credentials may allow only paths below the prefix, so try a listing first there.
     let is_local = matches!(destination, StoragePath::Local { .. });
     if names_file(text) || is_local && destination.size().await?.is_some() {
         return read_file(request, name, destination, keys).await;
@@ -126,7 +126,7 @@ pub(super) fn newest_by_id<'a>(
     all.into_iter().filter_map(|it| Some((it.1.header.database_id?, it))).collect()
 }
 
-/// True when another cluster made this backup, which may have gone on from the end of `timeline`.
+/// True when this is a later backup by a cluster that may have replaced that of `timeline`.
 pub(super) fn may_succeed(backup: &Backup, header: &Header, timeline: &Timeline) -> bool {
     let is_namesake =
         header.cluster_name.as_deref().is_some_and(|it| timeline.cluster_name() == Some(it));
@@ -164,7 +164,7 @@ pub(super) async fn several(
     }
     source.unsaved.extend(unlisted.into_iter().map(UnsavedDatabase::of));
 
-    // The lists show which databases, or which later versions, have lost their backups.
+    // The inventories show which databases, or which later versions, have lost their backups.
     let headers = source.saved.iter().filter_map(|it| match &it.files {
         SavedFiles::Backup { header, .. } => Some((it.name.to_string(), header.clone())),
         SavedFiles::Timeline { .. } => None,
@@ -187,7 +187,7 @@ pub(super) async fn several(
             source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
         }
     }
-    // A predecessor's backup must not stand for a database whose own backups are lost.
+    // A predecessor's backup must not be used for a database whose own backups are lost.
     let failed = BTreeSet::from_iter(source.unsaved.iter().map(|it| it.diagnostic.about.clone()));
     source.saved.retain(|it| !failed.contains(it.name.as_str()));
 
@@ -215,7 +215,7 @@ fn find_emptied(request: &RestoreRequest<'_>, backups: &Path) -> Result<Vec<Diag
     Ok(diagnostics)
 }
 
-/// The manifest lists all databases of its cluster. Adds each one without a backup.
+/// Reports each database of the cluster's manifest that has no backup.
 pub(super) fn add_without_backup(
     request: &RestoreRequest<'_>,
     source: &mut RestoreSource,

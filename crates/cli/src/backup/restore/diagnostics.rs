@@ -1,4 +1,4 @@
-//! All that a restore may have to say, and the one table of what each leads to.
+//! The errors, warnings and notes of a restore, and the table of their consequences.
 
 use quire_backup::encryption::KeyError;
 use quire_backup::history::Alternative;
@@ -13,11 +13,11 @@ pub(super) enum DiagnosticKind {
     Exists,
     /// `limits.databases` would stop the restore half way.
     NoRoom,
-    /// The data is of another cluster than the named one whose databases it would replace.
+    /// The data is from another cluster, and would replace databases of a cluster that has a name.
     OtherCluster,
     /// `--write-to` names a destination that the archived cluster did not use.
     UnknownDestination,
-    /// The tokens and roles of a name may be another customer's than the restored rows.
+    /// The tokens and roles on a name may belong to another customer than the restored rows.
     GrantsOfOthers,
     /// A new cluster has got its tokens or roles before its databases.
     GrantsOfNewCluster,
@@ -26,44 +26,44 @@ pub(super) enum DiagnosticKind {
 
     /// The database has had later commits than the destination, or may have had.
     Outdated,
-    /// The last version is wanted of an archive that was turned off, and would replace a database.
+    /// The last version of an archive that was turned off would replace a database.
     ReplacesWithEnded,
-    /// A cluster that may have succeeded the archived one has made a later backup.
+    /// A cluster that may have replaced the archived one has made a later backup.
     LaterBackup,
     /// The destination lacks its list of databases, which would show the loss of other files.
     NoList,
     /// A database existed, and has neither an archive nor a backup.
     Unarchived,
-    /// A database or a setting was meant to be kept, and cannot be restored.
+    /// A database or a setting cannot be restored, although it should have been saved.
     Lacking,
     /// Its files are encrypted for another key than was given.
     NoKey,
 
     /// A database is not at the destination, but the running cluster still has it.
     Stays,
-    /// An earlier restore has brought a database back, and it was written since.
+    /// An earlier attempt has restored a database, and it was written to since.
     WrittenSince,
-    /// The end of an archive was taken, although the database may have gone on.
+    /// The last version of an archive is used, although it is known to be stale.
     Ended,
     /// A database began empty after another of its name was dropped.
     BeganEmpty,
     /// Other files were used instead of a damaged one.
     Damaged,
-    /// A single fact that the operator may not expect.
+    /// A warning without a topic. It is never summarized with others.
     Surprise,
 
     /// A database was left without an archive on purpose, or was never written.
     NotKept,
     /// A database did not exist at the wanted time.
     LeftOut,
-    /// A cluster, a timeline or a backup was passed over.
+    /// A cluster, a timeline or a backup was skipped.
     PassedCluster,
     PassedTimeline,
     /// A database has had another name since.
     Renamed,
     /// The restore has changed this setting of a database.
     SettingChanged(&'static str),
-    /// A single fact about what was chosen.
+    /// A note on what was chosen. It is never summarized with others.
     Remark,
 }
 
@@ -72,7 +72,7 @@ pub(super) enum Consequence {
     None,
     Note,
     Warn,
-    /// The database or setting stays away, the others come back, and the exit code is 1.
+    /// The database or setting is not restored, the others are, and the exit code is 1.
     Fail,
     /// Nothing is changed.
     Stop,
@@ -109,10 +109,10 @@ impl DiagnosticKind {
 #[derive(Clone, Debug)]
 pub(super) struct Diagnostic {
     pub kind: DiagnosticKind,
-    /// What is not back if the diagnostic is a failure. Empty if `text` is a whole sentence.
+    /// The database or setting that it concerns. Empty if `text` is a whole sentence.
     pub about: String,
     pub text: String,
-    /// The flags with which the operator can settle it.
+    /// The flags with which the operator can resolve it.
     pub options: Vec<Alternative>,
 }
 
@@ -130,7 +130,7 @@ impl Diagnostic {
     }
 
     pub(super) fn of_error(about: impl ToString, error: &anyhow::Error) -> Diagnostic {
-        // Of several databases, others may have been changed.
+        // Leave out "nothing was changed": other databases may have been.
         let cause = cause_of(error);
         let kind =
             if cause.is::<KeyError>() { DiagnosticKind::NoKey } else { DiagnosticKind::Lacking };

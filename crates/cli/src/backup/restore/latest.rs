@@ -1,8 +1,8 @@
-//! Chooses between the archives and the backups of one destination. A schedule can go on while an
-//! archive is off or fails, and an archive usually has the commits since the last backup.
+//! Chooses between the archives and the backups of one destination. Scheduled backups can continue
+//! while an archive is off or fails, and an archive usually has the commits since the last backup.
 //!
-//! A missing database gets the later of the two. A file, a time, a version, `--into`, and the
-//! replacement of a live database get what the command names: they are how an operator goes back.
+//! A missing database gets the later of the two. But a named file, time or version, `--into`, and
+//! the replacement of a live database use exactly what the command names: they may be a rollback.
 //!
 //! *Invariant*: only ids, versions and positions in the log say which state is later, never a clock.
 
@@ -69,7 +69,7 @@ fn outruns(timeline: &Timeline, backup: &Header) -> bool {
     is_later && timeline.database() == backup.database && timeline.last_version() > 0
 }
 
-/// True when `backup` has all that the archives know of its name, and no archive goes on with it.
+/// True when no archive of its name is ahead of `backup`, or still archives its database.
 fn stands_alone(backup: &Header, survey: &ArchiveSurvey) -> bool {
     let is_passed = |timeline: &Timeline| {
         let goes_on = Some(timeline.id()) == backup.database_id && timeline.why_stale().is_none();
@@ -141,7 +141,7 @@ async fn one_from_backups(
     }
 
     let destination = StoragePath::parse(request.destination.unwrap_or_default()).await?;
-    // The key of a bucket may not reach the archives.
+    // The credentials for a bucket may not allow reading the archives.
     let survey =
         ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await.unwrap_or_default();
     let cluster = heir_of(request, &survey, header.cluster_or_unnamed());
@@ -161,8 +161,8 @@ async fn one_from_backups(
     )
 }
 
-/// Returns the timeline that goes on from `backup`, unless a client has written another database of
-/// its name since. An empty one is no rival, because any client creates it after a drop.
+/// Returns the timeline that continues `backup`, unless a client has written another database of
+/// its name since. An empty one does not count: any client can create it after a drop.
 fn continuation<'a>(
     survey: &'a ArchiveSurvey,
     cluster: &str,
@@ -198,7 +198,7 @@ async fn several_from_backups(
         );
     }
 
-    // These are dropped databases, or those of a predecessor.
+    // Use a later archived version for databases that are missing here, or are of a predecessor.
     let written = written_names(request).await?;
     for saved in source.saved.iter_mut().filter(|it| !is_own || !written.contains(it.name.as_str()))
     {
@@ -216,7 +216,7 @@ async fn several_from_backups(
     Ok(source)
 }
 
-/// Returns the cluster whose archives go on from the backups of `cluster`.
+/// Returns the last cluster that has replaced `cluster`, unless `--from-cluster` names that.
 fn heir_of<'a>(
     request: &RestoreRequest<'_>,
     survey: &'a ArchiveSurvey,

@@ -1,7 +1,7 @@
 //! Compares what a destination has with the running cluster, and decides what a restore does. No
 //! function here reads or changes anything.
 //!
-//! *Invariant*: each database that existed is a step, is back already, or has a diagnostic.
+//! *Invariant*: each database that existed is in `steps` or `done`, or has a diagnostic.
 
 mod ends;
 mod existing;
@@ -21,14 +21,14 @@ use crate::backup::history::settings::ArchivedKeys;
 
 #[derive(Default)]
 pub(super) struct RestorePlan<'a> {
-    /// The databases to import. The one with the schema gate is the last.
+    /// The databases to import. The one that nodes migrate at startup (the gate) is the last.
     pub steps: Vec<&'a SavedVersion>,
     /// Those that an earlier run of this restore has imported.
     pub done: Vec<&'a SavedVersion>,
     pub settings: Option<&'a SavedSettings>,
-    /// The public keys that a new cluster gets, if no settings bring them.
+    /// The public encryption keys for a new cluster, if no settings are restored.
     pub keys: &'a [String],
-    /// Set if only the archived keys keep the cluster from writing plain copies.
+    /// The error if the archived keys cannot be set, and encrypted data would be saved unencrypted.
     pub without_keys: Option<Diagnostic>,
     pub diagnostics: Vec<Diagnostic>,
 }
@@ -59,7 +59,7 @@ pub(super) fn make<'a>(
     plan.diagnostics.extend(planner.describe_access(&plan.steps));
     planner.add_settings(&mut plan);
 
-    // An application starts once its gate opens, and then expects its other databases.
+    // An application starts once that database is ready, and then expects its other databases.
     let gated = planner.running.gated.as_deref();
     plan.steps.sort_by_key(|saved| gated == Some(saved.name.as_str()));
     plan
@@ -117,7 +117,7 @@ impl<'a> RestorePlanner<'a, '_> {
                 .filter(|_| diagnostic.kind != DiagnosticKind::NotKept);
         }
 
-        // Any other database of that name may be empty, even one that an import has made.
+        // Only the original counts. Another database of that name may be empty, even if imported.
         if *may_stay && self.is_original(*id, present) {
             return Some(Diagnostic::new(
                 DiagnosticKind::Stays,
@@ -127,8 +127,8 @@ impl<'a> RestorePlanner<'a, '_> {
         Some(diagnostic.clone())
     }
 
-    /// Finds the running cluster's databases that the destination does not know. They would else
-    /// pass for restored.
+    /// Finds the running cluster's databases that the destination does not know. They would
+    /// otherwise look restored.
     fn find_unlisted(&self) -> Vec<Diagnostic> {
         let RestorePlanner { request, source, running } = *self;
         let saved = source.saved.iter().map(|it| it.name.as_str());
@@ -208,7 +208,7 @@ impl<'a> RestorePlanner<'a, '_> {
 
         let is_own = self.running.identity.continues(&self.source.cluster);
         let lacks_keys = !is_own && !self.running.has_keys && !args.allow_plain;
-        // The copies that a cluster makes of other databases must not come to need these keys.
+        // Do not turn on encryption for the archives and backups of other databases.
         let takes_keys = self.request.is_all() || !self.running.makes_copies;
         if takes_keys && self.source.settings.is_none() && lacks_keys {
             plan.keys = &self.source.keys;

@@ -1,4 +1,4 @@
-//! Says what became of a restore: the exceptions, a summary, and the error.
+//! Prints the result of a restore: the warnings and notes, a summary, and the error.
 //!
 //! *Invariant*: the command fails if any diagnostic is a failure, however few lines it prints.
 
@@ -18,7 +18,7 @@ const FAILURES_MAX: usize = 8;
 
 pub(super) struct RestoreReport<'a> {
     request: &'a RestoreRequest<'a>,
-    /// Single facts have no topic, and are never left out.
+    /// Lines without a topic, which are never summarized.
     remarks: Vec<String>,
     exceptions: TopicSummary<DiagnosticKind>,
     failures: Vec<Diagnostic>,
@@ -116,7 +116,7 @@ impl<'a> RestoreReport<'a> {
 
         let has_several = self.failures.len() > 1;
         let shown_max = if args.verbose { usize::MAX } else { FAILURES_MAX };
-        // A forgotten key is one cause, however many databases it keeps away.
+        // A missing private key is reported once, however many databases need it.
         let is_one_cause =
             !args.verbose && self.failures.iter().all(|it| it.kind == DiagnosticKind::NoKey);
         for failure in self.failures.iter().take(shown_max) {

@@ -1,7 +1,7 @@
-//! The survey of the cluster that gets the databases.
+//! Reads the state of the running cluster, the target of the restore.
 //!
-//! *Invariant*: a cluster that does not answer is an error. One that refuses a question, as for
-//! lack of a role, counts as having nothing to tell.
+//! *Invariant*: a cluster that does not answer is an error. A refused request, as for lack of a
+//! role, counts as an empty answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,10 +21,10 @@ use crate::data::database::list_one_by_one;
 use crate::data::sets::{self, SetRoles};
 use crate::data::upload::UnchangedError;
 
-/// Questions about single databases that are asked at the same time.
+/// Concurrent requests about single databases.
 const QUESTIONS_MAX: usize = 8;
 
-/// What the running cluster is to the saved one.
+/// How the running cluster is related to the saved one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Relation {
     #[default]
@@ -42,7 +42,7 @@ pub(super) struct TargetCluster {
     pub databases: BTreeMap<String, TargetDatabase>,
     /// Number of further databases that it allows.
     pub room: Option<usize>,
-    /// The database with the schema gate.
+    /// The database that nodes migrate at startup, before they serve it (the schema gate).
     pub gated: Option<String>,
 
     pub has_access_control: bool,
@@ -54,8 +54,8 @@ pub(super) struct TargetCluster {
     pub archived: BTreeSet<String>,
     /// The names whose archives are at the restore's destination, and work.
     pub archived_here: BTreeSet<String>,
-    /// These three are asked only before encrypted data. Without keys: whether it has any archive or
-    /// schedule, and the wanted names that one of those would save.
+    /// These three are read only if encrypted files are restored. For a cluster without keys, the
+    /// other two say whether it has any archive or schedule, and which restored names those cover.
     pub has_keys: bool,
     pub makes_copies: bool,
     pub copied_in_plain: BTreeSet<String>,
@@ -67,14 +67,14 @@ pub(super) struct TargetDatabase {
     pub id: DatabaseId,
     pub version: u64,
     pub pages: u64,
-    /// Asked only if the restore wants its name. A damaged database may not tell it.
+    /// Read only if a saved database has its name. `None` too if the database is damaged.
     pub digest: Option<u128>,
     pub is_imported: bool,
     /// True if the leader can prove that no client has written to it.
     pub is_unwritten: bool,
-    /// Asked only if `--only-missing` keeps it instead of a saved database.
+    /// Read only if `--only-missing` keeps it instead of a saved database.
     pub has_rows: Option<bool>,
-    /// If a restore has made it: the mark and the lineage of what was restored.
+    /// If a restore has made it: the `mark` and the `lineage` of that `SavedVersion`.
     pub mark: Option<String>,
     pub lineage: Option<String>,
 }
@@ -98,12 +98,12 @@ impl TargetDatabase {
         (name, present)
     }
 
-    /// A restore, or the first migration of an application, gives version 1.
+    /// True if a client has written to it. A restore or a first migration gives version 1.
     pub(super) fn was_written(&self) -> bool {
         self.version > 1 && !self.is_unwritten
     }
 
-    /// True if it counts as missing: it has no commit, or only those of its gate.
+    /// True if it has no commit, or only the migrations of the schema gate.
     pub(super) fn awaits_data(&self) -> bool {
         self.is_unwritten && (self.version == 0 || !self.is_imported)
     }
@@ -196,7 +196,7 @@ impl TargetCluster {
         Ok(())
     }
 
-    /// Asks more about the databases whose names the restore wants.
+    /// Reads the digest and the origin of the databases whose names the restore wants.
     async fn read_targets(
         &mut self,
         api: &Api,
@@ -211,7 +211,7 @@ impl TargetCluster {
                 Err(DriverError::Sqlite { .. }) => None,
                 Err(error) => return Err(error.into()),
             };
-            // Only the log tells of an import that a leader of 0.16 has made.
+            // Only the log records an import under a leader of 0.16.
             if is_namesake && present.version == 1 && !present.is_imported {
                 let path = format!("/cluster/name?database_id={}", present.id);
                 let answer: Option<ClusterIdentity> = unless_refused(api.get_as(&path).await)?;
@@ -289,7 +289,7 @@ impl TargetCluster {
         Ok(())
     }
 
-    /// Asks the databases that began empty, and have the name of another saved one.
+    /// Sets `has_rows` for the databases that began empty, and have the name of a saved one.
     async fn look_for_rows(&mut self, client: &Client, source: &RestoreSource) {
         let is_own = self.identity.continues(&source.cluster);
         let saved = source.saved.iter().map(|it| (it.name.as_str(), it.id));

@@ -12,23 +12,23 @@ use quire_base::{DatabaseId, DatabaseName, millis};
 use super::diagnostics::Diagnostic;
 use crate::backup::history::settings::{ArchivedKeys, ArchivedSettings};
 
-/// What the command calls the users and settings, when they are not back.
+/// The name of the users and settings in messages.
 pub(super) const SETTINGS: &str = "the users and settings";
 
 #[derive(Default)]
 pub(super) struct RestoreSource {
-    /// The id of the chosen cluster, and its name. The id is empty if a backup does not tell it.
+    /// The id of the chosen cluster, and its name. The id is empty if a backup does not record it.
     pub cluster: String,
     pub cluster_name: Option<String>,
     pub saved: Vec<SavedVersion>,
     pub unsaved: Vec<UnsavedDatabase>,
     /// With `--only-missing`: the databases that the survey has skipped, because their names exist.
     pub kept: Vec<(String, DatabaseId)>,
-    /// Those that are of no single database.
+    /// The diagnostics that concern no single database.
     pub diagnostics: Vec<Diagnostic>,
     /// Only for a whole cluster.
     pub settings: Option<SavedSettings>,
-    /// What the lists of backups have of other clusters: the cluster, and the database's name.
+    /// The cluster and the name of each database in the inventories of other clusters.
     pub listed_by_others: BTreeSet<(String, String)>,
     /// Without settings: the public keys that the saved cluster is known to have used last.
     pub keys: Vec<String>,
@@ -36,29 +36,29 @@ pub(super) struct RestoreSource {
     pub predecessors: Vec<Predecessor>,
     /// The ids of all databases in the manifest, if the wanted time may be after that list.
     pub known_ids: Option<BTreeSet<DatabaseId>>,
-    /// True if the running cluster has written its archives here up to the start of the survey.
+    /// True if the running cluster flushed its archives here at the start of the survey.
     pub is_completed: bool,
-    /// True if the operator has chosen a file, a timeline or a copy, and so wants that state
-    /// whatever followed.
+    /// True if the operator has chosen a file, a timeline or a side of a fork, and so wants that
+    /// state even if it is stale.
     pub is_chosen: bool,
 }
 
-/// The version of a database that is to come back.
+/// The version of a database to restore.
 pub(super) struct SavedVersion {
     /// The name that it gets.
     pub name: DatabaseName,
-    /// An old backup has none of these.
+    /// An old backup has neither this nor `id` and `lineage`.
     pub cluster: Option<String>,
     pub id: Option<DatabaseId>,
-    /// The first database that it continues. Under another name it is a copy, and has none.
+    /// The original that it descends from, as `CLUSTER-ID`. `None` for a copy under another name.
     pub lineage: Option<String>,
     pub version: u64,
-    /// `None` for a version within an archive.
+    /// `None` for an archived version other than the last.
     pub digest: Option<u128>,
-    /// Tells this version from any other, so that a repeated restore finds what it has done.
+    /// An idempotency key: it identifies this version, so a repeated restore can skip it.
     pub mark: String,
     pub is_encrypted: bool,
-    /// Set if it is the last version of an archive, and the wanted one only if nothing followed.
+    /// Set if it was chosen only as the last version of an archive, and so may be stale.
     pub end: Option<TimelineEnd>,
     pub diagnostics: Vec<Diagnostic>,
     pub files: SavedFiles,
@@ -67,7 +67,6 @@ pub(super) struct SavedVersion {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum TimelineEnd {
     Open,
-    /// The archive was turned off.
     Off,
     Dropped,
 }
@@ -88,11 +87,11 @@ pub(super) enum SavedFiles {
 /// A database that existed, and has no version to restore.
 pub(super) struct UnsavedDatabase {
     pub id: Option<DatabaseId>,
-    /// It is about the database's name.
+    /// Its `about` is the database's name.
     pub diagnostic: Diagnostic,
-    /// True if it is enough that the running cluster still has this database.
+    /// True if it is no failure while the running cluster still has this database.
     pub may_stay: bool,
-    /// A backup from this version on has all that is known of it. `None` if no backup will do.
+    /// The lowest version that a backup needs to be used instead. `None` if no backup may be.
     pub version_min: Option<u64>,
     /// True if a running cluster may be about to write what the destination lacks.
     pub is_awaited: bool,
@@ -101,7 +100,7 @@ pub(super) struct UnsavedDatabase {
 pub(super) struct SavedSettings {
     pub archived: ArchivedSettings,
     pub keys: ArchivedKeys,
-    /// True if they are the end of their archive.
+    /// True if they are the last version of their archive, and so may be stale.
     pub is_open_end: bool,
     /// The names whose archived tokens and roles may be those of another database.
     pub ambiguous_names: BTreeSet<String>,
@@ -137,7 +136,7 @@ impl SavedVersion {
         SavedVersion::of_backup(name, backup.file.clone(), header, is_encrypted)
     }
 
-    /// For a database that had this name at last, so it keeps its lineage.
+    /// Sets the name that the database was last renamed to. It is no copy, so it keeps its lineage.
     pub(super) fn rename(&mut self, name: DatabaseName) {
         if let SavedFiles::Backup { header, .. } = &self.files {
             self.lineage = lineage_of(header);
@@ -145,7 +144,7 @@ impl SavedVersion {
         self.name = name;
     }
 
-    /// Returns roughly how much work and room its files need.
+    /// Estimates the bytes that its restore reads and holds.
     pub(super) fn bytes(&self) -> u64 {
         match &self.files {
             SavedFiles::Backup { header, .. } => header.bytes(),

@@ -1,7 +1,7 @@
-//! The forms of a written time: a day, a time of day, or both, with or without a zone. `jiff`
-//! parses them. They cover ISO 8601, and what `date` and `git log` print in English.
+//! The formats of a time: a date, a time of day, or both, with or without a zone. `jiff` parses
+//! them. They cover ISO 8601, and what `date` and `git log` print in English.
 //!
-//! *Invariant*: no form has two readings. So `01/02/2026` is not among them.
+//! *Invariant*: no format is ambiguous. So `01/02/2026` is not accepted.
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use jiff::Timestamp;
@@ -11,7 +11,7 @@ use jiff::fmt::strtime::BrokenDownTime;
 use super::FORMS;
 use super::zone::{self, LocalZone};
 
-/// In small letters, as the text is when it is compared.
+/// Formats of the date. They are matched against the text in lower case.
 const DAYS: [&str; 14] = [
     "",
     "today",
@@ -29,7 +29,7 @@ const DAYS: [&str; 14] = [
     "%a, %d %b %Y",
 ];
 
-/// `date` and `git log` print the year after the time of day.
+/// Formats of the time of day. `date` and `git log` print the year after it.
 const CLOCKS: [&str; 7] = ["", "%R", "%T%.f", "%T %Y", "%I:%M %p", "%I:%M:%S %p", "%I:%M:%S %p %Y"];
 
 /// A time without its zone.
@@ -117,7 +117,7 @@ impl WrittenTime {
     /// Returns the date. Missing parts come from the recent past.
     fn date(mut self, today: Date) -> Result<Date> {
         if let Some(month_and_day) = self.fields.month().zip(self.fields.day()) {
-            // A log without years, read in January, may be of December.
+            // A date from a log file without years, read in January, may be of last December.
             let is_to_come = month_and_day > (today.month(), today.day());
             let recent_year = today.year() - i16::from(is_to_come);
             self.fields.set_year(self.fields.year().or(Some(recent_year)))?;
@@ -125,7 +125,7 @@ impl WrittenTime {
         }
         ensure!(self.fields.year().is_none(), FORMS);
 
-        // The search for a weekday leaves out the day on which it begins.
+        // `nth_weekday` excludes the day on which it starts.
         let date = match (self.day_form, self.fields.weekday()) {
             ("last %A", Some(weekday)) => today.nth_weekday(-1, weekday)?,
             (_, Some(weekday)) => today.tomorrow()?.nth_weekday(-1, weekday)?,

@@ -1,5 +1,5 @@
-//! An operator in Berlin wants the data of 14:05, and pastes that time from wherever it stands.
-//! Each form must give the same moment, or be refused with the reason.
+//! An operator in Berlin wants the data of 14:05, and pastes that time from any source. Each format
+//! must give the same moment, or be refused with the reason.
 
 use anyhow::Result;
 use jiff::Timestamp;

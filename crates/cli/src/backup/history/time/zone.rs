@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::FORMS;
 
-/// A zone uses its names for summer and for winter within this time around any day.
+/// Sampling this far before and after any day finds both summer time and standard time.
 const SEASON: SignedDuration = SignedDuration::from_hours(24 * 122);
 
 /// The zone of times that name none, or the reason why it is not known.
@@ -31,7 +31,7 @@ impl LocalZone {
         LocalZone::of_variable(&variable.to_string_lossy(), TimeZone::try_system().ok())
     }
 
-    /// Judges the value of `TZ`. `zone` is what that value gives.
+    /// Validates the value of `TZ`. `zone` is what it parses to.
     pub(super) fn of_variable(variable: &str, zone: Option<TimeZone>) -> LocalZone {
         let advice = "set TZ to a name such as Europe/Berlin, or add an offset such as +01:00 to \
                       the time";
@@ -75,8 +75,8 @@ fn uses(zone: &TimeZone, name: &str, time: Timestamp) -> bool {
     seasons.into_iter().flatten().any(|time| is_called(zone, name, time))
 }
 
-/// Returns the moment at which `zone` shows `clock` with the abbreviation `name`. The name tells
-/// the two passes of an hour apart when the clocks are set back.
+/// Returns the moment at which `zone` shows `clock` with the abbreviation `name`. The name
+/// disambiguates the hour that repeats when summer time ends.
 fn showing(zone: &TimeZone, name: &str, clock: DateTime) -> Option<Timestamp> {
     let found = zone.to_ambiguous_timestamp(clock);
     let mut passes = [found.earlier(), found.later()].into_iter().flatten();

@@ -36,7 +36,7 @@ use crate::scratch;
 const PIECE_BYTES: u64 = 4 << 20;
 
 pub(super) struct RestoreOutcome {
-    /// Says what was done.
+    /// The line of output for this database.
     pub summary: String,
     pub time_ms: u64,
     pub diagnostics: Vec<Diagnostic>,
@@ -140,7 +140,7 @@ impl RestoreApplier<'_> {
         }
     }
 
-    /// Returns what leads to the erasures that came after the saved version.
+    /// Returns what is needed to find the erasures of personal data after the saved version.
     fn found(saved: &SavedVersion, content: &SavedPages) -> LocatedState {
         match (&saved.files, content) {
             (SavedFiles::Timeline { timeline, .. }, _) => LocatedState {
@@ -217,7 +217,7 @@ impl RestoreApplier<'_> {
         })
     }
 
-    /// Returns what else there is to say of the database.
+    /// Imports the database. Returns its warnings and notes.
     async fn import(
         &self,
         saved: &SavedVersion,
@@ -226,7 +226,7 @@ impl RestoreApplier<'_> {
         let args = self.request.args;
         let name = saved.name.as_str();
         let settings_before = self.read_replaced_settings(name).await;
-        // Also where nothing is replaced, the restored state may precede an erasure.
+        // Even if nothing is replaced, the restored state may predate an erasure of personal data.
         let mut erasures = PendingErasures::new(&args.cluster, name, &args.repeat, true)?;
         let found = Self::found(saved, &content);
 
@@ -270,15 +270,15 @@ impl RestoreApplier<'_> {
         Ok(diagnostics)
     }
 
-    /// Returns what tells the leader which database the import continues.
+    /// Returns the suffix of the import's name that gives the leader `saved.mark` and its lineage.
     fn mark_of(saved: &SavedVersion) -> String {
         format!("?restore={},{}", saved.mark, saved.lineage.as_deref().unwrap_or_default())
     }
 
-    /// The restore of a set can take long, and its plan holds only for the databases of its start.
-    /// Fails if `name` has passed to another one since, or to none.
+    /// Fails if the database `name` was dropped, created or renamed since the plan was made. The
+    /// restore of a set can take long.
     async fn check_holder(&self, name: &str) -> Result<()> {
-        // In a new cluster, the tenant's own client may have opened the name. The leader judges that.
+        // In a new cluster, a client may have just created it empty. The leader checks that.
         let is_new = !self.running.identity.continues(&self.source.cluster);
         if self.request.set().is_none() || (is_new && !self.request.args.replace) {
             return Ok(());
@@ -286,7 +286,7 @@ impl RestoreApplier<'_> {
         let present = match self.client.digest(name, false).await {
             Ok(digest) => Some(digest.database),
             Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => None,
-            // A database may be too damaged to tell its digest, and needs its restore all the more.
+            // A damaged database may have no readable digest, and needs its restore all the more.
             Err(DriverError::Sqlite { .. }) => return Ok(()),
             Err(error) => return Err(error.into()),
         };
@@ -311,7 +311,7 @@ impl RestoreApplier<'_> {
         }
     }
 
-    /// The result only goes into notes, so a cluster that does not tell is no failure.
+    /// The result only goes into notes, so an error is ignored.
     async fn read_replaced_settings(&self, name: &str) -> Option<SettingsInfo> {
         self.running.databases.get(name)?;
         unless_interrupted(SettingsInfo::read(&self.api, name)).await.ok()

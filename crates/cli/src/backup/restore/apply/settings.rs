@@ -2,8 +2,8 @@
 //!
 //! *Invariant*: unless the operator asks for it, a cluster with users or keys of its own keeps
 //! them, and no destination is written that the operator has not named. Encryption comes before all
-//! that writes files, and is never turned off. Each kind of change is named. Members and
-//! invitations stay behind.
+//! that writes files, and is never turned off. Each kind of change is reported. Members and
+//! invitations are not restored.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(super) fn advise_name(name: &str) -> String {
     )
 }
 
-/// The changes of the running cluster. Those of the keys precede the databases, and the rest follow.
+/// Applies the archived settings: the encryption keys before the databases, the rest after them.
 pub(super) struct SettingsChanges<'a> {
     api: &'a Api,
     client: &'a Client,
@@ -47,7 +47,7 @@ pub(super) struct SettingsChanges<'a> {
     source: &'a RestoreSource,
     saved: &'a SavedSettings,
     identity: ClusterIdentity,
-    /// True when it had other keys than the archived cluster.
+    /// True when the running cluster had other encryption keys than the archived one.
     had_own_keys: bool,
     /// False if new files might be less protected than those of the archived cluster.
     is_encryption_sound: bool,
@@ -59,7 +59,7 @@ pub(super) struct SettingsChanges<'a> {
     notes: TopicSummary<&'static str>,
 }
 
-/// The changes are named even after an error or a signal.
+/// Prints the changes even after an error or a signal.
 impl Drop for SettingsChanges<'_> {
     fn drop(&mut self) {
         self.print();
@@ -67,7 +67,7 @@ impl Drop for SettingsChanges<'_> {
 }
 
 impl<'a> SettingsChanges<'a> {
-    /// Restores the keys.
+    /// Restores the encryption keys.
     pub(super) async fn begin(
         applier: &'a RestoreApplier<'a>,
         saved: &'a SavedSettings,
@@ -99,7 +99,7 @@ impl<'a> SettingsChanges<'a> {
         self.is_encryption_sound
     }
 
-    /// Restores the rest. `restored` has the databases that are back, with the ids that they had, and
+    /// Restores the rest. `restored` has the restored databases, with the ids that they had, and
     /// `failed` the others. Returns the changes that have failed, with the reasons.
     pub(super) async fn finish(
         mut self,
@@ -120,8 +120,8 @@ impl<'a> SettingsChanges<'a> {
             let allowed = if is_same_cluster { write_to } else { &with_source };
             self.restore_archives(&present, allowed, restored, failed).await;
 
-            // A schedule that was removed since would delete the backups of the state that is
-            // replaced. That also holds for a cluster that an earlier restore has set up.
+            // Reviving a schedule that was removed since would delete backups of the replaced
+            // state. That also holds for a cluster that an earlier restore has set up.
             let has_archives = !present.archives.is_empty();
             let goes_back = is_same_cluster || (args.replace && has_archives);
             let allowed = if goes_back { write_to } else { &with_source };
@@ -138,8 +138,8 @@ impl<'a> SettingsChanges<'a> {
         Ok(std::mem::take(&mut self.failures))
     }
 
-    /// True if the cluster is restored from its own archive. Its present settings are then later
-    /// decisions than the archived ones, also where one is off.
+    /// True if the cluster is restored from its own archive. Its present settings are then newer
+    /// than the archived ones, even those that are off.
     fn is_same_cluster(&self) -> bool {
         self.identity.continues(&self.source.cluster)
     }
@@ -158,7 +158,7 @@ impl<'a> SettingsChanges<'a> {
         self.made.add(topic, format!("{verb} {what}"));
     }
 
-    /// Runs `change`, except in a dry run, and names it. Returns false if it has failed.
+    /// Runs `change`, except in a dry run, and reports it. Returns false if it has failed.
     async fn make(
         &mut self,
         topic: &'static str,
@@ -180,8 +180,9 @@ impl<'a> SettingsChanges<'a> {
         self.make(topic, what, async { api.call(Method::PUT, path, body).await.map(drop) }).await
     }
 
-    /// A copy of a destination has the settings of the original, which must not get this cluster's
-    /// files. And a cluster that goes back in time may have ended the setting on purpose.
+    /// Warns that a setting stays off, because the operator has not named its destination. A copied
+    /// destination has settings that point to the original, which must not get this cluster's
+    /// files. And a cluster that is rolled back may have turned the setting off on purpose.
     fn warn_unnamed(&mut self, topic: &'static str, what: &str, command: &str) {
         let warning = format!(
             "warning: {what} stays off, because --write-to does not name that destination. If this \
@@ -226,7 +227,7 @@ impl<'a> SettingsChanges<'a> {
         self.put("keys", what, "/encryption", body).await
     }
 
-    /// A cluster that goes on writing to the lost one's destination gets its name too. Otherwise,
+    /// A cluster that keeps writing to the lost one's destination gets its name too. Otherwise,
     /// after a second loss, the name would choose the first cluster and its old data.
     async fn restore_name(&mut self) {
         let Some(name) = self.source.cluster_name.as_deref() else { return };
@@ -248,7 +249,7 @@ impl<'a> SettingsChanges<'a> {
         let present = &answer.archives;
         let archived = &self.saved.archived;
         let has_rules = !answer.rules.is_empty();
-        // The databases of these rules need no word of their own.
+        // The databases under these rules need no request or warning of their own.
         let mut settled_sets = BTreeSet::new();
         for rule in &archived.rules {
             if self.restore_rule(rule, allowed, has_rules || !present.is_empty()).await {
@@ -359,7 +360,7 @@ impl<'a> SettingsChanges<'a> {
         body
     }
 
-    /// Returns the command for the same.
+    /// Returns the command that is equivalent to the request of `body_for`.
     fn command_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> String {
         let which = if pattern == "*" { "--all".to_owned() } else { shell_word(pattern) };
         let time = |seconds| shell_word(&show_keep(seconds));
@@ -395,7 +396,7 @@ impl<'a> SettingsChanges<'a> {
             let what = format!("the schedule of {database} to {destination}");
             let is_back = restored.iter().any(|(name, _)| name.as_str() == database);
             if !database.ends_with('*') && !is_back {
-                // The schedule of a dropped or renamed database was only waiting.
+                // The schedule of a dropped or renamed database was idle, so it only gets a note.
                 let is_lacking = failed.iter().any(|(name, _)| name == database);
                 let level = if is_lacking { "warning" } else { "note" };
                 let text =
@@ -417,8 +418,8 @@ impl<'a> SettingsChanges<'a> {
         Ok(())
     }
 
-    /// Returns the names whose archived tokens and roles must not come back. Among them are those
-    /// that the restore has left to a database of the running cluster.
+    /// Returns the names whose archived tokens and roles must not come back. That includes names of
+    /// existing databases that were not restored.
     async fn ambiguous_names(
         &self,
         present: &AccountsBody,
@@ -494,7 +495,7 @@ impl<'a> SettingsChanges<'a> {
         Ok(())
     }
 
-    /// This setting belongs to a database's id, which a restore does not keep.
+    /// Turns lease reads on again. They are set by database id, which a restore changes.
     async fn restore_lease_reads(&mut self, restored: &[(DatabaseName, DatabaseId)]) {
         let archived = &self.saved.archived;
         for (name, _) in restored.iter().filter(|(_, id)| archived.lease_reads.contains(id)) {

@@ -1,5 +1,5 @@
-//! Adds what the backups beside the archives have: later versions, databases without an archive, and
-//! what their lists know of later drops and renames.
+//! Adds what the plain backups at the same destination have: later versions, databases without an
+//! archive, and the later drops and renames that their inventories show.
 //!
 //! *Invariant*: a backup is used instead of a timeline only if it is of the same database, and its
 //! cluster has no fork. A backup that cannot be read never stops the restore of an archive.
@@ -22,7 +22,7 @@ struct Sighting {
 }
 
 impl Sighting {
-    /// Goes on to what the database's last backup and the lists have seen later.
+    /// Updates the name from the database's last backup and the inventories, where those are later.
     fn follow(
         mut self,
         (cluster, id): (&str, DatabaseId),
@@ -47,7 +47,7 @@ impl Sighting {
 }
 
 impl ClusterSurvey<'_> {
-    /// Returns the names that have passed to another database than the archives know.
+    /// Merges in the backups. Returns the names that other databases took after the archives' end.
     pub(super) async fn add_backups(&self, source: &mut RestoreSource) -> Result<BTreeSet<String>> {
         let lists = Inventories::read(&self.destination).await.unwrap_or_default();
         let (found, _) =
@@ -67,7 +67,7 @@ impl ClusterSurvey<'_> {
             let (Some(id), Some(timeline)) = (saved.id, saved.timeline()) else { continue };
             let backup = newest.remove(&id).map(|(_, backup)| backup);
             let log_index = match saved.end {
-                // The operator has asked for it.
+                // The operator has asked for this dropped database, so nothing may remove it.
                 Some(TimelineEnd::Dropped) => u64::MAX,
                 _ => timeline.end_index().unwrap_or(0).max(listed_index),
             };
@@ -158,8 +158,8 @@ impl ClusterSurvey<'_> {
         Ok(passed_on)
     }
 
-    /// Gives each name to the database that was last seen with it. Returns the names that a database
-    /// of the archives' list has lost since.
+    /// Gives each name to the database that was last seen with it. Returns the names that a
+    /// database of the manifest has lost since.
     fn assign_names(
         &self,
         source: &mut RestoreSource,
@@ -190,7 +190,7 @@ impl ClusterSurvey<'_> {
             holders.insert(name, saved);
         }
 
-        // An operator must first settle what becomes of the other database of that name.
+        // Use no backup for a name that is ambiguous: the operator must choose first.
         let failing = source.unsaved.iter().filter(|it| it.version_min.is_none());
         for UnsavedDatabase { diagnostic, .. } in failing {
             holders
@@ -201,7 +201,7 @@ impl ClusterSurvey<'_> {
         Ok(lost)
     }
 
-    /// A cluster that was restored from this one may have gone on with backups, and no archive.
+    /// Reports later backups by a cluster that was restored from this one, and may have no archive.
     fn diagnose_successors(&self, source: &mut RestoreSource, found: &[BackupCandidates]) {
         if source.is_completed || self.request.accepts_stale() {
             return;
@@ -232,7 +232,8 @@ impl ClusterSurvey<'_> {
 
 const GONE: &str = "was dropped or replaced";
 
-/// Any client can create a dropped database again, and the operator may want the dropped one.
+/// Reports two databases with one name. Any client can recreate a dropped database, and the
+/// operator may want the dropped one.
 fn diagnose_namesake(name: &str, earlier: &SavedVersion, later: &SavedVersion) -> Diagnostic {
     match &later.files {
         SavedFiles::Backup { header, file, .. } if !header.is_imported && later.id > earlier.id => {

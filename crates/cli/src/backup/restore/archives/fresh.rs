@@ -1,6 +1,5 @@
-//! Lets a restore read the destination of a cluster that still runs, as a rehearsal does. That
-//! cluster writes its list of databases and their files one after the other, so a survey can fall
-//! between.
+//! Retries the survey of a destination that a running cluster still writes, as in a restore drill.
+//! Its manifest and a new database's files arrive at different times, so a survey can see only one.
 //!
 //! *Invariant*: what the first survey has found missing either arrives, or fails the restore.
 
@@ -21,13 +20,13 @@ const AGE_MAX: Duration = Duration::from_secs(60);
 const WAIT_MAX: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// A wrong clock only costs or spares a wait.
+/// True if `time_ms` is within [`AGE_MAX`]. A wrong clock only adds or skips a wait.
 pub(super) fn is_fresh(time_ms: u64) -> bool {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     millis(now).saturating_sub(time_ms) < millis(AGE_MAX)
 }
 
-/// Repeats `survey` until the files have arrived that the first one awaited.
+/// Repeats `survey` until the files that its first call expected have arrived.
 pub(super) async fn await_files(
     survey: impl AsyncFn() -> Result<RestoreSource>,
 ) -> Result<RestoreSource> {

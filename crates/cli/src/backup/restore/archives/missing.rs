@@ -19,12 +19,12 @@ const LIST_IS_LOST: &str = "its file `_archive/*-facts.json` is missing, so data
     may be missing too (--allow-stale accepts that)";
 
 impl ClusterSurvey<'_> {
-    /// Returns the list of databases, unless a later leader has kept none.
+    /// Returns the manifest, unless a later leader wrote none.
     fn current_manifest(&self) -> Option<&Manifest> {
         self.survey.manifest_of(&self.plan.cluster).filter(|_| self.has_current_manifest)
     }
 
-    /// The manifest lacks what a leader of 0.15 did. Only the settings know which archive was off.
+    /// Reports an archive that the settings show as off. A leader of 0.15 wrote no manifest.
     pub(super) fn diagnose_if_off(
         &self,
         name: &DatabaseName,
@@ -73,8 +73,8 @@ impl ClusterSurvey<'_> {
         }
     }
 
-    /// Finds the databases that an earlier, partial restore left out. Only the files of the cluster
-    /// before have them, and they must not look as if they had been given up.
+    /// Finds the databases that an earlier, partial restore left out. Only the previous cluster's
+    /// files have them, and they must not go missing unnoticed.
     fn find_left_behind(&self) -> Vec<Diagnostic> {
         let mut left = self.survey.left_behind(&self.plan.cluster);
         left.retain(|(name, _)| self.request.covers(name));
@@ -91,7 +91,7 @@ impl ClusterSurvey<'_> {
     fn check_list(&self, archived: Option<&ArchivedSettings>) -> Vec<Diagnostic> {
         let cluster = &self.plan.cluster;
         let mut diagnostics = Vec::new();
-        // The file that cannot be read may be the newest, or that of another copy of the cluster.
+        // The file that cannot be read may be the newest, or from another side of a fork.
         if let Some(error) = self.survey.unread_manifests.get(cluster) {
             diagnostics.push(Diagnostic::of_error(LIST, error));
         } else if self.current_manifest().is_none() {
@@ -113,8 +113,8 @@ impl ClusterSurvey<'_> {
         let plan = self.plan;
         let mut all = plan.missing.clone();
 
-        // The list of databases may be missing, or older than the settings, as in a copy of a
-        // destination that was in use. The settings still know the databases that had an archive.
+        // The manifest may be missing, or older than the settings, as in a copy of a destination
+        // that was in use. The settings still know the databases that had an archive.
         let planned = plan.ids();
         for archive in archived.into_iter().flat_map(|it| &it.archives) {
             let id = archive.id;
@@ -128,7 +128,7 @@ impl ClusterSurvey<'_> {
         all
     }
 
-    /// It may have had one of its other names at the wanted time.
+    /// True if the command covers any name that the database has had.
     fn may_be_wanted(&self, absent: &MissingDatabase) -> bool {
         let manifest = self.survey.manifests.get(&self.plan.cluster);
         let known = manifest.and_then(|manifest| manifest.database(absent.id));
@@ -171,7 +171,7 @@ impl ClusterSurvey<'_> {
         self.timelines_of(id).iter().map(|it| it.last_version()).chain(recorded).max().unwrap_or(0)
     }
 
-    /// `elsewhere` has the archived cluster's other destinations.
+    /// Says why a database has no version here. `elsewhere` has the cluster's other destinations.
     fn explain(
         &self,
         absent: &MissingDatabase,

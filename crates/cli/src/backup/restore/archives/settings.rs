@@ -21,7 +21,7 @@ impl ClusterSurvey<'_> {
         ArchivedSettings::read(rebuilt.file.path())
     }
 
-    /// Adds a diagnostic if they cannot be read.
+    /// Reads the archived settings. An error becomes a diagnostic, if the restore needs them.
     pub(super) async fn read_settings(
         &self,
         source: &mut RestoreSource,
@@ -33,7 +33,7 @@ impl ClusterSurvey<'_> {
             (None, None) => Err(anyhow!("this destination has none of that time")),
         };
 
-        // A set needs them only to name missing databases, if the destination has no list of those.
+        // A set needs them only to name missing databases, if there is no current manifest.
         if let Err(error) = &read
             && self.request.args.past.as_of.is_some()
             && (self.request.is_all() || !self.has_current_manifest)
@@ -89,7 +89,7 @@ impl ClusterSurvey<'_> {
         None
     }
 
-    /// Returns the keys that the archived cluster had last. An earlier key may have been given up.
+    /// Returns the keys that the archived cluster had last. Earlier ones may have been retired.
     async fn newest_keys(
         &self,
         system: &VersionChoice<'_>,
@@ -103,7 +103,7 @@ impl ClusterSurvey<'_> {
             is_heir && timeline.database() == system.database && !system.timeline.is_fork()
         };
         let later = self.survey.timelines.iter().filter(is_later);
-        // The last cluster of a succession has no successor.
+        // Of clusters that have replaced each other, the last has the fewest successors.
         let timeline = later.max_by_key(|it| std::cmp::Reverse(it.count_successors()));
         let timeline = timeline.unwrap_or(system.timeline);
 
@@ -118,7 +118,7 @@ impl ClusterSurvey<'_> {
             recipients.clone_from(&then.recipients);
         }
 
-        // The file with the first key may be lost.
+        // The segment that recorded the first key may be lost.
         let mut others =
             self.survey.timelines.iter().filter(|it| it.cluster() == timeline.cluster());
         if recipients.is_empty()
@@ -131,7 +131,7 @@ impl ClusterSurvey<'_> {
 
     /// Returns the names whose archived tokens and roles may be those of another database than the
     /// one that gets the name. The operator may choose a dropped database, or the archive of the
-    /// users may end before or after a rename. The rows of the archives tell which names it knows.
+    /// users may end before or after a rename. The table `archives` has the names as of then.
     fn ambiguous_names(&self, archived: &ArchivedSettings) -> BTreeSet<String> {
         let mut ids_by_name: BTreeMap<&str, Vec<DatabaseId>> = BTreeMap::new();
         for archive in &archived.archives {

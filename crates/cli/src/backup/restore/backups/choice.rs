@@ -1,12 +1,12 @@
 //! Chooses the backups to restore from a directory that several clusters may have used.
 //!
-//! [`choose`] takes two steps. It finds the one cluster that the operator can mean, and then the last
-//! backup of that cluster, or of one that it has succeeded, for each database.
-//! A file's time comes from a clock, so the choice is
-//! checked against the ids and versions in the headers.
+//! [`choose`] takes two steps. It finds the one cluster that the operator can mean, and then the
+//! last backup of that cluster, or of one that it has replaced by a restore, for each database. A
+//! file's time comes from a clock, so the choice is checked against the ids and versions in the
+//! headers.
 //!
-//! *Invariant*: the chosen backups are of one succession. If it is unclear which cluster is meant, or
-//! which backup is its newest, nothing is chosen.
+//! *Invariant*: the chosen backups are of one cluster and those that it has replaced. If it is
+//! unclear which cluster is meant, or which backup is its newest, nothing is chosen.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -43,7 +43,7 @@ impl BackupCandidate {
         format!("{} ({})", self.backup.file, describe(&self.header))
     }
 
-    /// True when the headers say that this backup is later than `last`, or of a copy that differs.
+    /// True when the headers show that this backup is later than `last`, or from a fork.
     fn contradicts(&self, last: &BackupCandidate) -> bool {
         // The ids of databases grow, and so do the versions of each.
         let order = |header: &Header| Some((header.database_id?, header.version));
@@ -105,13 +105,14 @@ impl BackupCandidates {
         Ok((!is_empty).then_some(BackupCandidates { name, all, by_cluster, unread }))
     }
 
-    /// Returns the fault of a file that may be a later backup than `candidate`.
+    /// Returns the error of an unreadable file that may be a later backup than `candidate`.
     pub fn damage_after(&self, candidate: &BackupCandidate) -> Option<&anyhow::Error> {
         let (taken, error) = self.unread.as_ref()?;
         (*taken >= candidate.backup.taken).then_some(error)
     }
 
-    /// Returns the newest backup of the first of `clusters` that has one, unless it may not be that.
+    /// Returns the newest backup of the first of `clusters` with one, unless a later one is
+    /// damaged.
     fn newest(&self, clusters: &[String]) -> Option<&Header> {
         let at = clusters.iter().find_map(|it| self.by_cluster.get(it))?;
         Some(&self.all[*at]).filter(|it| self.damage_after(it).is_none()).map(|it| &it.header)
@@ -121,8 +122,8 @@ impl BackupCandidates {
         self.by_cluster.keys().all(|cluster| cluster == UNNAMED)
     }
 
-    /// Returns the newest backup of the first of `clusters` that has one, with what there is to say
-    /// of it. Fails if that file is probably not the wanted one.
+    /// Returns the newest backup of the first of `clusters` that has one, with any diagnostic.
+    /// Fails if that file is probably not the wanted one.
     fn take(
         mut self,
         clusters: &[String],
@@ -151,7 +152,7 @@ impl BackupCandidates {
         let earlier: Vec<&BackupCandidate> =
             self.all[..at].iter().filter(is_of_same_cluster).collect();
         check_order(&earlier, last)?;
-        // A database that was renamed away is not lost.
+        // Ignore earlier databases of this name that still exist under another one.
         let list = lists.covering(last.header.cluster_or_unnamed(), name.as_str());
         let lives = |it: &BackupCandidate| {
             let id = it.header.database_id.filter(|_| it.is_namesake_of(last));
@@ -189,8 +190,8 @@ fn check_namesakes(
     let taking = format!("taking {}, and not {}", last.describe(), namesake.describe());
     own.push(last);
 
-    // An import has replaced the earlier database on purpose. A leader of 0.16 told that only to the
-    // backups that were made soon after it.
+    // An import has replaced the earlier database on purpose. Quire 0.16 set `is_imported` only in
+    // the backups made soon after it.
     if own.iter().any(|it| it.header.is_imported) {
         let text = format!("an import or a restore has replaced this database: {taking}");
         return Ok(Some(Diagnostic::new(DiagnosticKind::PassedTimeline, text)));
@@ -202,8 +203,8 @@ fn check_namesakes(
         return Ok(Some(Diagnostic::new(DiagnosticKind::PassedTimeline, text)));
     }
 
-    // Sizes and digests prove nothing. A client may have created all the tables again, and the first
-    // backup of the dropped database may be just as empty. An old header leaves only a suspicion.
+    // Sizes and digests prove nothing. A client may have created all the tables again, and the
+    // first backup of the dropped database may be just as empty. A header without an id only warns.
     if namesake.header.database_id.is_some() {
         bail!(
             "two databases have had this name, and the earlier one may have been dropped by \
@@ -230,7 +231,7 @@ fn may_stand_for(
     newest[cluster].cluster_name.is_none() && named.any(|last| Some(&last.taken) < first)
 }
 
-/// True when no backup of `cluster` has more than a restore or a first migration.
+/// True when no backup of `cluster` is past version 1, which a restore or a first migration gives.
 fn awaits_data(cluster: &str, all: &[BackupCandidates]) -> bool {
     let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
     headers.filter(|it| it.cluster_or_unnamed() == cluster).all(|it| it.version <= 1)
@@ -243,7 +244,7 @@ fn find_successors<'a>(
 ) -> BTreeMap<&'a str, (&'a str, u64)> {
     let mut claims = Vec::new();
     for cluster in newest.keys().copied() {
-        // A backup from one member lacks the cluster's name and its predecessors.
+        // A backup made with `--at` lacks the cluster's name and its predecessors.
         let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
         let own = headers.filter(|it| it.cluster_or_unnamed() == cluster);
         let telling = own.filter(|it| it.cluster_name.is_some() || !it.restored_from.is_empty());
@@ -262,7 +263,7 @@ fn find_successors<'a>(
     })
 }
 
-/// Returns `cluster`, and then those of `possible` that it has succeeded, the newest first.
+/// Returns `cluster`, and then those of `possible` that it has replaced, the newest first.
 fn with_predecessors(
     cluster: &str,
     possible: &[&str],
@@ -280,7 +281,7 @@ fn with_predecessors(
     clusters
 }
 
-/// Returns the only succession of clusters that `asked` allows, the newest first. `own` is the
+/// Returns the one cluster that `asked` allows, and then those that it has replaced. `own` is the
 /// running cluster.
 fn choose_clusters<'a>(
     archive: &StoragePath,
@@ -293,7 +294,7 @@ fn choose_clusters<'a>(
         let Some(asked) = asked else { return true };
         let name = newest[cluster].cluster_name.as_deref();
         let may_have_name = match own.filter(|own| own.cluster == *cluster) {
-            // A backup from one member lacks the name.
+            // A backup made with `--at` lacks the cluster's name.
             Some(ClusterIdentity { name: Some(own), .. }) => name.is_none() && own == asked,
             Some(_) if awaits_data(cluster, all) => false,
             _ => may_stand_for(cluster, asked, newest, all),
@@ -325,8 +326,8 @@ fn option_for((cluster, header): (&&str, &&Header)) -> Alternative {
     Alternative::of_cluster(cluster, what)
 }
 
-/// Returns the names that their last database has lost, each with the reason. `last` is the last
-/// backup of the first of `clusters`.
+/// Returns the names whose last database was dropped, replaced or renamed, with the reason. `last`
+/// is the last backup of the first of `clusters`.
 fn find_gone(
     all: &[BackupCandidates],
     clusters: &[String],
@@ -339,7 +340,7 @@ fn find_gone(
         let name = &candidates.name;
         (name.as_str() != header.database).then(|| format!("was renamed to {name}"))
     };
-    // A successor that was restored whole has dropped each database that it lacks.
+    // If the successor's restore was complete, each database that it lacks was dropped.
     let why_not_inherited = |header: &Header| {
         let last = last.filter(|it| it.cluster != header.cluster)?;
         let is_whole = last.restored_from.iter().all(|it| !it.is_partial);

@@ -1,6 +1,6 @@
-//! What the lists of databases at a destination say about its backups.
+//! Checks backups against the *inventories*: the lists of databases that a set's backup writes.
 //!
-//! *Invariant*: a list speaks only of the names that it covers, and of what came before it.
+//! *Invariant*: a list is evidence only for the names that it covers, and for earlier backups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,7 @@ pub(in crate::backup::restore) struct Inventories {
 }
 
 impl Inventories {
-    /// Read them before the backups. A run that goes on meanwhile then adds only later files.
+    /// Call this before listing the backups. A concurrent backup then adds only later files.
     pub async fn read(destination: &StoragePath) -> Result<Inventories> {
         let mut lists = Inventories::default();
         for (cluster, read) in Inventory::read_all(destination).await? {
@@ -65,7 +65,7 @@ impl Inventories {
         self.all.iter().filter(move |it| it.inventory.cluster == cluster)
     }
 
-    /// Returns each saved database of the other clusters than `own`, after its cluster.
+    /// Returns the cluster and the name of each backed-up database of clusters other than `own`.
     pub fn of_others(&self, own: &str) -> BTreeSet<(String, String)> {
         let mut found = BTreeSet::new();
         for Inventory { cluster, databases, .. } in self.all.iter().map(|it| &it.inventory) {
@@ -80,8 +80,7 @@ impl Inventories {
         self.of(cluster).rfind(|it| it.inventory.covers(name))
     }
 
-    /// Says what a later list shows to have become of the database of `backup`, if it has lost its
-    /// name.
+    /// Says whether a later list shows the database of `backup` as renamed, replaced or dropped.
     pub(crate) fn why_gone(&self, backup: &Header) -> Option<String> {
         let list = self.covering(backup.cluster.as_ref()?, &backup.database)?;
         if !list.inventory.is_later_than(backup) {
@@ -97,8 +96,8 @@ impl Inventories {
         }
     }
 
-    /// Finds what the lists of the source's cluster have, and the source lacks. `is_settled` is true
-    /// for a database of which something later than that list is known.
+    /// Reports the listed databases and versions that `source` lacks. `is_settled` is true for a
+    /// database whose state after that list is known.
     pub(crate) fn add_lacking(
         &self,
         request: &RestoreRequest<'_>,

@@ -1,7 +1,7 @@
-//! Judges the end of an archive by the running cluster that has written it, or has gone on from it.
+//! Checks whether an archive's last version is stale, by comparing it with the running cluster.
 //!
 //! *Invariant*: no database is set back to the end of its own archive while it has later commits.
-//! That end is older than the operator has asked for, as after an outage, or in copied files.
+//! An archive can lag, after an outage of its destination or if its files were copied.
 
 use super::super::RestoreExtent;
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
@@ -42,7 +42,7 @@ impl RestorePlanner<'_, '_> {
             matches!(self.running.relation, Relation::Recovered | Relation::Namesake);
         let is_beside = is_successor && !self.replaces_original(saved);
         (is_beside && self.request.destination.is_some()).then(|| {
-            // An operator may want just the old data, or the successor may not have got any yet.
+            // Only warn: the old data may be wanted, or the new cluster may have none yet.
             let text = "the running cluster has taken the place of the archived one. What it has \
                         written since is not in this timeline";
             Diagnostic::new(DiagnosticKind::Surprise, text)
@@ -61,7 +61,7 @@ impl RestorePlanner<'_, '_> {
         Diagnostic::new(DiagnosticKind::Outdated, text)
     }
 
-    /// A command that has brought a dropped database back must not replace it when it is repeated.
+    /// Refuses to replace a later database with a dropped one, as when a restore is repeated.
     fn judge_drop(&self, saved: &SavedVersion, present: &TargetDatabase) -> Option<Diagnostic> {
         let is_related = self.request.is_one() && self.running.relation != Relation::Unrelated;
         let has_other_data = !self.awaits_data(saved, present) && present.digest != saved.digest;
@@ -74,18 +74,18 @@ impl RestorePlanner<'_, '_> {
         })
     }
 
-    /// Says what shows that the database has had, or may have had, commits after the saved version.
+    /// Returns the evidence that the database has, or may have, commits after the saved version.
     fn what_followed(&self, saved: &SavedVersion) -> Option<String> {
         let running = self.running;
         let name = saved.name.as_str();
         let replaces_original = self.replaces_original(saved);
-        // The archive was complete when it was read, and its writers have gone on since.
+        // If its archive here still works, later commits came after this restore had read it.
         let is_current = |name: &str| running.archived_here.contains(name);
 
         match running.relation {
             Relation::Unrelated => None,
             Relation::Same => {
-                // Its archive would have ended with a last file.
+                // A complete archive would record the drop, so this one lacks its end.
                 let Some((live_name, live)) = running.by_id(saved.id?) else {
                     return Some("that database was dropped or replaced since".to_owned());
                 };
@@ -114,7 +114,7 @@ impl RestorePlanner<'_, '_> {
         !matches!(&self.request.extent, RestoreExtent::One(name) if *name != saved.name)
     }
 
-    /// False if the saved database comes back beside the running cluster's, as a scratch copy does.
+    /// False if the restore makes a copy under another name, and so keeps the original.
     fn replaces_original(&self, saved: &SavedVersion) -> bool {
         let name = saved.name.as_str();
         let is_renamed_original =
@@ -124,8 +124,9 @@ impl RestorePlanner<'_, '_> {
             || is_renamed_original
     }
 
-    /// True for the database of a new cluster. An import may have brought newer data than `saved`
-    /// has. An earlier release remembers an import only for a while, so an archive counts as one too.
+    /// True if `present` has no data that a restore could lose, as in a new cluster. An import may
+    /// have brought newer data than `saved` has. Earlier releases forget imports after a while, so
+    /// a database with an archive counts as imported too.
     fn awaits_data(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
         let is_archived = self.running.archived.contains(saved.name.as_str());
         let has_other_data = present.is_imported && present.digest != saved.digest;

@@ -1,4 +1,4 @@
-//! Judges the databases of the running cluster that have the name of a saved one.
+//! Handles the databases of the running cluster that have the name of a saved one.
 //!
 //! *Invariant*: no restore succeeds while a saved database stays empty.
 
@@ -36,7 +36,7 @@ impl<'a> RestorePlanner<'a, '_> {
         }
     }
 
-    /// True when an earlier run of this restore has brought the database.
+    /// True when an earlier attempt of this restore has imported the database.
     pub(super) fn is_back(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
         let is_same = present.mark.as_ref() == Some(&saved.mark);
         !self.request.is_one() && is_same
@@ -55,13 +55,14 @@ impl<'a> RestorePlanner<'a, '_> {
         Diagnostic::new(DiagnosticKind::Exists, text)
     }
 
-    /// True when `present` is not the saved database `id`, and no operator has put it there.
+    /// True when a client has created `present`: it is neither the saved `id` nor imported.
     fn is_stray(&self, id: Option<DatabaseId>, present: &TargetDatabase) -> bool {
-        // An old backup does not tell whose it is.
+        // An old backup has no id to compare.
         !self.is_original(id, present) && !present.is_imported && id.is_some()
     }
 
-    /// Finds what an earlier `--only-missing` has left, once this cluster has its own backups there.
+    /// Finds the databases that an earlier, partial restore left out. Once this cluster has its own
+    /// backups at the destination, only the inventories of its predecessors list them.
     pub(super) fn find_left_behind(&self) -> Vec<Diagnostic> {
         let predecessors = self.running.identity.restored_from.iter();
         let partial = Vec::from_iter(predecessors.filter(|it| it.is_partial).map(|it| &it.cluster));
@@ -81,7 +82,7 @@ impl<'a> RestorePlanner<'a, '_> {
         self.source.listed_by_others.iter().filter(is_left).map(diagnostic).collect()
     }
 
-    /// Judges a database that `--only-missing` keeps instead of the saved database `id`.
+    /// Reports a client-created database that `--only-missing` keeps instead of the saved `id`.
     pub(super) fn judge_kept(&self, name: &str, id: Option<DatabaseId>) -> Option<Diagnostic> {
         let present = self.present(name).filter(|it| self.is_stray(id, it))?;
         let takes_over = self.request.is_all()
@@ -89,7 +90,7 @@ impl<'a> RestorePlanner<'a, '_> {
             && !self.running.identity.continues(&self.source.cluster);
         let is_gated = self.running.gated.as_deref() == Some(name);
 
-        // By then this cluster may have an archive of its own there.
+        // Advise `--from-cluster`: this cluster may soon have its own archive at that destination.
         let text = format!(
             "it exists here, but it began empty, and lacks the saved rows: restore it alone, with \
              --from-cluster {} --replace",

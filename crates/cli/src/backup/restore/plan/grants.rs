@@ -1,5 +1,5 @@
-//! Judges who will reach the restored rows. A token or a role stays with its name, so a restore that
-//! gives the name to another database lets it reach other rows, which may be another customer's.
+//! Checks who gets access to the restored rows. Tokens and roles are bound to a name, so a restore
+//! that gives the name to another database may expose another customer's rows.
 
 use super::super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::super::running::TargetDatabase;
@@ -39,8 +39,8 @@ impl RestorePlanner<'_, '_> {
         diagnostics
     }
 
-    /// True while the running cluster is being filled from that of `saved`, so that its tokens are
-    /// the saved cluster's. Otherwise a drop has removed those, and the present ones are newer.
+    /// True while the restore of `saved`'s cluster into another is incomplete, so the tokens here
+    /// are the saved cluster's. Otherwise a drop has removed those, and the present ones are newer.
     fn is_new(&self, saved: &SavedVersion) -> bool {
         let identity = &self.running.identity;
         let cluster = saved.cluster.as_deref().unwrap_or_default();
@@ -49,13 +49,13 @@ impl RestorePlanner<'_, '_> {
             && !predecessors.any(|it| it.cluster == cluster && !it.is_partial)
     }
 
-    /// True when `present` is the saved database, continues the same one, or has the same content.
+    /// True when `present` is the saved database, or has the same lineage or content.
     fn is_same_tenant(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
         let is_present = |cluster: &str, id: Option<u64>| {
             self.running.identity.continues(cluster) && id == Some(present.id)
         };
         let first = saved.lineage.as_deref().and_then(|it| it.split_once('-'));
-        // A copy under another name has no lineage, but its mark begins with its timeline.
+        // A copy under another name has no lineage, but its `mark` begins with `CLUSTER-ID`.
         let copied = present.mark.as_deref().map(|it| it.split(['-', '@']).take(2));
         let own = saved.cluster.as_deref().zip(saved.id.map(|id| id.to_string()));
 
