@@ -1,4 +1,4 @@
-//! Gives the library the name under which programs ask for dqlite's, and hides all else.
+//! Gives the library dqlite's soname, and hides the symbols of other crates.
 
 fn main() {
     println!("cargo::rustc-cdylib-link-arg=-Wl,-soname,libdqlite.so.0");

@@ -71,7 +71,7 @@ impl SecretArgs {
         let bytes = std::fs::read(&path).map_err(owners::explain(&path)).with_context(|| {
             format!("cannot read the secret {} (see --secret-file)", path.display())
         })?;
-        // The command also runs on machines without a member.
+        // `marks::FILE` may be missing: the command also runs on machines without a member.
         let file = dir.join(marks::FILE);
         let kept = std::fs::read(&file).map_or(Ok(Vec::new()), |bytes| marks::decode(&bytes));
         let kept = kept.with_context(|| file.display().to_string())?;

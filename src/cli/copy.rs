@@ -18,13 +18,13 @@ use quire_store::pages::{
     ApplyOutcome, Catalog, DeltaHeader, LogPosition, PAGE_SIZE, Store, encode_whole, page_hash,
 };
 
-/// The pages that stay in memory.
+/// Limit of the pages that stay in memory.
 const HEAP_BYTES_MAX: usize = 32 << 20;
 
 struct CopyBuilder {
     disk: Arc<dyn Disk>,
     catalog: Catalog,
-    /// `None` until the file's header has told the size of a page.
+    /// `None` until the file's header, which has the page size, has arrived.
     store: Option<Arc<Store>>,
     /// Bytes that are no whole page yet.
     rest: Vec<u8>,

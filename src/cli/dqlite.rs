@@ -39,7 +39,7 @@ pub(crate) struct CompareArgs {
 }
 
 pub(crate) fn compare(args: &CompareArgs) -> Result<(), CommandError> {
-    // The terms of the two libraries cannot be compared, so one kind decides for all.
+    // Raft terms of dqlite and Quire cannot be compared, so all directories must be of one kind.
     let is_quire = args.dirs.iter().any(|dir| HostDir::new(dir).data().exists());
     let read = |dir: &PathBuf| {
         if is_quire {

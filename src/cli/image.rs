@@ -1,7 +1,6 @@
-//! A node in the container image whose user has chosen another data directory than the image's
-//! volume.
+//! For the container image: handles a data directory other than the image's volume.
 //!
-//! *Invariant*: a node never leaves the data in the volume behind without a word.
+//! *Invariant*: a node never silently ignores data in the volume.
 
 use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixStream;
@@ -14,8 +13,8 @@ use quire_config::local::{CONTROL_SOCKET, IDENTITY_FILE};
 use quire_disk::RealDisk;
 
 /// Fails if `volume` holds a node, and the chosen directory is new. `is_from_file` is true if the
-/// configuration file has chosen it. 0.17 ignored that choice, so then the directory must hold the
-/// node that has run in the volume.
+/// configuration file has chosen it. Release 0.17 ignored that setting and used the volume, so
+/// another cluster there fails too.
 pub(super) fn check_volume(
     config: &Config,
     volume: &Path,

@@ -118,7 +118,7 @@ fn write_man_pages(dir: &Path) -> anyhow::Result<()> {
 fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     let log = &cli.log;
     match cli.command {
-        // A node's environment may name credentials for the commands that run next to it later.
+        // No credentials: a node's environment may name some that only later commands need.
         Action::Serve(_) | Action::Cert(_) | Action::Client(Command::Config(_)) => {}
         Action::Completions { .. } | Action::ManPages { .. } => {}
         Action::Client(Command::Up(_)) => logging::start_client(log)?,

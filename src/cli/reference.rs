@@ -28,7 +28,7 @@ quire completions fish > ~/.config/fish/completions/quire.fish
 ```
 ";
 
-/// A flag that so many commands have is described once.
+/// A flag that at least this many commands have is described only once.
 const SHARED_MIN: usize = 6;
 
 fn page() -> String {
@@ -41,7 +41,7 @@ fn page() -> String {
             *uses.entry((flag.get_long(), describe(flag))).or_default() += 1;
         }
     }
-    // A section names a shared flag only, so a name can stand for one description: its commonest.
+    // Sections list shared flags by name alone, so each name gets only its commonest description.
     let mut uses = Vec::from_iter(uses.into_iter().filter(|(_, count)| *count >= SHARED_MIN));
     uses.sort_by_key(|(_, count)| *count);
     let shared: BTreeMap<Option<&str>, String> = uses.into_iter().map(|(flag, _)| flag).collect();
@@ -100,7 +100,7 @@ fn section(command: &Command, is_shared: impl Fn(&Arg) -> bool) -> String {
     text
 }
 
-/// Returns an item of a list.
+/// Returns the Markdown list item for an argument.
 fn describe(argument: &Arg) -> String {
     let help = argument.get_long_help().or(argument.get_help()).map(ToString::to_string);
     let help = help.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
@@ -143,7 +143,6 @@ fn escaped(text: &str) -> String {
     escaped
 }
 
-/// So each command and each flag is on a page.
 #[test]
 fn the_manual_has_each_command_and_flag() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/cli.md");

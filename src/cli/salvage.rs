@@ -4,7 +4,7 @@
 //! A damaged page is written as zeros. SQLite can still read every table that has no damaged
 //! page. To get all undamaged rows, use `.recover` of the sqlite3 shell on the file.
 //!
-//! *Invariant*: no existing file is changed, except to finish an interrupted checkpoint or install.
+//! *Invariant*: no existing file changes, except to finish a checkpoint or a snapshot install.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};

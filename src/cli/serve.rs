@@ -62,7 +62,7 @@ pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
     outcome
 }
 
-/// This is no warning, because Kubernetes sets such variables in each pod.
+/// Logs at the info level, because Kubernetes sets such variables in each pod.
 fn log_ignored_variables() {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let ignored: Vec<String> = names.filter(|name| variables::is_ignored(name)).collect();
@@ -121,7 +121,7 @@ async fn serve(
     tokio::select! {
         () = stopped => match ended {
             Ok(_) => Ok(()),
-            // The node could not pass its schema gate.
+            // The schema gate, which migrates the database at startup, has failed.
             Err(why) => Err(anyhow!(why).into()),
         },
         () = stop.second_signal() => Err(anyhow!("ended at once by a second signal").into()),

@@ -1,6 +1,5 @@
 //! The commands by subject, in the order of `--help` and of docs/cli.md.
 
-/// Each subject, with its commands.
 pub(super) const SUBJECTS: [(&str, &[&str]); 9] = [
     ("Run nodes", &["serve", "up", "config", "bench", "completions", "man-pages"]),
     ("SQL", &["sql"]),

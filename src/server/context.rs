@@ -30,7 +30,7 @@ pub struct ConnectionContext {
     pub peers: Arc<PeerHandler>,
     /// Connects to another member as a trusted client.
     pub members: Arc<dyn Dial>,
-    /// Reports about the schema gate, if the node has one.
+    /// Reports about the schema gate (migration at startup), if the node has one.
     pub schema: Option<Arc<SchemaReporter>>,
     pub sessions: Arc<SessionRecords>,
     pub sockets: Arc<Sockets>,

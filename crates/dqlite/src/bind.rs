@@ -13,7 +13,7 @@ use crate::parked;
 
 const DEFAULT_PORT: u16 = 8080;
 
-/// Attempts to find a free name.
+/// Attempts to find a free name for an abstract socket.
 const NAMES_MAX: usize = 100;
 
 pub(crate) enum BoundSocket {
@@ -28,14 +28,14 @@ pub(crate) fn with_port(address: &str) -> String {
 }
 
 impl BoundSocket {
-    /// Also returns the address, with the chosen name for `@`.
+    /// Also returns the address. For a bare `@`, that is a random abstract name.
     pub(crate) fn at(address: &str) -> Result<(BoundSocket, String), ApiFailure> {
         parked::free(address);
         let named = |name: &str| {
             let listener = UnixListener::bind_addr(&net::SocketAddr::from_abstract_name(name)?)?;
             Ok((BoundSocket::Abstract(listener), format!("@{name}")))
         };
-        // Linux's own names have five hexadecimal digits, too.
+        // Linux's autobind names also have five hexadecimal digits.
         let free = |_| named(&format!("{:05x}", Env::real().random.next_u64() >> 44)).ok();
         let bound: io::Result<_> = match address.strip_prefix('@') {
             Some("") => (0..NAMES_MAX).find_map(free).ok_or(io::ErrorKind::AddrInUse.into()),

@@ -1,8 +1,8 @@
 //! Connections to other members, through the host program's connect function.
 //!
 //! That function blocks, and go-dqlite runs only one call at a time, for up to 5 s. An election
-//! cannot wait that long. So members that worked come first, a member that took long to fail must
-//! wait, and a socket that came too late is kept for the next attempt.
+//! cannot wait that long. So reachable members are dialed first, a slow failure causes a backoff,
+//! and a socket that arrives after its dial has timed out is kept for the next dial.
 //!
 //! *Invariant*: one thread makes the calls, and none after the node's stop.
 
@@ -33,11 +33,11 @@ pub(crate) type ConnectFn = Arc<dyn Fn(&CStr) -> Option<OwnedFd> + Send + Sync>;
 const BACKOFF: u32 = 3;
 const BACKOFF_MAX: Duration = Duration::from_secs(15);
 
-/// Delay of the first call to an address, which may hang. A new leader asks for all members at
-/// once, and must reach those that have voted for it before their election timeout.
+/// Delay of the first call to an address, which may hang. A new leader dials all members at once,
+/// and must reach those that have voted for it before their election timeout.
 const FIRST_CALL_DELAY: Duration = Duration::from_millis(100);
 
-/// Age up to which a late socket is used. The other member soon closes an idle one.
+/// Maximum age of a socket kept for the next dial. The other member soon closes an idle one.
 const LATE_MAX: Duration = Duration::from_secs(3);
 
 /// Above this number, addresses without a waiting attempt are forgotten.
@@ -45,7 +45,7 @@ const ADDRESSES_MAX: usize = 256;
 
 #[derive(Default)]
 struct Peer {
-    /// An attempt that has given up stays, until the next one takes its place.
+    /// A cancelled dial stays here, until the next dial replaces it.
     waiting: VecDeque<oneshot::Sender<OwnedFd>>,
     late: Option<(Instant, OwnedFd)>,
     /// Set if the last call failed.
@@ -104,7 +104,7 @@ impl Dial for HostDialer {
                 // The program may be unable to dial itself: a single-node LXD has the address `1`.
                 _ if address == self.own.0 => NodeDial.dial(&with_port(&self.own.1)).await,
                 None => NodeDial.dial(&with_port(address)).await,
-                // The function gives no reason. A refusal lets an election begin at once.
+                // The function gives no reason. `ConnectionRefused` starts an election at once.
                 Some(queue) => stream_of(queue.ask(address).await.map_err(|_| {
                     io::Error::new(
                         io::ErrorKind::ConnectionRefused,
@@ -131,7 +131,7 @@ fn stream_of(socket: OwnedFd) -> io::Result<Box<dyn Stream>> {
 }
 
 impl Queue {
-    /// The sender is dropped if there is no connection.
+    /// Queues a dial. The receiver fails if no connection can be made.
     fn ask(&self, address: &str) -> oneshot::Receiver<OwnedFd> {
         let ((sender, receiver), mut peers) = (oneshot::channel(), self.peers.lock());
         let Some(peers) = peers.as_mut() else { return receiver };
@@ -175,7 +175,7 @@ impl Queue {
 }
 
 impl Peer {
-    /// Those that worked come first, then the unknown ones, and then those that failed.
+    /// Sorts peers by their last call: succeeded, never called, failed.
     fn rank(&self) -> impl Ord + use<> {
         (self.retry_at.is_some(), self.called_at.is_none(), self.called_at)
     }
@@ -205,7 +205,7 @@ mod tests {
 
     use super::*;
 
-    /// A connect function that names each address, and then waits to be told if the call succeeds.
+    /// A connect function that reports each address, and waits for the test to choose the result.
     fn host() -> (Arc<Queue>, Receiver<String>, Sender<bool>, ConnectThread) {
         let ((called, calls), (answer, answers)) = (channel(), channel());
         let answers = Mutex::new(answers);

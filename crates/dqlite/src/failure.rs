@@ -1,4 +1,4 @@
-//! Why a function fails. The host program gets a code for the kind, and can ask for the text.
+//! Errors of the C functions. The host program gets a code, and can ask for the message.
 
 use quire::node::NodeError;
 

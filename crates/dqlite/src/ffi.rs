@@ -157,8 +157,8 @@ unsafe extern "C" fn dqlite_node_set_connect_func(
         let connect = connect.ok_or(ApiFailure::misuse("the function is NULL"))?;
         handle.set_connect(Arc::new(move |to| {
             let (argument, mut fd) = (ptr::with_exposed_provenance_mut(argument), -1);
-            // SAFETY: the host program lets any thread call its function. With 0, it gives a socket
-            // away.
+            // SAFETY: the host program lets any thread call its function. If it returns 0, we own
+            // `fd`.
             unsafe {
                 let has_socket = connect(argument, to.as_ptr(), &raw mut fd) == 0 && fd >= 0;
                 has_socket.then(|| OwnedFd::from_raw_fd(fd))
@@ -194,7 +194,7 @@ extern "C" fn dqlite_node_enable_role_management(node: Option<&Node>) -> c_int {
 
 #[unsafe(no_mangle)]
 extern "C" fn dqlite_node_set_target_voters(node: Option<&Node>, count: c_int) -> c_int {
-    // Quire keeps an odd number.
+    // Quire needs an odd number of voters.
     set(node, |config| config.roles.voters = count.max(1).unsigned_abs() | 1)
 }
 
@@ -225,7 +225,7 @@ extern "C" fn dqlite_node_set_snapshot_params_v2(
     })
 }
 
-/// Exports settings that mean nothing here.
+/// Exports setters that have no effect in Quire.
 macro_rules! without_effect {
     ($($name:ident($($value:ty)?),)*) => {$(
         #[unsafe(no_mangle)]
@@ -314,7 +314,7 @@ extern "C" fn dqlite_server_create(_dir: *const c_char, out: Option<&mut *mut c_
     ERROR
 }
 
-/// Exports the other functions of dqlite's experimental interface, so that programs load.
+/// Exports failing stubs for the rest of dqlite's experimental interface, so that programs load.
 macro_rules! unsupported {
     ($($name:ident($($value:ty),*) -> $result:ty = $failed:expr,)*) => {$(
         #[unsafe(no_mangle)]

@@ -14,7 +14,7 @@ use crate::connect::ConnectFn;
 use crate::failure::ApiFailure;
 use crate::running::NodeThread;
 
-/// Names the directory of the control socket. The commands read the same variable.
+/// Variable with the directory of the control socket. The `quire` commands read it too.
 const CONTROL: &str = "QUIRE_CONTROL";
 
 pub(crate) struct Handle {
@@ -118,18 +118,17 @@ impl Handle {
 
     pub(crate) fn recover(&mut self, members: &[MemberInfo]) -> Result<(), ApiFailure> {
         self.read_environment()?;
-        // go-dqlite shows only the code of this failure.
+        // go-dqlite shows only the error code, so log the message.
         Ok(self.dir.recover(members).inspect_err(|error| tracing::error!(%error, "no recovery"))?)
     }
 
-    /// Returns its index and its term.
+    /// Returns the index and the term of the last log entry.
     pub(crate) fn last_entry(&mut self) -> Result<(u64, u64), ApiFailure> {
         self.settings()?;
         Ok(self.dir.last_entry()?.map_or((0, 0), |last| (last.index, last.term)))
     }
 
-    /// Returns the program's settings with the `QUIRE_` variables on top, and starts logging by
-    /// them.
+    /// Returns the program's settings, overridden by the `QUIRE_` variables. Also starts logging.
     fn read_environment(&mut self) -> Result<Config, ApiFailure> {
         let mut config = self.settings()?.clone();
         // The program's other variables need not be UTF-8.
@@ -156,7 +155,7 @@ fn control_dir(data: &Path) -> Result<Option<PathBuf>, ApiFailure> {
     let wrong = |why: String| ApiFailure::Error(format!("{CONTROL}={}: {why}", dir.display()));
     let existing = dir.ancestors().find_map(|it| it.canonicalize().ok());
     if existing.zip(data.canonicalize().ok()).is_some_and(|(it, data)| it.starts_with(data)) {
-        // LXD copies that directory while it runs, and would fail at a socket.
+        // LXD copies the data directory while it runs, and would fail at a socket.
         return Err(wrong("name a directory outside of the node's".to_owned()));
     }
     quire_disk::create_private_dir(&dir).map_err(|error| wrong(error.to_string()))?;

@@ -1,11 +1,10 @@
-//! Keeps the socket of a node that has ended, and closes each connection to it.
+//! Keeps a stopped node's socket bound, and closes each connection to it.
 //!
-//! go-dqlite's `WithExternalConn` goes on passing connections to that socket, and panics if one is
-//! refused. dqlite's members call again after a second, when most programs have ended. Ours call at
-//! once.
+//! go-dqlite's `WithExternalConn` still passes connections to that socket, and panics if one is
+//! refused. dqlite's members redial after a second, when most programs have exited. Quire's redial
+//! at once.
 //!
-//! *Invariant*: only a name like those that Linux chooses is kept. Another process may want any
-//! other.
+//! *Invariant*: only a random (autobind) name is kept. Another process may need any other name.
 
 use std::collections::VecDeque;
 use std::os::unix::net::UnixListener;
@@ -22,7 +21,7 @@ const KEPT_MAX: usize = 8;
 /// Pause after a failure, such as a lack of descriptors.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// The thread ends at its first failure after the sender is dropped.
+/// The thread ends at its first failed `accept` after the sender is dropped.
 type ParkedEntry = (ParkedListener, Sender<()>, JoinHandle<()>);
 
 /// The oldest is the first.
@@ -42,7 +41,7 @@ impl ParkedListener {
         Some(ParkedListener { address: address.to_owned(), listener: listener.try_clone().ok()? })
     }
 
-    /// The node must have ended. Returns `None` if the socket is closed instead.
+    /// Parks the socket of a node that has stopped. Returns `None` if it is closed instead.
     pub(crate) fn keep(self) -> Option<()> {
         let listener = self.listener.try_clone().ok()?;
         listener.set_nonblocking(false).ok()?;

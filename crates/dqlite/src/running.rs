@@ -42,7 +42,7 @@ impl NodeThread {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let parked = ParkedListener::of(&bound, &bind_address);
             let own = (config.address.clone(), bind_address);
-            // The program's connect function gets each address as the host has written it.
+            // With a connect function, host names are not resolved: it gets each address unchanged.
             let lookup =
                 connect.is_none().then(|| Arc::new(SystemNameService) as Arc<dyn NameService>);
             let (connector, _calls) = HostDialer::start(own, connect).map_err(text)?;
@@ -69,7 +69,7 @@ impl NodeThread {
 
     pub(crate) fn hand_over(&self) -> Result<(), ApiFailure> {
         let (done, is_done) = mpsc::sync_channel(1);
-        // After an error, `done` is gone.
+        // If the node has failed, `done` is dropped, and `recv` fails.
         let _ = self.handovers.try_send(done);
         is_done.recv().map_err(|_| ApiFailure::Error("an error has ended the node".to_owned()))
     }

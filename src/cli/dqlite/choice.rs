@@ -76,7 +76,7 @@ impl DatabaseChoice<'_> {
         renamed.map(|it| it.new.clone()).or_else(|| DatabaseName::new(old).ok())
     }
 
-    /// Returns the new names of all databases in `old`. An error names all that need an option.
+    /// Returns the new names of all databases in `old`. An error lists all that need a `--rename`.
     pub(super) fn new_names(&self, old: &[&str]) -> Result<Vec<DatabaseName>, CommandError> {
         let advice = |old: &str| {
             format!("{} or {}", option("--rename", &format!("{old}=NEW")), leave_out(old))

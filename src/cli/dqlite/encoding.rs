@@ -7,17 +7,17 @@ use crc::{CRC_32_CKSUM, Crc, Table};
 
 use quire_base::{MemberInfo, Role};
 
-/// The one format of each file, list and command, from dqlite 1.0 to 1.18.
+/// The format version of all files, member lists and commands, from dqlite 1.0 to 1.18.
 pub(super) const FORMAT: u8 = 1;
 
-/// In the order of their numbers in files. The protocol has another order.
+/// Indexed by a role's code in dqlite's files. The wire protocol has other codes.
 const ROLES: [Role; 3] = [Role::Standby, Role::Voter, Role::Spare];
 
 const TEXT_BYTES_MAX: usize = 4096;
 
 pub(super) fn checksum(bytes: &[u8]) -> u32 {
     static CKSUM: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_CKSUM);
-    // dqlite leaves out the last step of this algorithm.
+    // dqlite omits this algorithm's final XOR.
     !CKSUM.checksum(bytes)
 }
 
@@ -71,8 +71,8 @@ pub(super) trait Fields: Read {
 
 impl<R: Read + ?Sized> Fields for R {}
 
-/// dqlite takes any bytes as a name. Two such names must stay different, and a user must be able to
-/// type them.
+/// Escapes a name that is not UTF-8, which dqlite allows. Distinct names must stay distinct, and a
+/// user must be able to type them.
 fn escaped(name: std::string::FromUtf8Error) -> String {
     name.as_bytes().escape_ascii().to_string()
 }

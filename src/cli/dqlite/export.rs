@@ -1,7 +1,8 @@
-//! `quire export-dqlite`: writes the databases of the library's newest directory as a snapshot of
-//! dqlite.
+//! `quire export-dqlite`: writes a snapshot for dqlite, from the most up-to-date data directory of
+//! Quire's libdqlite.
 //!
-//! *Invariant*: a damaged database is never written. What dqlite may be unable to use is named.
+//! *Invariant*: a damaged database is never written. Indexes and functions that dqlite may not
+//! support get a warning.
 
 use std::fs::File;
 use std::io::{BufWriter, Write as _};

@@ -1,4 +1,4 @@
-//! `quire import-dqlite`: puts the databases of dqlite's newest directory into a new directory for
+//! `quire import-dqlite`: converts the most up-to-date data directory of dqlite into one for
 //! Quire's libdqlite.
 //!
 //! *Invariant*: the sources are only read. Each refusal says what the user can do.
@@ -49,7 +49,6 @@ pub(crate) struct ImportArgs {
     leave_out: Vec<String>,
 }
 
-/// An extracted database, and the name that it gets in Quire.
 struct NamedDatabase {
     file: ExtractedFile,
     name: DatabaseName,
@@ -142,7 +141,7 @@ fn extract(
 
 /// Gives the indexes on expressions the values that this SQLite computes.
 fn rebuild_indexes(file: ExtractedFile, check: bool) -> Result<ExtractedFile> {
-    // The node refuses a schema that cannot be read, and says more about it.
+    // If the schema is unreadable, the node's import fails later, with a better message.
     let Ok(schema) = SchemaInspector::open(&file.path) else { return Ok(file) };
     for index in schema.computed_indexes().unwrap_or_default() {
         let name = &file.name;
@@ -210,7 +209,7 @@ async fn send(client: &Client, database: &NamedDatabase, check: bool) -> Result<
     }
 }
 
-/// Replaces the node's advice, which is for someone who has an SQLite file at hand.
+/// Replaces the advice in the node's error, which assumes that the user has an SQLite file.
 fn explain(name: &str, error: &anyhow::Error, check: bool) -> anyhow::Error {
     let said = format!("{error:#}").replace(phrases::ADVICE_NO_CHECK, "");
     let why = said.replace(phrases::ADVICE_RECOVER, "");

@@ -1,6 +1,6 @@
-//! Finds the newest among the directories of a cluster's members.
+//! Finds the most up-to-date data directory of a cluster's members, by its last log entry.
 //!
-//! *Invariant*: a directory without data, or a second mention of one, never counts as a member.
+//! *Invariant*: an empty directory, or one that is named twice, never counts as a further member.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,14 +17,13 @@ use quire_store::log::LogId;
 pub(super) const OTHER_MEMBERS: &str = "If this directory is damaged, leave it out, and name only \
                                         those of the other members";
 
-/// The state of a member's directory.
 pub(super) struct MemberDirectory {
     pub dir: PathBuf,
     last: LogId,
-    /// The last entry after a pending recovery. Other members may have carried out theirs already.
+    /// The last entry once a pending recovery has run. Other members may have run theirs already.
     rank: LogId,
     pub members: Vec<MemberInfo>,
-    /// dqlite's clusters have no id.
+    /// `None` for dqlite, whose clusters have no id.
     cluster: Option<u64>,
 }
 
@@ -69,12 +68,12 @@ impl MemberDirectory {
         }
         match self.members.len() {
             0 => return false,
-            // A single node leads, so only a later copy of its own directory can be ahead of it.
+            // A sole member leads, so only a later copy of its directory can be ahead of it.
             1 => return self.members != newest.members,
             _ => {}
         }
 
-        // The first member has the same id in all clusters, so it counts only if it is alone.
+        // The bootstrap node has the same id in all clusters, so it counts only as a sole member.
         let is_listed = |member: &MemberInfo| {
             let is_same = |it: &MemberInfo| it.id == member.id && it.address == member.address;
             let is_telling = newest.members.len() == 1 || !FOUNDERS.contains(&member.id);
@@ -89,7 +88,7 @@ impl MemberDirectory {
     }
 }
 
-/// Prints how far each directory is, and returns the position of the newest.
+/// Prints each directory's last log entry, and returns the index of the newest in `logs`.
 pub(super) fn choose(logs: &[MemberDirectory]) -> Result<usize, CommandError> {
     let with_data = (0..logs.len()).filter(|at| !logs[*at].members.is_empty());
     let Some(at) = with_data.rev().max_by_key(|at| logs[*at].rank) else {

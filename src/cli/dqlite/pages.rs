@@ -21,7 +21,7 @@ pub(super) const JOURNAL_AT: usize = 18;
 
 pub(super) struct PageFiles {
     dir: PathBuf,
-    /// dqlite's names may be no names of files, so the files have numbers.
+    /// A name in dqlite may be invalid as a file name, so the files are numbered.
     paths: BTreeMap<String, PathBuf>,
     /// Only the last file stays open: there may be more databases than file descriptors.
     last: Option<(String, File)>,
@@ -42,7 +42,6 @@ pub(super) fn page_size(field: u16) -> Result<usize> {
 }
 
 impl ExtractedFile {
-    /// Describes the whole file at `path`.
     pub(super) fn measure(name: String, path: PathBuf, page_size: u32) -> Result<ExtractedFile> {
         let pages = u32::try_from(path.metadata()?.len() / u64::from(page_size))?;
         Ok(ExtractedFile { name, path, page_size, pages })
@@ -91,7 +90,7 @@ impl PageFiles {
         Ok(self.file(name)?.write_all_at(page, (number - 1) * page.len() as u64)?)
     }
 
-    /// Cuts a file to the size in its header. A database without pages was deleted.
+    /// Truncates a file to the size in its header. Returns `None` for a deleted database: no pages.
     pub(super) fn finish(&self, name: &str) -> Result<Option<ExtractedFile>> {
         let Some(path) = self.paths.get(name) else { return Ok(None) };
         let file = File::options().read(true).write(true).open(path)?;

@@ -1,4 +1,4 @@
-//! What in a database depends on the SQLite that reads it.
+//! Finds the indexes and functions in a schema that depend on SQLite's version or build.
 //!
 //! The value of an expression can differ between versions: Quire's SQLite writes a REAL as a text
 //! with up to 17 digits, and older ones with 15. An index that stores such values then differs from

@@ -1,14 +1,14 @@
 //! dqlite's log files, the *segments*: the format's number, then batches of entries.
 //!
-//! A batch has the checksums of its head and of its data, the number of its entries, 16 bytes about
-//! each, and their data. An *open* segment ends with zeros.
+//! A batch has the checksums of its header and of its data, the number of its entries, a 16-byte
+//! header for each, and their data. An *open* segment is still being written, and ends with zeros.
 
 use anyhow::{Result, bail, ensure};
 
 use super::encoding::{FORMAT, Fields as _, checksum};
 use super::pages::PageFiles;
 
-/// dqlite allocates this much for an open segment before it writes there.
+/// dqlite preallocates an open segment with this size.
 pub(super) const OPEN_BYTES: usize = 8 << 20;
 
 pub(super) const COMMAND: u8 = 1;
@@ -23,7 +23,7 @@ pub(super) struct Entry<'a> {
     pub data: &'a [u8],
 }
 
-/// Returns the entries, and true if a last batch was unfinished. Only `may_be_torn` allows that.
+/// Returns the entries, and whether the last batch is torn. That is an error unless `may_be_torn`.
 pub(super) fn entries(
     segment: &[u8],
     is_open: bool,
@@ -51,7 +51,7 @@ pub(super) fn entries(
     Ok((entries, false))
 }
 
-/// Advice for a fault that a power cut can cause, too.
+/// Advice for damage that a power cut can also cause.
 pub(super) const TORN: &str = ". If the machine lost power during that write, add --drop-torn-end";
 
 fn batch<'a>(bytes: &mut &'a [u8]) -> Option<Vec<Entry<'a>>> {
@@ -69,7 +69,7 @@ fn batch<'a>(bytes: &mut &'a [u8]) -> Option<Vec<Entry<'a>>> {
     (checksum(&data[..data.len() - bytes.len()]) == sums[1]).then_some(entries)
 }
 
-/// Writes the pages of a command.
+/// Applies a command of dqlite's log: writes its pages.
 pub(super) fn apply(mut command: &[u8], pages: &mut PageFiles) -> Result<()> {
     match command.array::<8>()? {
         [FORMAT, FRAMES, ..] => {}

@@ -51,7 +51,7 @@ pub(super) fn read(path: &Path, pages: &mut PageFiles) -> Result<()> {
     Ok(())
 }
 
-/// dqlite keeps only whole transactions there. SQLite's numbers are big-endian.
+/// The WAL has only whole transactions. Its numbers are big-endian.
 fn apply_wal(wal: &mut dyn Read, bytes: u64, name: &str, pages: &mut PageFiles) -> Result<()> {
     let header: [u8; WAL_HEADER_BYTES as usize] = wal.array()?;
     let mut page = vec![0; page_size(u16::from_be_bytes([header[10], header[11]]))?];
@@ -72,7 +72,7 @@ pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[ExtractedFi
     let head = numbers(&[format, databases.len() as u64]);
     let size = |it: &ExtractedFile| head_of(it).len() as u64 + bytes_of(it);
     let bytes = head.len() as u64 + databases.iter().map(size).sum::<u64>();
-    // By default, dqlite 1.18 reads only a compressed snapshot, and only one that tells its size.
+    // By default, dqlite 1.18 reads only a compressed snapshot, and only one with a content size.
     let frame = FrameInfo::new().content_size(Some(bytes)).content_checksum(true);
     let file = File::create_new(dir.join(&name))?;
     let mut out = FrameEncoder::with_frame_info(frame.block_size(BlockSize::Max64KB), file);
@@ -83,8 +83,8 @@ pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[ExtractedFi
     let list = encode_members(members);
     let body = [numbers(&[index, list.len() as u64]), list].concat();
     let meta = [numbers(&[format, checksum(&body).into()]), body].concat();
-    // Without a term here, dqlite would found a new cluster. The time is above the term of each
-    // directory from before an earlier move, so a later import takes none of those for the newest.
+    // Without a term here, dqlite would bootstrap a new cluster. The Unix time exceeds the term of
+    // any directory from before an earlier conversion, so no later import prefers one.
     let current_term = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs().max(term);
     let (version, voted_for) = (1, 0);
     let vote = numbers(&[format, version, current_term, voted_for]);
@@ -99,7 +99,7 @@ fn bytes_of(database: &ExtractedFile) -> u64 {
     u64::from(database.pages) * PAGE_BYTES as u64
 }
 
-/// Returns the name, the size, and the size of an empty write-ahead log.
+/// Encodes a database's header in a snapshot: its name, its size, and 0 for the size of its WAL.
 fn head_of(database: &ExtractedFile) -> Vec<u8> {
     [padded([database.name.as_bytes(), &[0]].concat()), numbers(&[bytes_of(database), 0])].concat()
 }

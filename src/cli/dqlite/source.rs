@@ -92,7 +92,7 @@ impl DqliteDirectory {
             snapshot = Some((meta.trim_end_matches(".meta").to_owned(), index));
         }
 
-        // Names the missing file of a snapshot that goes beyond the entry `after`.
+        // Names the missing file of a snapshot whose index is above `after`.
         let missing = |after: u64| {
             let (_, name) = halves.iter().filter(|([_, index, _], _)| *index > after).max()?;
             Some(format!("{} is missing", shown(name)))
@@ -167,8 +167,8 @@ impl DqliteDirectory {
         for (at, ([number], name)) in open.iter().enumerate() {
             let mut read = || {
                 let bytes = fs::read(self.dir.join(name))?;
-                // dqlite gives a segment its size before it writes there. So a power cut can leave
-                // a short one, but only a bad copy leaves a short one with entries.
+                // dqlite preallocates a segment. So a power cut can leave a short, empty one, but
+                // only a bad copy leaves a short one with entries.
                 let is_empty = bytes.iter().all(|it| *it == 0);
                 if bytes.len() < OPEN_BYTES {
                     ensure!(

@@ -12,7 +12,7 @@ use tempfile::{Builder, TempDir};
 use quire_base::MemberInfo;
 use quire_cli::process::{CommandError, say};
 
-/// A new directory. It gets its name when it is complete.
+/// A new directory, built under a temporary name and renamed when it is complete.
 pub(super) struct OutputDirectory<'a> {
     path: &'a Path,
     building: TempDir,
@@ -43,7 +43,6 @@ impl OutputDirectory<'_> {
         Ok(OutputDirectory { path, building })
     }
 
-    /// Returns the path of the directory while it is incomplete.
     pub(super) fn path(&self) -> &Path {
         self.building.path()
     }

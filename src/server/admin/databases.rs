@@ -13,13 +13,13 @@ use crate::server::context::ConnectionContext;
 use quire_base::{DatabaseName, Permission};
 use quire_store::pages::Store;
 
-/// Databases that a list takes from the catalog at a time. Changes of the catalog wait meanwhile.
+/// Databases that are read from the catalog at a time. Changes of the catalog wait meanwhile.
 const BATCH: usize = 256;
 
 /// A part of the list of databases, in the order of their names.
 pub(crate) struct DatabaseRange {
     pub prefix: String,
-    /// The last name of the page before.
+    /// Cursor: the last name of the previous page.
     pub after: Option<String>,
     pub limit: usize,
 }
@@ -71,14 +71,13 @@ pub(crate) async fn rename(
     check_not_gated(context, &old)?;
     supervisors::setting::check_may_rename(member, &old).await?;
     schedule::check_room_to_rename(member, old.as_str()).await?;
-    // A new database inherits the archive rule that matches its name, so that must be stored while
-    // it still has the old name.
+    // A new database inherits the archive rule that matches its name. Store that before the rename.
     archives::follow_catalog(member).await?;
     let slot = record_trails(member, &old, &[]).await;
     member.rename_database(&old, &new).await?;
     std::mem::drop(slot);
-    // The rename is done. So later failures become one refusal: after "not leader", the client
-    // would repeat the rename.
+    // The rename is done, so later failures become `Refused`: after "not leader", the client would
+    // retry it.
     let roles = access.move_grants(old.as_str(), new.as_str()).await;
     let schedules = schedule::rename(member, old.as_str(), new.as_str()).await;
     let archive = archives::follow_catalog(member).await.map(|_| ());

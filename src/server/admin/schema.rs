@@ -1,5 +1,5 @@
-//! Report about the schema gate: the state of this node's gate, and the SQL table in which each
-//! node records its schema level and its heartbeat. The table is read from the leader.
+//! Reports on the *schema gate*, which refuses clients until the database has this build's schema:
+//! its state here, and each node's schema level and heartbeat, as read from the leader.
 //!
 //! *Invariant*: this module only reads, and takes no write lock.
 
@@ -18,7 +18,6 @@ use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes, with_present_names};
 /// Time limit for reading the table of nodes.
 const READ_MAX: Duration = Duration::from_secs(5);
 
-/// Source of reports about the schema gate.
 pub struct SchemaReporter {
     pub member: Arc<Member>,
     pub cluster: Cluster,
@@ -29,7 +28,7 @@ pub struct SchemaReporter {
     /// Lower bound for the offline threshold, which is stored in the database. A node counts as
     /// offline when its last heartbeat is older than the threshold.
     pub offline_min: Duration,
-    /// The members on which this node knows an update to have failed, with its error.
+    /// The error of each member whose schema update has failed, as far as this node knows.
     pub failures: watch::Receiver<BTreeMap<NodeId, String>>,
 }
 
@@ -57,7 +56,7 @@ impl SchemaReporter {
         }
     }
 
-    /// Tries twice: a leader whose gate closes hands over, and that ends our transaction.
+    /// Tries twice: a leader whose gate closes transfers leadership, which ends our transaction.
     async fn nodes_at_any_leader(&self, gate: &Gate) -> Result<Vec<SchemaNode>, Error> {
         match self.nodes(gate).await {
             Err(error) if error.is_transient() => self.nodes(gate).await,

@@ -1,4 +1,4 @@
-//! The node's own tables in a client's database: recorded changes, and remembered requests.
+//! The node's own tables in a client's database: captured changes, and idempotency records.
 //!
 //! *Invariant*: these sessions run only SQL of the node, never that of a client.
 

@@ -1,4 +1,4 @@
-//! A client before it has a database: its role, and whether this node has room for it.
+//! Admission of a client before it opens a database: its role, and the node's connection limits.
 
 use std::sync::Arc;
 
@@ -53,8 +53,8 @@ impl Client {
         self.context.access.admit(&self.caller, need).await
     }
 
-    /// Requires any role, for the request by which a client learns whether it may send its token in
-    /// plain text. The metrics do not count that this token is missing.
+    /// Requires any role, for the probe that a client sends without its token, to learn whether
+    /// plain text is allowed. The metrics do not count the missing token as a refusal.
     pub(crate) async fn require_before_token(&self) -> Result<(), Denial> {
         if self.context.access.rules().check(&self.caller, AccessNeed::AnyRole)
             == Err(Denial::Anonymous)
@@ -64,7 +64,7 @@ impl Client {
         self.require(AccessNeed::AnyRole).await.map(drop)
     }
 
-    /// Like [`Client::require`], without the wait: for work that has begun.
+    /// Like [`Client::require`], but does not wait for a new token. For work that has begun.
     pub(crate) fn check(&self, need: AccessNeed<'_>) -> Result<Permission, Denial> {
         self.context.access.check(&self.caller, need)
     }
@@ -74,7 +74,7 @@ impl Client {
         self.context.access.rules().check(&self.caller, need).is_ok()
     }
 
-    /// Logs an operation before it is carried out.
+    /// Writes an operation to the audit log, before it is carried out.
     pub(crate) fn audit(&self, operation: &AdminAction<'_>) {
         self.context.access.audit(&self.caller, &operation.audit_line);
     }
@@ -90,7 +90,7 @@ impl Client {
         self.check_gate(database)
     }
 
-    /// While a schema gate is closed, only members may use its database.
+    /// While the schema gate is closed for a migration, only members may use its database.
     pub(crate) fn check_gate(&self, database: &str) -> Result<(), ClientError> {
         let Some(why) = self.member().refusal_reason() else { return Ok(()) };
         let is_other = |gate: &Arc<SchemaReporter>| !gate.database.eq_ignore_ascii_case(database);

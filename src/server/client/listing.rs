@@ -1,10 +1,10 @@
-//! Leaves the tables of request ids out of a client's list of tables.
+//! Hides the node's tables of request ids (idempotency keys) when a client lists tables.
 //!
 //! Drivers and followers add request ids to the writes of programs that know nothing of such ids.
 //! The tools of those programs drop, empty or compare all tables that they find, and would fail on
 //! the node's tables.
 //!
-//! *Invariant*: a query keeps its columns. It stays as it is if it could notice the change.
+//! *Invariant*: a query keeps its columns. It is not rewritten if that could change its meaning.
 
 use std::borrow::Cow;
 
@@ -17,17 +17,17 @@ use quire_base::sql::{self, Verb};
 const LISTS: [(&str, &str); 3] =
     [("sqlite_master", "tbl_name"), ("sqlite_schema", "tbl_name"), ("pragma_table_list", "name")];
 
-/// Words that work with a table, but not with a common table expression that stands for it.
+/// Words that work with a table, but not with a common table expression that shadows it.
 const OF_TABLES: [&str; 4] = ["_rowid_", "oid", "INDEXED", "arg"];
 
-/// Condition with which drizzle-kit leaves out the tables of libSQL's server. Such a query leaves
-/// out all of the node's tables too. Otherwise its tool would try to drop them.
+/// Condition with which drizzle-kit leaves out the tables of libSQL's server. All of the node's
+/// tables are hidden from such a query. Otherwise drizzle-kit would try to drop them.
 const WITHOUT_SERVER_TABLES: &str = r"NOT LIKE 'libsql\_%' ESCAPE";
 
-/// A longer query stays as it is.
+/// A longer query is not rewritten.
 const TOKENS_MAX: usize = 10_000;
 
-/// Returns `sql`, with a filter before each list of tables that it reads.
+/// Returns `sql`, with a filtering common table expression for each list of tables that it reads.
 pub(super) fn without_request_ids(sql: &str) -> Cow<'_, str> {
     let statement = SqlText::new(sql);
     match statement.verb {
@@ -47,7 +47,7 @@ fn may_name_list(sql: &str) -> bool {
     })
 }
 
-/// Returns the query that stands for `PRAGMA table_list` or `PRAGMA main.table_list`.
+/// Returns the query that replaces `PRAGMA table_list` or `PRAGMA main.table_list`.
 fn table_list(sql: &str) -> Option<String> {
     let rest = tokens(sql::skip_blank(sql)).skip(1).filter(|token| *token != ";");
     let words: Vec<&str> = rest.take(4).collect();
@@ -66,7 +66,7 @@ fn table_list(sql: &str) -> Option<String> {
 /// a user reads `main.sqlite_schema`.
 fn without_schema(sql: &str) -> Option<String> {
     let words: Vec<&str> = tokens(sql).take(TOKENS_MAX).collect();
-    // The text of a subquery can be the name of a column.
+    // A subquery's text can be a column's name, so editing it could rename the column.
     if Verb::of(sql) != Verb::Select || words.iter().skip(1).any(|word| is_any(word, &["SELECT"])) {
         return None;
     }
@@ -98,8 +98,8 @@ fn may_use_other_name(words: &[&str]) -> bool {
         || qualifies("sqlite_schema") && has("sqlite_master")
 }
 
-/// True for a query of `sqlite_schema` alone that names its columns. It cannot notice a further
-/// column `rowid`.
+/// True for a query of `sqlite_schema` alone that names its columns. An added column `rowid` cannot
+/// change its result.
 fn may_get_rowid(words: &[&str]) -> bool {
     let count = |any: &[&str]| words.iter().filter(|word| is_any(word, any)).count();
     let is_only_source = |three: &[&str]| {
@@ -123,7 +123,7 @@ fn filtered(sql: &str) -> Option<String> {
         return None;
     }
 
-    // Find the lists that the query reads. Give up at anything that could notice a filter.
+    // Find the lists that the query reads. Give up at anything that a filter could break.
     let mut is_read = [false; LISTS.len()];
     let mut has_arguments = [false; LISTS.len()];
     let mut needs_rowid = false;

@@ -1,4 +1,4 @@
-//! What requests and results cost of `limits.memory`.
+//! Charges requests and results against `limits.memory`.
 
 use rusqlite::ffi;
 
@@ -31,7 +31,7 @@ pub(crate) fn charge_result(held: &mut Reservation, bytes: usize) -> Result<(), 
     resized.map_err(|exhausted| SqlError::new(ffi::SQLITE_NOMEM, &exhausted.to_string()))
 }
 
-/// Fails if a result that has filled its sink with `bytes` may not go on.
+/// Fails if a result has filled its sink with `bytes`, and `delivery` allows no more.
 pub(crate) fn check_full(delivery: Delivery, bytes: usize) -> Result<(), SqlError> {
     let why = "the result exceeds 64 MiB, the limit inside a transaction that writes and in a list \
                of results: read fewer rows at a time";

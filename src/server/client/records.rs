@@ -50,7 +50,6 @@ struct Registry {
     records: BTreeMap<u64, Weak<SessionRecord>>,
 }
 
-/// Information about one connection for operators.
 pub struct SessionRecord {
     number: u64,
     from: Arc<str>,
@@ -94,7 +93,6 @@ pub enum EndedPart {
 }
 
 impl EndedPart {
-    /// Returns the number of this value in the protocol.
     pub fn code(self) -> u64 {
         match self {
             EndedPart::Connection => ENDED_CONNECTION,
@@ -285,7 +283,7 @@ impl SessionRecord {
         let mut state = self.state.lock();
         self.is_asked.store(false, Ordering::Release);
         for operator in state.asking.drain(..) {
-            // The operator may have gone.
+            // The operator may have disconnected.
             let _ = operator.send(ended);
         }
         ended

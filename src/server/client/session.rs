@@ -33,26 +33,26 @@ pub(crate) const BY_OPERATOR: &str = "an operator ended it";
 /// Bytes of a refused statement, and of the reason, that the log shows.
 const LOGGED_BYTES_MAX: usize = 1000;
 
-/// The intended differences between protocols.
+/// The behaviour that a protocol chooses for its sessions.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SessionOptions {
     pub replica: ReplicaChoice,
-    /// `None`: the level of the database.
+    /// Read level. `None` uses the database's default.
     pub level: Option<Freshness>,
     /// Creates a missing database, if the client's role allows that.
     pub creates: bool,
     /// See [`Session::serve_single_request`].
     pub is_single_request: bool,
-    /// The client wants no higher role than this.
+    /// Upper limit of the session's role, at the client's request.
     pub role_max: Option<Permission>,
     /// See [`Session::serve_gate`].
     pub is_gate: bool,
 }
 
-/// Copy of the database that a session uses.
+/// The replica that a session uses.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum ReplicaChoice {
-    /// The leader's, for as long as its term lasts.
+    /// The leader's, while its current term lasts.
     #[default]
     Leader,
     /// This member's. The session can write while this member leads.
@@ -61,15 +61,15 @@ pub(crate) enum ReplicaChoice {
     ReadOnly,
 }
 
-/// Request id that makes a statement run at most once.
+/// Idempotency key: makes a statement run at most once.
 #[derive(Clone, Copy)]
 pub(crate) struct ClientRequestId {
     pub id: RequestId,
-    /// Age of the request, as the client says.
+    /// Age of the request, as reported by the client.
     pub age: Duration,
     /// Earliest time at which the client can have sent the request, on the monotonic clock.
     pub sent_after: Option<Duration>,
-    /// Position of the remembered requests before the first attempt. It replaces the age.
+    /// End of the table of request ids before the first attempt. If set, `age` is not used.
     pub position: Option<i64>,
     pub retention: Retention,
 }
@@ -83,12 +83,12 @@ pub(crate) struct ClientSession {
     term: Option<u64>,
     /// Set while the client has asked for a transaction that only reads.
     is_read_only: bool,
-    /// Generation of the rules of access that gave the session its permission.
+    /// Generation of the access rules from which the session's permission was computed.
     rules: Option<u64>,
     /// Time that other sessions have waited for this session's transaction, as measured at the end
     /// of the last statement. Only later waiting counts against the limit for an idle transaction.
     waited: Duration,
-    /// The last request, as the statistics know it.
+    /// The statistics entry of the last request.
     call: Option<CountedCall>,
 }
 
@@ -175,7 +175,7 @@ impl ClientSession {
     }
 
     /// After a restore, a session's next transaction runs in the restored database, which may have
-    /// another schema. So a schema gate that has closed holds connected clients back too.
+    /// another schema. So a closed schema gate also refuses clients that are connected already.
     fn check_gate(&self) -> Result<(), ClientError> {
         if self.client.context.schema.is_none() || self.in_transaction() {
             return Ok(());
@@ -190,12 +190,12 @@ impl ClientSession {
         let name = self.name().clone();
         async move {
             let need = AccessNeed::On(name.as_str(), Permission::Read);
-            // The rules end only when the node stops, and the access with them.
+            // The channel closes only when the node stops, which also ends the access.
             drop(rules.wait_for(|rules| rules.check(&caller, need).is_err()).await);
         }
     }
 
-    /// Continues as the caller that `client` has become, for example by a new token.
+    /// Takes over the identity of `client`, for example after a new token.
     pub(crate) fn authenticate(&mut self, client: &Client) {
         (self.client.caller, self.rules) = (client.caller.clone(), None);
     }
@@ -226,7 +226,7 @@ impl ClientSession {
 
     // ---- statements
 
-    /// Runs statements that return no rows. `params` makes their values, again for a retry.
+    /// Runs statements that return no rows. `params` builds the values for each attempt.
     pub(crate) async fn execute(
         &mut self,
         sql: &str,
@@ -468,7 +468,7 @@ impl ClientSession {
         self.session.inherit_lost_transaction(why);
     }
 
-    // ---- as in `Session`
+    // ---- delegated to `Session`
 
     pub(crate) fn set_lookahead(&mut self, lookahead: Lookahead) {
         self.session.set_lookahead(lookahead);

@@ -1,7 +1,7 @@
 //! The totals of each statement, for `quire statements`. They are kept in this member's memory.
 //!
-//! *Invariant*: a text is kept only without its values, and only once SQLite has run it. In a text
-//! that SQLite refuses, a value may lack its quotes.
+//! *Invariant*: a text is kept only with its literals redacted, and only once SQLite has run it. In
+//! invalid SQL, a value may lack its quotes, and escape the redaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ const STATEMENTS_MAX: usize = 2000;
 /// Limit of [`TotalsTable::by_shape`].
 const SHAPES_MAX: usize = 4 * STATEMENTS_MAX;
 
-/// Only this much of a text tells it from others.
+/// Texts are compared only by this many of their first bytes.
 const READ_BYTES_MAX: usize = 16 << 10;
 
 /// A longer text is shown without its middle.
@@ -33,7 +33,7 @@ const NEVER_SUCCEEDED: &str = "(statements that have not succeeded before)";
 /// A database, and a hash of a text.
 type Key = (DatabaseId, u64);
 
-/// One request, or one more slice of its rows.
+/// Measurements of one request, or of one further slice of its rows.
 #[derive(Clone, Copy, Default)]
 pub(super) struct CallSample {
     pub time: Duration,
@@ -73,7 +73,7 @@ struct TotalsTable {
 }
 
 impl TotalsTable {
-    /// Returns `None` if the key has no totals.
+    /// Adds a call to the totals of `key`. Returns `None` if it has none.
     fn count(&mut self, key: Key, sample: &CallSample) -> Option<CountedCall> {
         let totals = self.totals.get_mut(&key)?;
         totals.calls += 1;
@@ -81,7 +81,7 @@ impl TotalsTable {
         Some(CountedCall { key, has_scanned: sample.usage.has_scanned })
     }
 
-    /// Forgets the quarter of the statements that has taken the least time.
+    /// Evicts the quarter of the statements with the least total time.
     fn make_room(&mut self) {
         let mut by_time: Vec<_> = self.totals.iter().map(|(key, it)| (it.time, *key)).collect();
         by_time.sort_unstable();
@@ -118,7 +118,7 @@ impl StatementStatistics {
 
     #[cold]
     fn count_new_shape(&self, shape: Key, text: &str, sample: &CallSample) -> Option<CountedCall> {
-        // A client asks for its counters with an empty text.
+        // Clients send an empty text to read `last_insert_rowid()` and `changes()`.
         if text.is_empty() {
             return None;
         }
@@ -178,7 +178,7 @@ pub(super) fn text_of_batch(statements: &[BatchStatement]) -> String {
     for same in statements.chunk_by(|one, next| one.sql == next.sql) {
         let sql = &same[0].sql;
         script.push_str(&sql[..sql.floor_char_boundary(READ_BYTES_MAX)]);
-        // An open comment would end within a later statement, perhaps in the middle of a string.
+        // An unclosed comment could end inside a later string, whose rest would escape redaction.
         let has_open_comment = sql.contains("/*") && quire_base::sql::check_script(sql).is_err();
         if script.len() >= READ_BYTES_MAX || sql.len() > READ_BYTES_MAX || has_open_comment {
             break;
@@ -188,7 +188,7 @@ pub(super) fn text_of_batch(statements: &[BatchStatement]) -> String {
     script
 }
 
-/// The end of a long query says more than its list of columns.
+/// Cuts out the middle of a long text. Its end says more than its list of columns.
 fn shown(text: &str) -> String {
     if text.len() <= SHOWN_BYTES_MAX {
         return text.to_owned();

@@ -16,10 +16,9 @@ use quire_base::sql::Verb;
 use quire_base::sql::redact::redact;
 use quire_cli::api::answers::SlowStatement;
 
-/// Number of slow statements that are kept.
 const SLOW_MAX: usize = 50;
 
-/// Limit of the lines in one second. While a cluster has no leader, all statements are slow.
+/// Limit of the log lines per second. While a cluster has no leader, all statements are slow.
 const LINES_MAX: usize = 10;
 
 pub(crate) struct StatementTimer {

@@ -2,8 +2,8 @@
 //! statement runs. So an Interrupt request, or the end of the connection, stops the statement.
 //!
 //! A connection begins on the consensus thread, which is never busy for long. So an operator can
-//! always ask which node leads, even while many statements run. The connection moves to the
-//! clients' threads with its first request that may need SQL or a file.
+//! always ask which node leads, even while many statements run. The connection moves to the threads
+//! for clients with its first request that may need SQL or a file.
 //!
 //! *Invariant*: each request gets the answer that `docs/format.md` lists, in the order of the
 //! requests. An Interrupt gets exactly one `Response::Empty`. If the Interrupt stopped a query,
@@ -54,7 +54,7 @@ struct FrameSocket {
     ended: bool,
     /// Size limit of a frame after the client's Open request. Before Open, the limit is smaller.
     frame_bytes_max: usize,
-    /// Size limit that the client has asked for, and gets once it has a role.
+    /// Size limit that a request such as Open has asked for. It applies once the client has a role.
     wanted_bytes_max: Option<usize>,
     /// True when the client had a role after its last request.
     has_role: bool,
@@ -80,8 +80,8 @@ struct FrameTimer {
     bytes: usize,
 }
 
-/// Most requests that the consensus thread answers for one connection. With the next request, the
-/// connection moves to the clients' threads.
+/// Maximum number of requests that the consensus thread answers for one connection. With the next
+/// request, the connection moves to the clients' threads.
 const REQUESTS_BEFORE_MOVE_MAX: u32 = 100;
 
 /// True when the answer needs neither SQL nor a file.
@@ -115,7 +115,6 @@ enum ConnectionEnd {
     Stopping,
     /// The node closes this connection to make room for another one.
     Evicted,
-    /// The client was refused and has been given the reason.
     Refused,
     /// An operator ended the session.
     ByOperator,
@@ -423,8 +422,8 @@ impl Gateway {
         }
     }
 
-    /// Answers a request that is above the size limit. Returns true if the connection goes on: the
-    /// node then skips the request. So an open transaction continues, as after any other failed
+    /// Answers a request that is above the size limit. Returns true if the connection stays open:
+    /// the node then skips the request. So an open transaction continues, as after any other failed
     /// statement.
     async fn answer_too_long(
         &mut self,
@@ -518,7 +517,7 @@ impl Gateway {
                 socket.send_last(&why, limits::SHUTDOWN_CLOSE_MAX).await;
             }
             Ok(ConnectionEnd::Evicted) => context.closings.record(CLOSED_FOR_ANOTHER),
-            // The client has no database.
+            // No database is open, so there is none to close.
             Ok(ConnectionEnd::Refused) => linger_close(socket).await,
             Ok(ConnectionEnd::TooLong(OversizedFrame { bytes, bytes_max })) => {
                 let error = WireError::TooLong { bytes, bytes_max };

@@ -22,7 +22,7 @@ use tokio::net::TcpStream;
 use crate::server::net::sockets::WatchedStream;
 use quire_client::wire::FrameDecoder;
 
-/// Most bytes of one peek, including earlier requests that are still in the socket. The rest of a
+/// Maximum size of one peek, including earlier requests that are still in the socket. The rest of a
 /// longer request is read as usual. More is slower, because each peek copies those requests again.
 const BYTES_MAX: usize = 512;
 

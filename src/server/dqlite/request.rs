@@ -56,7 +56,6 @@ const HELLO_COLUMNS: u64 = 16;
 /// Id of a connection's open database. There is at most one.
 const DATABASE_ID: u64 = 0;
 
-/// Progress of an answer.
 pub(crate) enum SendState {
     All,
     /// A part is written, and [`DqliteConnection::answer_more`] writes the next one.
@@ -99,15 +98,15 @@ pub(crate) struct DqliteConnection {
     is_python_transaction: bool,
     /// Options for the next Open.
     options: SessionOptions,
-    /// True if this node named itself in its last answer to a Leader request on this connection.
+    /// True if this node claimed to lead in its last answer to a Leader request here.
     named_itself: bool,
     /// Memory that is charged to the client for the answer that is being sent.
     sending: Option<Reservation>,
     open: Option<Box<OpenedDatabase>>,
     more: Option<AnswerRest>,
-    /// The unfinished commit of a supervisor (`quire run`).
+    /// The pieces of a commit that `quire run` has sent so far.
     pieces: Option<Box<PartialCommit>>,
-    /// Request id for the next statement, so that it runs at most once.
+    /// Idempotency key for the next statement.
     once: Option<ClientRequestId>,
     /// Time of the last answer, or of the connection's start, on the monotonic clock. The node
     /// assumes that the next request was sent after this time. That gives an upper bound for the
@@ -341,7 +340,6 @@ impl DqliteConnection {
         Response::Empty
     }
 
-    /// Writes the next part of an answer.
     pub(crate) async fn answer_more(&mut self, cancel: &Cancel, out: &mut BytesMut) -> SendState {
         let progress = self.write_next(cancel, out).await.unwrap_or_else(SendState::Failed);
         self.finish_request(progress)

@@ -18,13 +18,13 @@ use quire_client::wire::{self, DeclaredType, MessageFill, RowsEncoder, RowsEnd};
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
 
-/// Each part costs two changes of threads. So parts grow from one message up to this many.
+/// Each part costs two thread switches. So parts grow from one message up to this many.
 const PART_MESSAGES_MAX: usize = 4;
 
 /// Stands between a column's name and its declared type.
 const TYPE_SEPARATOR: char = '\x1f';
 
-/// The extensions of rows that a client has agreed on in its Hello.
+/// The extensions of the row format that a client has negotiated in its Hello.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct RowExtensions {
     /// The client accepts texts that contain a NUL. Any other client would take the NUL for the end
@@ -36,7 +36,7 @@ pub(crate) struct RowExtensions {
     pub takes_columns: bool,
 }
 
-/// It is boxed, or each future on the way of a query would copy it.
+/// It is boxed, or each nested future of a query would copy it.
 pub(crate) struct RowsSink {
     /// Memory that is charged to the client's account for the messages in `out`.
     held: Reservation,

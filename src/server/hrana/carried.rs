@@ -27,8 +27,8 @@ pub(super) struct BatonState {
     pub has_counters: bool,
     /// Set if the client has itself turned foreign keys on.
     pub chose_foreign_keys: bool,
-    /// Set if only a COMMIT can store the open transaction, and would store its request's key with
-    /// it. That is not so after an opening SAVEPOINT, or on a member of 0.17.
+    /// Set if only a COMMIT can commit the open transaction, and would store its `Idempotency-Key`
+    /// with it. False after an opening SAVEPOINT, and on a member of release 0.17.
     pub commit_takes_key: bool,
     /// [`SessionSetting::bit`] of each setting that differs from its default.
     settings: u8,
@@ -80,7 +80,7 @@ impl BatonState {
     }
 }
 
-/// True when `sql` reads a counter of its session.
+/// True when `sql` calls `last_insert_rowid()`, `changes()` or `total_changes()`.
 pub(super) fn reads_counters(sql: &str) -> bool {
     Verb::of(sql) != Verb::Create && (counters::calls_any(sql) || sql::calls(sql, "total_changes"))
 }

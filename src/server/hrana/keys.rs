@@ -8,8 +8,9 @@
 //! | continues a transaction | its fingerprint, by its COMMIT | the transaction's outcome |
 //! | any other, such as a script | its fingerprint, before its first write | `KEY_FORGOTTEN` |
 //!
-//! An attempt that got no answer may still be on its way. So before the node says that a repeat has
-//! stored nothing, it *seals* the key: it commits [`NOT_STORED`] under it.
+//! An attempt that got no answer may still be in flight. So before the node reports that a retry
+//! has stored nothing, it *seals* the key: it commits [`NOT_STORED`] under it. A *fingerprint* is a
+//! hash of the request's body.
 //!
 //! *Invariant*: a request writes only in or after the transaction that has stored its key.
 
@@ -30,10 +31,9 @@ use quire_base::{Permission, RequestId};
 
 use super::streams::Baton;
 
-/// Outcome of a key with which nothing was stored, and nothing can be stored any more.
+/// The stored outcome of a sealed key: no attempt has committed, and none can.
 const NOT_STORED: &[u8] = b"not stored";
 
-/// A request with an `Idempotency-Key`.
 #[derive(Clone)]
 pub(super) struct KeyedRequest {
     call: HttpRequest,
@@ -93,13 +93,13 @@ impl KeyedRequest {
         matches!(self.kind, RequestShape::InTransaction { .. })
     }
 
-    /// Says how a follower may repeat the request, if it has no baton.
+    /// Returns how a follower may retry the request, if it has no baton.
     pub(super) fn repeat(&self) -> RepeatRule {
         RepeatRule::WithHranaKey { takes_id: self.kind == RequestShape::Whole }
     }
 
     /// Prepares the session. Returns `None` if a follower has given the request an id instead,
-    /// because that follower or an earlier leader is of 0.17.
+    /// because that follower or an earlier leader runs release 0.17.
     pub(super) fn serve(self, session: &mut JsonSession) -> Option<Box<KeyedRequest>> {
         if self.call.running_attempt().is_some() {
             return None;
@@ -144,7 +144,7 @@ impl KeyedRequest {
         Ok(())
     }
 
-    /// Makes the errors of a repeat final: if it has stored nothing, no earlier attempt will.
+    /// Makes the errors of a retry final: if it has committed nothing, seals the key.
     pub(super) async fn conclude(&self, session: &mut JsonSession) -> Result<(), Problem> {
         let has_committed = session.attempt.as_ref().is_some_and(|it| it.has_committed());
         let is_settled = has_committed || self.is_claimed || self.is_in_transaction();
@@ -161,14 +161,14 @@ impl KeyedRequest {
         }
     }
 
-    /// For a transaction whose stream is gone: returns true if this request has committed it. After
-    /// false, it never will.
+    /// For a transaction whose stream is gone: returns true if this request has committed it.
+    /// Otherwise seals the key, so that it never will.
     pub(super) async fn is_stored(&self) -> Result<bool, Problem> {
         Ok(self.store(NOT_STORED).await? == KeyStatus::ThisRequest)
     }
 
-    /// Commits `outcome` under the key, unless the key has one. A session of its own does that, so
-    /// the client's settings neither matter nor change.
+    /// Commits `outcome` under the key, unless it has one already. Uses a separate session, so the
+    /// client's settings neither matter nor change.
     async fn store(&self, outcome: &[u8]) -> Result<KeyStatus, Problem> {
         let KeyedRequest { call, key, kind, .. } = self;
         let mut session =
@@ -205,7 +205,7 @@ impl KeyedRequest {
 }
 
 /// Checks the key of a request that opens a stream, even if that request needs none. So a client
-/// hears of a restore before the COMMIT of its next transaction. Returns the key's id.
+/// learns of a restore before the COMMIT of its next transaction. Returns the key's id.
 pub(super) fn check_opening(
     call: &HttpRequest,
     session: &JsonSession,
@@ -214,7 +214,7 @@ pub(super) fn check_opening(
     Ok(Some(key.once(call, session.session.database_id())?.id))
 }
 
-/// The error for the repeat of a request whose answer is not stored.
+/// The error for the retry of a request whose answer is not stored.
 pub(super) fn executed() -> Problem {
     let message = "an earlier attempt with this key has begun to write, and its answer is not \
                    kept: check the data";

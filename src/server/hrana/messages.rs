@@ -102,9 +102,9 @@ impl StreamRequest {
         unused(self.statements(|_| None)).into_iter().map(Leftover::of).collect()
     }
 
-    /// True for the start of a library's `transaction()`, which knows its stream, and may close it
-    /// without any work. A library asks for no rows of its own BEGIN, but always for those of its
-    /// user.
+    /// True for the start of a client library's `transaction()`, which keeps its stream on purpose,
+    /// and may close it unused. A library sets `want_rows` for its user's BEGIN, but never for its
+    /// own.
     fn begins_own_transaction(&self) -> bool {
         let steps = self.batch.iter().flat_map(|batch| &batch.steps);
         let Some(first) = self.stmt.iter().chain(steps.map(|step| &step.stmt)).next() else {
@@ -116,7 +116,7 @@ impl StreamRequest {
             && !self.statements(|_| None).any(commits)
     }
 
-    /// Returns each field for an SQL text, with the id that may stand for it.
+    /// Returns each field for an SQL text, with the id of a stored text that may replace it.
     pub(super) fn texts(
         &mut self,
     ) -> impl Iterator<Item = (&mut Option<String>, &mut Option<i32>)> {

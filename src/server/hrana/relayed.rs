@@ -1,4 +1,4 @@
-//! Reads the batons that pass a follower, so that it knows the open transactions of its clients.
+//! Reads the batons in the answers that a follower relays, to track its clients' open transactions.
 
 use axum::body::Body;
 use axum::response::Response;

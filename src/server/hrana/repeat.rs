@@ -1,7 +1,7 @@
-//! Lists the statements of a request with their conditions, so that a follower can judge whether
-//! the request may be sent again.
+//! Lists the statements of a request with their conditions, so that a follower can decide whether
+//! it may retry the request.
 //!
-//! *Invariant*: a statement gets a [`Precondition`] only if it certainly does not run without that.
+//! *Invariant*: a statement gets a [`Precondition`] only if it cannot run unless that holds.
 
 use std::collections::BTreeMap;
 
@@ -82,14 +82,14 @@ impl<'a> SqlList<'a> {
             return RepeatRule::Never;
         }
         match RepeatRule::of(statements.all) {
-            // A second description would see the schema after the write.
+            // A retried `describe` would see the schema after the write.
             RepeatRule::WithId if statements.describes => RepeatRule::Never,
             repeat => repeat,
         }
     }
 }
 
-/// Returns what the condition of the step `at` demands at least.
+/// Returns the strongest precondition that the condition of step `at` implies.
 fn needs_of(condition: &BatchCond, at: usize) -> Precondition {
     match condition {
         BatchCond::Ok { step } if at.checked_sub(1) == Some(*step) => Precondition::Success,

@@ -97,8 +97,7 @@ impl Controls {
 
 /// True when the request failed because its stream or its leader was lost.
 fn is_loss(call: &HttpRequest, problem: &Problem) -> bool {
-    // A client with a key sends the request again, and the member that has forwarded a request
-    // looks for the leader itself.
+    // A client with an idempotency key retries, and so does a member that has forwarded a request.
     let has_key = call.header(KEY_HEADER).is_some();
     [STREAM_EXPIRED, TRANSACTION_LOST].contains(&problem.code)
         || problem.code == OUTCOME_UNKNOWN && !has_key
@@ -163,14 +162,13 @@ pub(in crate::server) async fn single(call: HttpRequest) -> HttpResult {
     answer.await
 }
 
-/// The stream that a request wants.
 struct WantedStream<'a> {
     /// `None` for a new stream.
     baton: Option<&'a Baton>,
     only_closes: bool,
     /// True when the stream ends with this request, whatever its statements do.
     closes: bool,
-    /// Says whether the request may be sent again, if it runs on a new stream.
+    /// Decides whether the request may be retried, if it runs on a new stream.
     judge: &'a (dyn Fn() -> RepeatRule + Sync),
     controls: &'a (dyn Fn() -> Controls + Sync),
 }
@@ -191,7 +189,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
     };
     let controls = wanted.baton.map(|_| (wanted.controls)()).unwrap_or_default();
     let keyed = KeyedRequest::of(call, wanted.baton, wanted.judge)?;
-    // The key tells the outcome of a lost transaction, so its stream's member need not be asked.
+    // The stored key shows whether the transaction has committed, so its member need not be asked.
     let decides = keyed.as_ref().filter(|it| it.is_in_transaction() && controls.may_store());
 
     // A baton names the member that has its stream. Take the stream here, or ask that member.
@@ -262,7 +260,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
     };
 
     let judge = || match &keyed {
-        // A baton works once, and its stream has state that the request does not show.
+        // Never retry with a baton: it works once, and its stream has state that the request lacks.
         _ if wanted.baton.is_some() => RepeatRule::Never,
         Some(keyed) => keyed.repeat(),
         None => (wanted.judge)(),

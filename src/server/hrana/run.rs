@@ -3,7 +3,7 @@
 //! The error of a statement is a part of the answer, and the next statement runs. Some errors
 //! *break* the stream: a change of leader, a lost permission, an error in the middle of rows. The
 //! HTTP request then fails as a whole. If its answer has begun, the answer names the error for each
-//! remaining request, and carries a baton that is dead.
+//! remaining request, and carries an invalid baton.
 //!
 //! *Invariant*: no statement runs on a broken stream.
 
@@ -137,7 +137,7 @@ impl StreamRunner {
         let mut texts = batch.steps.iter().map(|step| step.stmt.sql.as_deref());
         let keeps_state = texts.all(|sql| sql.is_some_and(only_uses_rows));
         let stays_blank = self.is_blank() && keeps_state;
-        // The baton leaves before the rows, so it must cover any state that the steps may leave.
+        // The baton is sent before the rows, so it must cover any state that the steps may leave.
         let mut early = self.stream.state();
         early.is_irreplaceable |= !keeps_state;
         early.has_counters = true;
@@ -204,7 +204,7 @@ impl StreamRunner {
         self.broken.clone().map_or(Ok(ran), Err)
     }
 
-    /// Watches the limits of an idle stream. Returns when an operator ends it.
+    /// Enforces the time limits of an idle stream. Returns when an operator ends it.
     pub(super) async fn supervise_idle(&mut self) {
         self.stream.session.session.supervise_idle().await;
     }
@@ -215,12 +215,12 @@ impl StreamRunner {
 
     /// Returns a baton for the next leader, if the stream has lost its leader.
     pub(super) fn baton_after_lost_leader(&self) -> Option<String> {
-        // No member has the id 0.
+        // No member has the id 0, so the leader will replace the stream.
         let is_lost = self.stream.session.session.has_lost_leader();
         is_lost.then(|| Baton::without_stream(0, self.stream.state()))
     }
 
-    /// Lets the stream wait for a request over HTTP.
+    /// Parks the stream for a request over HTTP, and returns its baton.
     pub(super) fn into_baton(mut self, ticket: StreamTicket) -> String {
         let baton = ticket.baton(self.stream.state());
         self.stream.ticket = Some(ticket);
@@ -236,7 +236,6 @@ impl StreamRunner {
             && self.stream.session.session.is_plain()
     }
 
-    /// Returns the first line of a cursor.
     fn first_line(&self, carried: BatonState) -> Vec<u8> {
         let mut line = b"{".to_vec();
         self.put_baton(carried, &mut line);
@@ -271,7 +270,7 @@ impl StreamRunner {
         self.stream.session.flush_if_full(out).await
     }
 
-    /// Waits until the client may see the results in `out`. A failure breaks the stream.
+    /// Waits until a quorum has confirmed the results in `out`. A failure breaks the stream.
     async fn release_answers(&mut self, out: &Output) -> Result<(), Problem> {
         let Err(failure) = self.stream.session.session.release_answers().await else {
             return Ok(());
@@ -280,8 +279,8 @@ impl StreamRunner {
         Err(self.fail(problem))
     }
 
-    /// Releases the answers, settles the request's key, and stores what the request has said about
-    /// foreign keys. A failure breaks the stream.
+    /// Waits for the quorum, seals the idempotency key if needed, and stores the request's
+    /// `PRAGMA foreign_keys`. A failure breaks the stream.
     async fn conclude(&mut self, out: &Output) -> Result<(), Problem> {
         if self.broken.is_some() {
             return Ok(());
@@ -299,10 +298,10 @@ impl StreamRunner {
     /// Breaks the stream. Returns the error for the client.
     fn fail(&mut self, mut problem: Problem) -> Problem {
         if self.has_committed && problem.status == StatusCode::SERVICE_UNAVAILABLE {
-            // That status says that nothing was executed.
+            // Status 503 would claim that nothing was executed.
             problem = unknown(&problem.message);
         } else if !self.is_new && problem.code == NOT_LEADER {
-            // That code would repeat the request on a stream without this one's state.
+            // That code would cause a retry on a new stream, without this one's state.
             problem = StreamEnd::LeaderChanged.problem();
         }
         self.broken.get_or_insert(problem).clone()
@@ -318,7 +317,7 @@ impl StreamRunner {
         };
         if !is_lost {
             let mut problem = self.stream.session.problem(failure);
-            // An error of the key is one of the whole request.
+            // An error of the idempotency key fails the whole request.
             if [KEY_FORGOTTEN, KEY_INVALID].contains(&problem.code) {
                 return self.fail(problem);
             }
@@ -469,12 +468,11 @@ impl StreamRunner {
             out.put(after);
         }
         let Err(problem) = ran else { return Ok(()) };
-        // This error may become the answer to the whole request, and can show what was read.
+        // This error may become the answer to the whole request, and can reveal unconfirmed data.
         self.release_answers(out).await?;
         Err(self.fail(problem))
     }
 
-    /// Begins one statement of the client.
     async fn start(
         &mut self,
         sql: &str,
@@ -507,8 +505,8 @@ impl StreamRunner {
         let (lost, stream) = (self.stream.lost, &mut self.stream);
         let in_transaction = stream.session.session.client_has_transaction();
         // The stream refuses statements until its client ends a lost transaction. After a failed
-        // COMMIT the session does that itself. But it would report a rollback, which is not certain
-        // after a lost answer.
+        // COMMIT the session does that itself. But the session would report a rollback, which is
+        // not certain after a lost answer.
         let is_outcome_unknown = lost == Some(StreamEnd::AnswerLost);
         let awaits_end =
             in_transaction && (is_outcome_unknown || sql::control(sql) != Some(Control::Commit));
@@ -534,7 +532,7 @@ impl StreamRunner {
         })
     }
 
-    /// Refuses to close a stream if its client believes in the transaction of a failed COMMIT.
+    /// Refuses a close after a failed COMMIT, if the client thinks that its transaction is open.
     ///
     /// libSQL's clients for Rust and Python send COMMIT, `get_autocommit` and `close` at once.
     /// Their next statement would reach a new stream, and commit alone. After an error they keep
@@ -600,7 +598,7 @@ impl StreamRunner {
     async fn describe(&mut self, sql: &str, out: &mut Output) -> Result<(), Problem> {
         let session = &mut self.stream.session;
         let sink = session.sink(RowForm::Hrana);
-        // Like ALTER COLUMN, this statement writes, and has neither parameters nor columns.
+        // ANALYZE stands in for ALTER COLUMN: it writes, and has no parameters or columns.
         let text =
             ColumnAlteration::parse(sql).map_or_else(|| for_sqlite(sql), |_| "ANALYZE".into());
         let described = session.session.describe_columns(&text, sink).await;

@@ -71,7 +71,7 @@ enum MessageKind {
     Request,
 }
 
-/// Upgrades the connection. The caller shows its token in its first message.
+/// Upgrades the connection. The caller sends its token in its first message.
 pub(in crate::server) async fn upgrade(call: HttpRequest) -> HttpResult {
     call.database()?;
     let (response, upgraded) = transport::accept(&call)?;
@@ -156,7 +156,7 @@ impl HranaSocket {
             }
         });
 
-        // The other future reads. Without a free permit it waits, and so does the client.
+        // The other future reads. It waits for permits, which is backpressure on the client.
         let read = async move {
             let _ = replies.unbounded_send(Reply::new(HELLO_OK.into(), None));
             loop {
@@ -263,8 +263,8 @@ impl HranaSocket {
         Ok(None)
     }
 
-    /// Answers a message that could not be parsed. A bad value, such as half of an emoji, fails
-    /// only its request. Anything else closes the socket.
+    /// Answers a message that could not be parsed. A bad value, such as an unpaired surrogate,
+    /// fails only its request. Anything else closes the socket.
     async fn refuse(
         &mut self,
         json: &Bytes,
@@ -283,7 +283,7 @@ impl HranaSocket {
             | RequestKind::Sequence
             | RequestKind::Describe
             | RequestKind::StoreSql => {}
-            // The client goes on to fetch from its cursor, and to close it.
+            // The client will still fetch from this cursor and close it, so register it.
             RequestKind::OpenCursor => {
                 let mut request = StreamRequest::of_kind(head.kind);
                 request.stream_id = head.stream_id;
@@ -295,7 +295,6 @@ impl HranaSocket {
         Ok(refusal(request_id, &problem, permit))
     }
 
-    /// Starts the lane of a new stream.
     fn open_stream(
         &mut self,
         request: &StreamRequest,

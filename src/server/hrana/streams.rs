@@ -4,7 +4,7 @@
 //! task for the stream.
 //!
 //! *Invariant*: a baton works once, for one user. The exception is a request that only closes its
-//! stream, which also works with the baton before: a client that lost an answer must be able to
+//! stream, which also works with the previous baton: a client that lost an answer must be able to
 //! release its transaction.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -42,7 +42,7 @@ const CARRIED_AT: usize = 22;
 
 pub(crate) struct Streams {
     node: NodeId,
-    /// Key of this process. So a restart ends all batons.
+    /// HMAC key that signs batons. It is new for each process, so a restart invalidates them.
     key: hmac::Key,
     table: Mutex<StreamTable>,
     count: Gauge,
@@ -55,7 +55,7 @@ struct StreamTable {
     open: BTreeMap<u64, StreamEntry>,
     /// The streams that ended last.
     ended: VecDeque<EndedStream>,
-    /// The keys of the last repeats that have opened a stream.
+    /// Idempotency keys of the latest retries that have opened a stream.
     repeated: VecDeque<RequestId>,
 }
 
@@ -80,9 +80,9 @@ impl StreamTable {
 
 struct StreamEntry {
     user: String,
-    /// Key of the request that has opened the stream.
+    /// Idempotency key of the request that has opened the stream.
     key: Option<RequestId>,
-    /// Number in the baton that the next request must show.
+    /// Sequence number that the next request's baton must have.
     sequence: u64,
     /// Each baton with a lower number came with a request that may have run statements.
     used_below: u64,
@@ -94,7 +94,7 @@ struct StreamEntry {
 }
 
 impl StreamEntry {
-    /// Ends the stream once it waits, by asking for it on a channel whose receiver is dropped.
+    /// Ends the stream once it is idle, by asking for it on a channel whose receiver is dropped.
     fn end(&self) {
         let _ = self.ask.try_send(oneshot::channel().0);
     }
@@ -109,7 +109,7 @@ pub(super) struct HranaStream {
     pub ticket: Option<StreamTicket>,
     /// State for the next baton. Only the session knows whether a transaction is open.
     pub carried: BatonState,
-    /// Set while statements are refused, because they belong to a stream that ended this way.
+    /// Set while statements are refused because the replaced stream's state is lost: why it ended.
     pub lost: Option<StreamEnd>,
     /// Set while `last_insert_rowid()` and `changes()` differ from those of the replaced stream.
     pub has_lost_counters: bool,
@@ -134,7 +134,7 @@ pub(super) enum StreamEnd {
     AccessLost,
     LeaderChanged,
     MemberGone,
-    /// The client has lost the answer to a request in a transaction, and shows its baton again.
+    /// The client has lost the answer to a request in a transaction, and resends its baton.
     AnswerLost,
 }
 
@@ -153,7 +153,7 @@ impl StreamEnd {
     }
 
     /// Returns the warning for a COMMIT on a stream that has ended this way, or an empty text. Only
-    /// the stream's own member could tell a first COMMIT from its repeat.
+    /// the stream's own member could tell a first COMMIT from its retry.
     pub(super) fn caveat(self) -> &'static str {
         match self {
             StreamEnd::LeaderChanged | StreamEnd::MemberGone => {
@@ -164,7 +164,7 @@ impl StreamEnd {
         }
     }
 
-    /// Returns the error for a transaction whose key proves that it is not stored.
+    /// Returns the error for a transaction whose idempotency key proves that it has not committed.
     pub(super) fn not_stored(self) -> Problem {
         let why = self.label_and_reason().1;
         let is_by_fault = !matches!(self, StreamEnd::Idle | StreamEnd::ByOperator);
@@ -173,7 +173,7 @@ impl StreamEnd {
     }
 
     pub(super) fn problem(self) -> Problem {
-        // A program that hears of a rollback would run the transaction a second time.
+        // A program that is told of a rollback would run the transaction a second time.
         if self == StreamEnd::AnswerLost {
             let text = "the stream has ended after an earlier request with this baton, which may \
                         have committed the transaction, so a retry can double it";
@@ -186,12 +186,12 @@ impl StreamEnd {
     }
 }
 
-/// What the request that shows a baton does.
+/// What a request with a baton does.
 #[derive(Clone, Copy)]
 pub(super) struct BatonUse {
     pub only_closes: bool,
     pub has_statements: bool,
-    /// Set if the request may be a repeat, which its key makes safe.
+    /// Set if the request has an idempotency key, which makes a retry safe.
     pub has_key: bool,
 }
 
@@ -222,12 +222,12 @@ impl Baton {
         member.env().clock.unix().saturating_sub(Duration::from_micros(self.id))
     }
 
-    /// Names the stream among those of all members.
+    /// Identifies the stream across the cluster.
     pub(super) fn stream(&self) -> (NodeId, u64) {
         (self.node, self.id)
     }
 
-    /// Returns a baton of no stream. The request that shows it gets a new stream with this state.
+    /// Returns a baton of no stream. The request that sends it gets a new stream with this state.
     pub(super) fn without_stream(node: NodeId, mut carried: BatonState) -> String {
         // Its transaction is known to be lost.
         carried.commit_takes_key = false;
@@ -353,7 +353,7 @@ impl Streams {
 
 impl StreamTicket {
     /// Records the key of the stream's first request. An earlier attempt's stream may hold the
-    /// write slot, and nobody has its baton. So a repeat ends it, and a late attempt is refused.
+    /// write slot, and nobody has its baton. So a retry ends it, and a late attempt is refused.
     pub(super) fn record_key(&self, key: RequestId, is_repeat: bool) -> Result<(), Problem> {
         let StreamTable { open, repeated, .. } = &mut *self.streams.table.lock();
         if is_repeat {
@@ -367,7 +367,6 @@ impl StreamTicket {
         Ok(())
     }
 
-    /// Returns the baton for the next request.
     pub(super) fn baton(&self, carried: BatonState) -> String {
         let sequence = self.streams.table.lock().open.get(&self.id).map_or(0, |it| it.sequence);
         URL_SAFE_NO_PAD.encode(self.streams.sign(self.id, sequence, carried))
@@ -422,8 +421,8 @@ impl HranaStream {
         Ok(())
     }
 
-    /// Like [`HranaStream::replace`], for a stream whose transaction is stored. The new stream has an
-    /// empty transaction, so the repeated COMMIT gets the answer of the first.
+    /// Like [`HranaStream::replace`], for a stream whose transaction has committed. The new stream
+    /// has an empty transaction, so the repeated COMMIT gets the answer of the first.
     pub(super) async fn replace_committed(
         &mut self,
         carried: BatonState,
@@ -439,7 +438,6 @@ impl HranaStream {
         Ok(())
     }
 
-    /// Returns the state that the next baton carries.
     pub(super) fn state(&self) -> BatonState {
         let mut carried = self.carried;
         carried.in_transaction = self.session.session.client_has_transaction();
@@ -459,7 +457,7 @@ impl HranaStream {
         }
 
         // A request without access is refused before it reaches its stream. If that was a COMMIT,
-        // no later request may store the transaction.
+        // no later request may commit the transaction.
         let session = &self.session.session;
         let loses_access = session.client_has_transaction().then(|| session.loses_access());
         let end = tokio::select! {

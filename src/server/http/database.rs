@@ -1,5 +1,5 @@
 //! A client's session as a [`Database`] of `quire-events`, for one request. So roles, limits and
-//! metrics hold for logs, checkpoints and leases as they do for SQL.
+//! metrics apply to event logs, consumers' checkpoints and applications' leases, as to SQL.
 //!
 //! *Invariant*: a linearizable read sees all writes that were acknowledged before the request.
 
@@ -36,7 +36,7 @@ pub(super) struct SessionDatabase {
 
 pub(super) struct State {
     pub json: JsonSession,
-    /// Read level of the next read. One check of the level holds for the rest of the request.
+    /// Read level of the next read. After one read at the request's level, the others can be local.
     level: ReadLevel,
     /// The last error, as it was returned and as `/query` would report it.
     failed: Option<(DbError, Problem)>,

@@ -68,7 +68,7 @@ const REQUESTS_MAX: u32 = 128;
 pub(super) struct Http {
     services: Arc<Services>,
     router: axum::Router,
-    /// The same routes, for web pages that the operator has listed.
+    /// The same routes with CORS headers, for the origins in `cors_origins`.
     router_for_pages: axum::Router,
     sql_durations: Histogram,
     other_durations: Histogram,

@@ -1,9 +1,9 @@
-//! Positions, and the header `Idempotency-Key`.
+//! The header `Idempotency-Key`, and the positions that show whether a key may have expired.
 //!
 //! A key becomes a request id, which `sqlite::connection::once` executes once. But a node cannot
-//! tell a new key from one that it has forgotten. So each answer names the *position* of the
-//! remembered requests, and a key may begin with such a position. The node then knows whether it
-//! still remembers all that came later.
+//! tell a new key from an expired one. So each answer has the *position*, or end offset, of the
+//! table of request ids, and a key may begin with such a position. The node then knows whether it
+//! still has all ids that were stored after it.
 //!
 //! *Invariant*: a position fits only the database, and the cluster, that it came from.
 
@@ -25,7 +25,7 @@ pub(super) const POSITION_HEADER: &str = "quire-position";
 
 const KEY_BYTES_MAX: usize = 255;
 
-/// An offset in a table that only grows at its end. As text: `HISTORY-OFFSET`.
+/// An offset in an append-only table. As text: `HISTORY-OFFSET`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct TablePosition {
     /// Changes when offsets begin again: after a restore, an import or a recovery.
@@ -88,7 +88,7 @@ impl RequestKey {
         RequestKey { id, after: Some(after), retention: Retention::OF_FOLLOWERS }
     }
 
-    /// Makes the key of a follower. No client can guess it.
+    /// Makes the key that a follower adds to a forwarded request. No client can guess it.
     pub(super) fn random(after: TablePosition) -> RequestKey {
         RequestKey::of_follower(RequestId(rand::random()), after)
     }
@@ -100,7 +100,7 @@ impl RequestKey {
         Some(RequestKey::of_follower(id, TablePosition::parse(position)?))
     }
 
-    /// Returns the key of a client.
+    /// Reads the client's `Idempotency-Key`, if any.
     pub(crate) fn of(call: &HttpRequest) -> Result<Option<RequestKey>, Problem> {
         let Some(key) = call.head.headers.get(KEY_HEADER) else { return Ok(None) };
         let key = key.to_str().unwrap_or_default().trim_matches('"');
@@ -143,8 +143,7 @@ impl RequestKey {
     }
 }
 
-/// Returns the end of the requests that are remembered within `retention`, as this member has
-/// applied them.
+/// Returns this member's end position of the table of request ids for `retention`.
 pub(super) async fn position(
     call: &HttpRequest,
     name: &DatabaseName,
@@ -156,7 +155,7 @@ pub(super) async fn position(
     Some(TablePosition::new(call, session.database_id(), 0, offset.unwrap_or(0)))
 }
 
-/// Reads the end of a table of requests, once for each version of the database.
+/// Reads the end offset of a table of request ids. It is cached until the version changes.
 async fn end_of(session: &mut Session, table: &'static str) -> Option<i64> {
     let database = session.database().clone();
     // The version is taken first, so the row is at least as new.

@@ -1,6 +1,6 @@
-//! Options of a URL. Most that a route does not have are harmless, such as a cache buster, and are
-//! ignored. Others show that the client expects an effect, such as `?keep=7d` or `?dry_run`. So
-//! does a body that the route would not read.
+//! Query parameters (*options*) of a URL. Most unknown ones are harmless, such as a cache buster,
+//! and are ignored. Others show that the client expects an effect, such as `?keep=7d` or
+//! `?dry_run`. So does a body that the route would not read.
 //!
 //! *Invariant*: an unknown option is refused only if ignoring it would change or lose data.
 
@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::problem::Problem;
 
-/// Names that ask for an effect, in lower case and without separators, and the advice.
+/// Names of options to refuse, in lower case and without separators, and the error's advice.
 type Rule = (&'static [&'static str], &'static str);
 
 const TRIAL: Rule = (&["dryrun", "readonly"], "each request is executed with the caller's role");
@@ -101,7 +101,7 @@ const CHECKPOINT_LIST: Rule = (
     &["name", "part", "log", "logs", "kind", "after", "limit"],
     "the options are after, after_part and limit",
 );
-/// The empty word stands for any option.
+/// The empty name matches any option.
 const WHOLE_LOG: Rule = (&[""], "it would drop the log with all its events");
 const APPEND: Rule = (
     &[
@@ -128,7 +128,6 @@ const LEASE: Rule = (
 );
 const DATABASE: Rule = (&["database", "db"], "name the database in the path: /db/NAME/");
 
-/// The options of a route.
 pub(super) struct Options {
     known: &'static [&'static str],
     /// The other options that are refused, unless they agree with the request.
@@ -207,8 +206,8 @@ pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
     Ok(found.unwrap_or(false))
 }
 
-/// Like [`all`], but a name alone has the value `true`. `name=` stays empty: a variable without a
-/// value leaves that.
+/// Like [`all`], but a name alone has the value `true`. `name=` stays empty: it may come from an
+/// unset shell variable.
 fn pairs(query: &str) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
     query.split('&').filter_map(|pair| {
         let (name, value) = form_urlencoded::parse(pair.as_bytes()).next()?;
@@ -221,7 +220,7 @@ fn letters(name: &str) -> String {
     name.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).collect()
 }
 
-/// Returns whether a switch such as `disabled=no` asks for on.
+/// Returns whether a switch such as `disabled=no` means "on".
 fn asks_for_on(name: &str, value: &str) -> Option<bool> {
     let is_negated = matches!(name, "disable" | "disabled" | "off");
     parse_switch(value).map(|is_set| is_set != is_negated)

@@ -1,8 +1,8 @@
-//! Requests of web pages. A browser sends them from inside its user's network, and maybe with its
-//! certificate or password. So only the console and the origins in `cors_origins` get in.
+//! Checks of cross-origin requests. A browser sends them from inside its user's network, and maybe
+//! with the user's certificate or password. So only the console and `cors_origins` are allowed.
 //!
-//! *Invariant*: a page of another origin gets no answer of a route that knows its caller, and such
-//! a request changes nothing.
+//! *Invariant*: any other origin is refused by each route that identifies its caller, and its
+//! request changes nothing.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use quire_base::address;
 const EXPOSED: [&str; 5] =
     ["quire-position", "quire-version", "quire-digest", "quire-error", "retry-after"];
 
-/// How long a browser may remember that a page is allowed.
+/// How long a browser may cache a CORS preflight.
 const PREFLIGHT_KEPT: Duration = Duration::from_secs(600);
 
 /// Returns the host and port to which the client has sent the request.
@@ -32,7 +32,7 @@ fn is_own_name(context: &ConnectionContext, host: &str) -> bool {
     context.names.iter().any(|name| name.eq_ignore_ascii_case(host.trim_matches(['[', ']'])))
 }
 
-/// Returns the name in the request, if a hostile page may have pointed that name at this node.
+/// Returns the request's host name if it is unknown, which may mean DNS rebinding.
 pub(super) fn foreign_host(context: &ConnectionContext, head: &Parts) -> Option<String> {
     let host = authority(head)?.host().to_owned();
     let is_known = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
@@ -54,7 +54,7 @@ pub(super) fn is_listed(context: &ConnectionContext, headers: &HeaderMap) -> boo
 /// Says why a web page may not make this request.
 pub(super) fn refusal(context: &ConnectionContext, head: &Parts) -> Option<&'static str> {
     let Some(origin) = head.headers.get(ORIGIN) else {
-        // A page's pictures, scripts and frames have no origin. A visitor may follow a link.
+        // Requests for images, scripts and frames have no `Origin`. Following a link is allowed.
         let is_foreign = head.headers.get("sec-fetch-site")? != "same-origin"
             && head.headers.get("sec-fetch-dest")? != "document";
         return is_foreign.then_some("this node is no part of other web pages");
@@ -63,7 +63,7 @@ pub(super) fn refusal(context: &ConnectionContext, head: &Parts) -> Option<&'sta
         return None;
     }
 
-    // A hostile page that points its own name at this node has the same origin too.
+    // After DNS rebinding, a hostile page has the same origin too. So check its host name.
     let Some(page) = page_of(origin).filter(|page| is_own_name(context, page.host())) else {
         return Some(
             "this node takes no requests from this web page: add its Origin to cors_origins (\"*\" \

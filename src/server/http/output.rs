@@ -1,5 +1,5 @@
-//! An answer that is sent while it is made. A short answer is sent in one piece, and its work may
-//! still choose an error as the answer. A long one is sent as the client reads it.
+//! A response body that is streamed while it is produced. A short one is sent in one piece, so an
+//! error can still replace it. A long one is sent as the client reads it.
 //!
 //! *Invariant*: if the work fails after the first piece, the connection breaks. So no client takes
 //! a part of an answer for the whole.
@@ -57,7 +57,6 @@ impl Output {
         self.bytes.extend_from_slice(text.as_bytes());
     }
 
-    /// Writes `value` as JSON, between two texts.
     pub(crate) fn put_json(&mut self, before: &str, value: &impl serde::Serialize, after: &str) {
         self.put(before);
         json::put(&mut self.bytes, value);
@@ -92,7 +91,6 @@ impl Output {
         sent.map_err(|_| Problem::not_read())
     }
 
-    /// Waits until the client has gone.
     pub(crate) async fn closed(&self) {
         match &self.to {
             OutputTarget::Pieces(pieces) => pieces.closed().await,

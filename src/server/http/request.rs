@@ -1,5 +1,5 @@
-//! One HTTP request: who makes it, and its body. `name` has what its path asks for, and `leader`
-//! its way to the member that must serve it.
+//! One HTTP request: its caller and its body. `name` parses the database in its path, and `leader`
+//! forwards it to the member that must serve it.
 //!
 //! *Invariant*: only a member can name the caller of a request. A forwarded request is not
 //! forwarded again. A request that waits while it counts as a client is in the list of sessions,
@@ -63,7 +63,7 @@ const CONNECTION_HEADER: &str = "quire-connection";
 
 pub(crate) const KEY_HEADER: &str = "idempotency-key";
 
-/// Header that says: an earlier attempt of this request may still be on its way.
+/// Header that marks a retry: an earlier attempt of this request may still be in flight.
 const REPEAT_HEADER: &str = "quire-repeat";
 
 /// Pause between two attempts to reach a leader.
@@ -97,7 +97,7 @@ pub(crate) struct HttpConnection {
     pub id: ConnectionId,
     pub services: Arc<Services>,
     pub permit: ConnectionPermit,
-    /// The caller, as far as the connection proves it.
+    /// The caller's identity from the connection alone, such as its certificate.
     pub caller: Caller,
     pub origin: CallerOrigin,
     /// Gets the work that serves the connection after an upgrade.
@@ -117,7 +117,7 @@ pub(super) struct RequestSource {
     pub body: UnreadBody,
 }
 
-/// What the table of routes says about its requests.
+/// A route's properties, from the table of routes.
 #[derive(Clone, Copy)]
 pub(crate) struct Traits {
     pub(super) resend: ResendRule,
@@ -284,8 +284,8 @@ fn malformed(error: impl std::fmt::Display) -> Problem {
     Problem::bad_request(format!("the JSON is wrong: {error}"))
 }
 
-/// Refuses requests for another cluster, compressed bodies, and requests that a web page makes in
-/// its visitor's name.
+/// Refuses requests for another cluster, compressed bodies, and requests that another site has
+/// forged (CSRF).
 fn check_head(connection: &HttpConnection, head: &Parts) -> Result<(), Problem> {
     let context = &connection.services.context;
     let refuse = |status, reason, why: String| {
@@ -306,7 +306,7 @@ fn check_head(connection: &HttpConnection, head: &Parts) -> Result<(), Problem> 
     if let Some(why) = origins::refusal(context, head) {
         return refuse(StatusCode::FORBIDDEN, "origin", why.to_owned());
     }
-    // A hostile page can point its own name at this node. Without tokens, only the name shows that.
+    // Without access control, only the host name reveals DNS rebinding.
     if connection.caller.is_trusted() || !context.access.rules().is_open() {
         return Ok(());
     }
@@ -315,7 +315,7 @@ fn check_head(connection: &HttpConnection, head: &Parts) -> Result<(), Problem> 
     refuse(StatusCode::MISDIRECTED_REQUEST, "host", why)
 }
 
-/// Returns the caller, with the proof from the header `Authorization`.
+/// Returns the caller, with the credentials from the header `Authorization`.
 async fn identify(connection: &HttpConnection, head: &Parts) -> Result<Caller, Problem> {
     let mut caller = connection.caller.clone();
     let header = head.headers.get(AUTHORIZATION).and_then(|it| str::from_utf8(it.as_bytes()).ok());
@@ -387,13 +387,12 @@ impl RequestParts {
         &self.connection.services
     }
 
-    /// Returns the connection on which the client has sent the request, also to another member.
+    /// Returns the id of the client's own connection, even if the request was forwarded.
     pub(super) fn client_connection(&self) -> ConnectionId {
         let named = self.header(CONNECTION_HEADER).filter(|_| self.is_forwarded);
         named.and_then(|id| id.parse().ok()).unwrap_or(self.connection.id)
     }
 
-    /// Waits until the node stops.
     pub(crate) fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut stopping = self.services().stopping.clone();
         async move { drop(stopping.wait_for(|stop| *stop).await) }
@@ -413,7 +412,7 @@ impl RequestParts {
         self.head.uri.query().unwrap_or_default()
     }
 
-    /// Returns a value of the URL's query. A key without a value has the empty text.
+    /// Returns a query parameter's value, which is empty if it has none.
     pub(crate) fn option(&self, key: &str) -> Option<Cow<'_, str>> {
         options::all(&self.head.uri).find_map(|(name, value)| (name == key).then_some(value))
     }
@@ -455,7 +454,7 @@ impl RequestParts {
         Ok(name)
     }
 
-    /// Counts this request as a client until the request has ended. Administration does not count.
+    /// Counts this request for `limits.connections` until it ends. Administration does not count.
     pub(crate) fn take_permit(&self) -> Result<(), Problem> {
         if self.permit.get().is_none() {
             let permit = self.client.take_permit(&self.connection.permit)?;
@@ -544,7 +543,7 @@ impl RequestParts {
         }
         let mut whole = BytesMut::new();
         loop {
-            // Most bodies are there at once, and their requests need no entry in the list.
+            // Most bodies arrive at once, and need no entry in the list of sessions.
             let piece = match reader.next().now_or_never() {
                 Some(piece) => piece,
                 None => Box::pin(self.unless_ended(reader.next())).await?,

@@ -1,7 +1,7 @@
 //! Turns the table of routes into a router of axum.
 //!
-//! *Invariant*: only this file reads the path of a request. All else that depends on the route
-//! stands in the route's row, and reaches the handler as [`Traits`].
+//! *Invariant*: only this file reads the path of a request. All else that depends on the route is
+//! in the table of routes, and reaches the handler as [`Traits`].
 
 use std::sync::Arc;
 

@@ -64,7 +64,7 @@ impl JsonSink {
             columns: Vec::new(),
             keys: Vec::new(),
             rows: Vec::new(),
-            // All rows would be stored, though the client has asked only for a part.
+            // With an excerpt, rows that are too large to store must not fail the statement.
             needs_stored_rows: excerpt.is_none(),
             rows_written: 0,
             delivery: Delivery::Hold,
@@ -96,7 +96,7 @@ fn json_bytes_max(value: &ValueRef<'_>) -> usize {
 }
 
 /// Returns the key for a column: `id`, and `id_2` for the next column with that name. `taken` has
-/// each name and key, with the last number that it has got, or 0 before its first use.
+/// each name and key, with its last suffix number, or 0 before its first use.
 fn distinct_key(name: &str, taken: &mut BTreeMap<String, usize>) -> String {
     let (mut key, mut number) = (name.to_owned(), taken.get(name).map_or(1, |last| last + 1));
     while number > 1 {

@@ -29,7 +29,6 @@ use super::value_sink::ValueSink;
 use crate::server::client::one_shot::counters::CounterCheck;
 use crate::server::client::one_shot::foreign_keys::{ClientKeys, TableNaming};
 
-/// The next rows of a statement.
 pub(super) type NextRows<S = JsonSink> = Result<QueryAnswer<S>, ClientError>;
 
 pub(crate) struct JsonSession {
@@ -71,7 +70,7 @@ pub(crate) fn bind(
     let given = values.len();
     values.resize(count, Value::Null);
     for (name, number) in parameters {
-        // A client may leave out the sign before a name.
+        // A client may leave out a name's prefix, such as `:`.
         let found = named.get(name).or_else(|| named.get(name.get(1..)?));
         match (found, values.get_mut(number.wrapping_sub(1))) {
             (Some(value), Some(slot)) => *slot = (*value).clone(),
@@ -84,7 +83,6 @@ pub(crate) fn bind(
     Ok(values)
 }
 
-/// Fails if `positional` has values that no parameter has taken.
 pub(crate) fn check_all_bound(positional: impl Iterator<Item = Value>) -> Result<(), Problem> {
     let left = positional.count();
     let why = || format!("there are {left} more values than parameters");
@@ -96,7 +94,6 @@ pub(crate) fn check_script(script: &str) -> Result<(), Problem> {
     sql::check_script(script).map_err(|why| Problem::bad("SQL_INPUT_ERROR", why))
 }
 
-/// Returns the number of rows that a statement has changed.
 pub(crate) fn changes(sql: &str, ran: &ExecSummary) -> u64 {
     if Verb::of(sql).counts_changes() { ran.changes } else { 0 }
 }
@@ -186,13 +183,13 @@ impl JsonSession {
         if may_define && let Some(naming) = TableNaming::of(sql) {
             Box::pin(self.keys.record_naming(client, database, naming, in_transaction)).await?;
         }
-        // If the rows cannot be read, only the writes that fire an action must wait for a repair.
+        // If the stored OFFs cannot be read, refuse only the writes that fire an action.
         Ok(self.keys.actions(client, database, sql).await.unwrap_or(KeyActions::Refused))
     }
 
-    /// Stores what the client has said about foreign keys. Call it before a request ends.
+    /// Stores the client's `PRAGMA foreign_keys` for later sessions. Call it before a request ends.
     pub(crate) async fn store_foreign_keys(&mut self) -> Result<(), Problem> {
-        // A caller that cannot write must not hold up the writes of its user.
+        // A read-only caller's OFF must not block the writes of its user.
         if self.session.permission() == Permission::Read {
             return Ok(());
         }
@@ -209,7 +206,7 @@ impl JsonSession {
         params: Vec<Value>,
         sink: S,
     ) -> NextRows<S> {
-        // Statements in a transaction may never wait. Other tasks must get their turn.
+        // Statements in a transaction may never yield, and would starve other tasks.
         tokio::task::coop::consume_budget().await;
         let (record, once) = (self.session.record.clone(), self.once.take());
         let cancel = &*self.cancel.insert(Cancel::default());
@@ -236,12 +233,10 @@ impl JsonSession {
         self.after_slice(answer)
     }
 
-    /// Runs a statement without parameters, and ignores its rows.
     pub(crate) async fn run(&mut self, sql: &str) -> Result<(), ClientError> {
         self.start(sql, Vec::new(), RowForm::None).await.map(drop)
     }
 
-    /// Runs a statement, and returns its rows as tuples.
     pub(crate) async fn select<T: DeserializeOwned>(
         &mut self,
         sql: &str,

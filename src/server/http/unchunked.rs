@@ -1,8 +1,8 @@
-//! Long answers for HTTP/1.0, which nginx speaks by default. It has no chunks. An answer without a
-//! length ends with its connection, so a part would pass for the whole.
+//! Long answers for HTTP/1.0, which nginx speaks by default. It has no chunked encoding. An answer
+//! without a length ends with its connection, so a part would look complete.
 //!
-//! *Invariant*: a replica's pages have a length, or their connection can end with a reset. JSON and
-//! backups are always sent, because their readers notice a cut.
+//! *Invariant*: pages for an embedded replica are sent only with a length, or on a connection that
+//! a failure resets. JSON and backups are always sent, because their readers notice truncation.
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
@@ -59,13 +59,13 @@ pub(super) async fn show_end(
     Response::from_parts(head, Body::from(charged(bytes, held)))
 }
 
-/// True for a document, and for lines. Only these can be the answer to a write.
+/// True for JSON and NDJSON. Only these can be the answer to a write.
 fn is_json(head: &Parts) -> bool {
     head.headers.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().ends_with(b"json"))
 }
 
-/// Sends the end of each piece only with the next one. After a failure between two pieces, the last
-/// line of JSON then lacks its bracket.
+/// Holds back the last two bytes of each piece until the next one. After a failure between two
+/// pieces, the last line of JSON then lacks its closing brace.
 fn with_late_ends(
     pieces: impl Stream<Item = Result<Bytes, axum::Error>>,
 ) -> impl Stream<Item = Result<Bytes, axum::Error>> {
@@ -84,7 +84,7 @@ fn with_late_ends(
 
 /// Answers with the `bytes` that came before a failure.
 fn broken_off(mut head: Parts, bytes: Vec<u8>, held: Reservation) -> Response {
-    // Turso's SDK takes any number of whole pages for all, whatever the length says.
+    // Turso's SDK accepts any whole number of pages as complete, whatever the length says.
     if !is_json(&head) {
         let why = "the answer has broken off: try again";
         return Problem::unavailable("UNAVAILABLE", why).into_response();

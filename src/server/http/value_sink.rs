@@ -15,8 +15,8 @@ use super::output::PIECE_BYTES;
 
 pub(super) struct ValueSink {
     pub rows: Vec<Row>,
-    /// Size of `rows`. It must equal the sum of `Row::bytes`, which tells a reader that its page is
-    /// cut.
+    /// Size of `rows`. It must equal the sum of `Row::bytes`, which tells a reader that its result
+    /// is truncated.
     bytes: usize,
     /// The sink is full at this size, and refuses a further row.
     bytes_max: usize,

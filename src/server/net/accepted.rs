@@ -13,7 +13,6 @@ pub(crate) struct NewConnection {
     pub origin: CallerOrigin,
 }
 
-/// Kind of the connection's other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallerOrigin {
     /// A client. It cannot open or dump a database while this node refuses clients.
@@ -25,8 +24,8 @@ pub(crate) enum CallerOrigin {
 }
 
 impl CallerOrigin {
-    /// True if a token that the caller shows decides what it may do. An application that embeds a
-    /// node is trusted only until then.
+    /// True if the caller's token decides its rights. An application that embeds a node is trusted
+    /// only until it sends one.
     pub(crate) fn heeds_token_of(self, caller: &Caller) -> bool {
         self == CallerOrigin::Client || !caller.is_trusted()
     }

@@ -31,7 +31,6 @@ impl CloseLog {
         repeated.insert(reason, 0);
     }
 
-    /// Logs the number of repetitions of each reason.
     pub(crate) fn log_repeated(&self) {
         for (reason, count) in std::mem::take(&mut *self.repeated.lock()) {
             if count > 0 {

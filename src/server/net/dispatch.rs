@@ -60,7 +60,7 @@ fn is_http(word: Word) -> bool {
     letters >= 3 && word.get(letters) == Some(&b' ')
 }
 
-/// True when the client has only gone away, as a proxy's health check does. One that dislikes the
+/// True when the client has only disconnected, as a proxy's health check does. One that rejects the
 /// handshake sends an alert.
 fn has_left(error: &io::Error) -> bool {
     matches!(

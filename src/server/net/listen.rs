@@ -49,7 +49,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// connection's task free its file descriptor.
 const CLOSE_PAUSE: Duration = Duration::from_millis(1);
 
-/// Most connections that `Listener::lend_entries` serves at a time.
+/// Maximum number of connections that `Listener::lend_entries` serves at a time.
 const BORROWERS_MAX: usize = 32;
 
 pub enum Listener {
@@ -70,7 +70,7 @@ pub(crate) enum Callers {
 }
 
 impl Callers {
-    /// A host program of libdqlite checks its clients and peers itself, and then passes them on.
+    /// A host program of libdqlite authenticates clients and peers itself, and proxies them here.
     pub(crate) fn of_node(config: &Config) -> Callers {
         if config.hosted.is_some() { Callers::ThisProcess } else { Callers::Any }
     }
@@ -101,7 +101,7 @@ enum Descriptors {
     Plenty,
     /// The process has begun to use the reserve.
     Scarce,
-    /// At least half of the reserve is in use. Idle sockets may keep this many of the last ones.
+    /// At least half of the reserve is in use. Idle sockets may hold this many of the rest.
     Last(u64),
 }
 
@@ -243,7 +243,6 @@ pub(crate) async fn refuse_plain_peer(stream: &mut WatchedStream) {
     }
 }
 
-/// Describes the origin of a connection.
 fn name_of(stream: &dyn Stream) -> String {
     let stream: &dyn Any = stream;
     if let Some(tcp) = stream.downcast_ref::<TcpStream>() {
@@ -256,10 +255,9 @@ fn name_of(stream: &dyn Stream) -> String {
     }
 }
 
-/// All sources of a node's connections.
 pub(crate) struct Listeners {
     pub public: Listener,
-    /// The name whose address `public` follows.
+    /// Resolves the node's host name, so that `public` can move when its IP address changes.
     pub name: NameWatcher,
     /// Connections of the application that embeds the node. They are trusted.
     pub in_process: Listener,

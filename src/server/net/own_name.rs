@@ -13,7 +13,7 @@ use quire_base::address::has_host_name;
 
 const LOOKUP_EVERY: Duration = Duration::from_secs(2);
 
-/// The IP addresses of the name at which a node listens, again and again.
+/// Periodically resolves the host name at which a node listens.
 pub(crate) struct NameWatcher(BoxStream<'static, Vec<SocketAddr>>);
 
 impl NameWatcher {
@@ -30,7 +30,7 @@ impl NameWatcher {
         NameWatcher(found.boxed())
     }
 
-    /// Cancelling this loses nothing.
+    /// This is cancel-safe.
     pub(super) async fn next_addresses(&mut self) -> Vec<SocketAddr> {
         self.0.next().await.unwrap_or_default()
     }

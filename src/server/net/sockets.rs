@@ -50,13 +50,13 @@ struct PermitTable {
 pub struct SocketState {
     began: Instant,
     heard_ms: AtomicU64,
-    /// Set while the socket must not be closed to make room for another one.
+    /// Set while the socket must not be evicted for another one.
     kept: AtomicBool,
-    /// Set if the socket has one of the last file descriptors.
+    /// Set if the socket's file descriptor is in the second half of the reserve.
     pub(super) is_last: AtomicBool,
-    /// Number of clients that use a database. They keep the socket too.
+    /// Number of clients on this socket that use a database. They also prevent its eviction.
     requests: AtomicUsize,
-    /// Set if the other side would take a close for the end of an answer.
+    /// Set if the other side would mistake a normal close for the end of an answer.
     needs_reset: AtomicBool,
     close: Notify,
 }
@@ -64,7 +64,7 @@ pub struct SocketState {
 /// Permit of one socket. Dropping it frees the permit.
 pub struct ConnectionPermit {
     sockets: Arc<Sockets>,
-    /// `None` for the permit of a client on the socket.
+    /// The socket's id. `None` if this permit counts a client on the socket instead.
     id: Option<u64>,
     state: Arc<SocketState>,
     from: Option<IpAddr>,
@@ -135,7 +135,7 @@ impl Sockets {
         Some(ConnectionPermit { sockets, id: Some(id), state, from, scarce })
     }
 
-    /// Closes the longest idle socket that is not kept. Returns false if there is none.
+    /// Closes the longest idle socket that may be evicted. Returns false if there is none.
     pub(crate) fn close_idle(&self) -> bool {
         self.taken.lock().close_idle(u64::MAX, false)
     }
@@ -190,7 +190,7 @@ impl SocketState {
         self.close.notified().await;
     }
 
-    /// Sets whether the socket stays open when another one needs a permit.
+    /// Sets whether the socket is exempt from eviction.
     pub fn keep(&self, kept: bool) {
         self.kept.store(kept, Ordering::Relaxed);
         self.touch();
@@ -281,7 +281,6 @@ impl WatchedStream {
         WatchedStream { stream, state: permit.state.clone(), unread: Bytes::new() }
     }
 
-    /// Wraps a stream that has no permit.
     pub(crate) fn without_permit(stream: Box<dyn Stream>) -> WatchedStream {
         WatchedStream { stream, state: SocketState::new(Instant::now()), unread: Bytes::new() }
     }
@@ -315,7 +314,7 @@ impl WatchedStream {
         self.set_linger(Some(Duration::ZERO))
     }
 
-    /// Under TLS, the stream further inside has the socket, and the same state.
+    /// Does nothing under TLS: the inner `WatchedStream` has the socket, and shares the state.
     fn set_linger(&self, linger: Option<Duration>) -> io::Result<()> {
         match (self.stream() as &dyn Any).downcast_ref::<TcpStream>() {
             Some(tcp) => Ok(rustix::net::sockopt::set_socket_linger(tcp, linger)?),
@@ -403,7 +402,7 @@ impl AsyncWrite for WatchedStream {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.state.needs_reset.load(Ordering::Relaxed) {
-            // A reset would drop the bytes that have not left yet.
+            // A reset would drop the bytes that are not sent yet.
             self.set_linger(None)?;
         }
         Pin::new(&mut self.stream).poll_shutdown(context)

@@ -18,7 +18,7 @@ pub(crate) struct CounterCheck {
 }
 
 impl CounterCheck {
-    /// Takes each statement of the client. Fails for a write that needs a missing earlier one.
+    /// Call it for each statement. Fails for a write that reads a counter which is not set yet.
     pub(crate) fn admit(&mut self, statement: &str) -> Result<(), SqlError> {
         if self.has_inserted || !Counter::Changes.is_set_by(statement) {
             return Ok(());
@@ -45,7 +45,8 @@ fn refusal(counter: Counter, done: &str) -> SqlError {
     SqlError::new(ffi::SQLITE_ERROR, &why)
 }
 
-/// A call in RETURNING, or in a later row of VALUES, sees the statement's own rows.
+/// True if `statement` reads `counter` before it has written a row. A call in RETURNING, or in a
+/// later row of VALUES, sees the statement's own rows.
 fn calls_before_first_row(statement: &str, counter: Counter) -> bool {
     let function = counter.function();
     let mut depth = 0;

@@ -2,9 +2,10 @@
 //! session for each statement, and does not know it. Its OFF then ends before the writes that it
 //! was meant for, and they would delete or change child rows.
 //!
-//! So the leader stores the OFF, and refuses those writes of the same user. It does not turn
-//! foreign keys off for them: other programs with the same token rely on the keys. Only DROP TABLE
-//! runs without them, because it is a step in the rebuild of a table.
+//! So the leader stores the OFF, and refuses such cascading writes of the same user. It does not
+//! turn foreign keys off for them: other programs with the same token rely on the keys. Only DROP
+//! TABLE runs without them, because it is a step in a table's *rebuild*: create a copy, fill it,
+//! drop the original, rename.
 //!
 //! *Invariant*: an OFF that no write has used is stored before its request ends with success.
 
@@ -39,20 +40,20 @@ enum PragmaState {
 #[derive(Default)]
 pub(crate) struct ClientKeys {
     state: PragmaState,
-    /// The state that other sessions know.
+    /// The last state that was stored for the user's other sessions.
     stored: PragmaState,
     /// Number of the session's row among the stored OFFs, while it has one.
     row: Option<i64>,
     /// The tables that were created since the session's own OFF, until that is stored or used.
     created: Vec<NameHash>,
-    /// True if a transaction has used that OFF. A rebuild would have ended within it.
+    /// True if the OFF was used in a transaction. Any rebuild has then ended with that transaction.
     is_used_by_transaction: bool,
     /// Set once the open transaction has created a table under a one-shot OFF. No other session
     /// sees that table, so a one-shot ON may end the stored OFF.
     is_rebuilding: bool,
 }
 
-/// A statement that gives a name to a stored table.
+/// A CREATE TABLE or RENAME TO, with the hash of the table's new name.
 #[derive(Clone, Copy)]
 pub(crate) enum TableNaming {
     Create(NameHash),
@@ -140,7 +141,7 @@ impl ClientKeys {
         self.state != PragmaState::Nothing
     }
 
-    /// True if the client's last ON or OFF is meant for its later sessions.
+    /// True if the last ON or OFF is unused, so it is meant for the client's later sessions.
     pub(crate) fn is_one_shot(&self) -> bool {
         matches!(self.state, PragmaState::UnusedOff | PragmaState::UnusedOn)
     }
@@ -153,7 +154,7 @@ impl ClientKeys {
         };
     }
 
-    /// Decides how the user's stored OFF bears on `sql`.
+    /// Decides from the user's stored OFF what happens to the foreign key actions that `sql` fires.
     pub(crate) async fn actions(
         &self,
         client: &Client,
@@ -179,7 +180,7 @@ impl ClientKeys {
             if scope == Some(OffScope::Writes) {
                 return Ok(KeyActions::Skipped);
             }
-            // A one-shot ON may be that of another program, so a rebuild that has begun goes on.
+            // Another program may have sent a one-shot ON, so a begun rebuild still skips actions.
             if scope == Some(OffScope::Rebuild)
                 || self.is_rebuilding
                 || Box::pin(stored.has_new_table()).await?
@@ -209,7 +210,7 @@ impl ClientKeys {
             database,
             user: rules.user_of(&client.caller),
         };
-        // If the rows cannot be read, a DROP TABLE that fires an action is refused anyway.
+        // If the stored OFFs cannot be read, a DROP TABLE that fires an action is refused anyway.
         let Ok(scope) = stored.scope().await else { return Ok(()) };
         let Ok(new_names) = stored.new_names().await else { return Ok(()) };
 
@@ -237,8 +238,8 @@ impl ClientKeys {
         if new_names.contains(&name) { stored.remove_name(name).await } else { Ok(()) }
     }
 
-    /// Tells the user's other sessions what the client has said. Fails if that is not stored, and
-    /// later sessions would rely on it.
+    /// Stores the client's last ON or OFF for the user's other sessions. Fails only if that cannot
+    /// be stored, and later sessions would rely on it.
     pub(crate) async fn store(
         &mut self,
         client: &Client,

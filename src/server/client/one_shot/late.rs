@@ -1,5 +1,5 @@
-//! A stream that has only one request, which leaves a setting, a temporary object or an empty
-//! transaction. Its client probably wants that state for its next statement, on another stream.
+//! Detects a Hrana stream on a WebSocket whose only request leaves a setting, a temporary object or
+//! an empty transaction. Its client probably expects that state on its next stream.
 //!
 //! `close_stream` is a later message than the request. If it arrives within [`CLOSE_WAIT_MAX`], the
 //! request is refused as it is over HTTP. Otherwise the socket's next write fails.
@@ -26,7 +26,7 @@ pub(crate) struct StreamLeftover(Arc<Mutex<LeftoverState>>);
 #[derive(Default)]
 struct LeftoverState {
     leftover: Option<Leftover>,
-    /// Set once a later request has shown that the client knows its stream.
+    /// Set once a second request has shown that the client reuses the stream.
     is_used: bool,
 }
 
@@ -49,7 +49,7 @@ impl StreamLeftover {
     }
 }
 
-/// The state that a socket has lost with one of its streams, until its client is told.
+/// Unused state that ended with a closed stream, until a write on the socket has failed for it.
 #[derive(Default)]
 pub(crate) struct LostLeftover(Option<Leftover>);
 

@@ -2,7 +2,7 @@
 //! its own stream, and a client may send them all before the first answer.
 //!
 //! *Invariant*: only the first request of a stream waits, and only for earlier requests. Such a
-//! stream holds no lock, so the waits form no circle.
+//! stream holds no lock, so the waits cannot deadlock.
 
 use tokio::sync::watch;
 
@@ -11,8 +11,8 @@ use crate::sqlite::pragma;
 
 use super::late::may_write;
 
-/// A request that others may wait for. The channel closes when they may go on. Its value is the
-/// state that the request has failed to leave.
+/// A request that others may wait for, until the channel closes. If the request fails, the value is
+/// the state that it should have set.
 type PendingRequest = watch::Receiver<Option<Leftover>>;
 
 /// The unanswered first requests of a socket's streams. The socket's permits limit their number.
@@ -37,17 +37,16 @@ impl RequestOrder {
             return RequestTurn::default();
         }
 
-        // Forget the requests that are answered.
         for requests in [&mut self.one_shot, &mut self.writes] {
             requests.retain(|request| request.has_changed().is_ok());
         }
 
-        // A write may rely on an earlier setting, so it waits to hear whether that has succeeded.
+        // A write may rely on an earlier setting, so it waits to learn whether that has succeeded.
         let mut earlier = Vec::new();
         if writes || sets_foreign_keys {
             earlier.extend_from_slice(&self.one_shot);
         }
-        // An ON must not end the protection of a write that was sent before it.
+        // `foreign_keys = ON` must not lift the stored OFF before an earlier write has run.
         if sets_foreign_keys {
             earlier.extend_from_slice(&self.writes);
         }
@@ -62,13 +61,13 @@ impl RequestOrder {
     }
 }
 
-/// True if the request ends with an ON that closes no OFF of its own, unlike that of `migrate()`.
+/// True if the request ends with `foreign_keys = ON` and, unlike libSQL's `migrate()`, has no OFF.
 fn has_one_shot_on<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> bool {
     statements().last().and_then(pragma::foreign_keys) == Some(true)
         && !statements().any(|sql| pragma::foreign_keys(sql) == Some(false))
 }
 
-/// The position of one request in the [`RequestOrder`]. Later requests go on when it is dropped.
+/// The position of one request in the [`RequestOrder`]. Dropping it releases later requests.
 #[derive(Default)]
 pub(crate) struct RequestTurn {
     /// The states that the request leaves for later requests.

@@ -1,10 +1,10 @@
 //! Settings, temporary objects and transactions that no statement can use, because their session
 //! ends with the request. The client probably wants them for its next request, which gets a new
-//! session. So they are refused. But `foreign_keys = OFF` passes, because migration tools send it
-//! alone: `foreign_keys.rs` refuses the writes that rely on it. `defer_foreign_keys` passes too,
-//! which Prisma sends before it: without that setting, a broken key only fails sooner.
+//! session. So they are refused. But `foreign_keys = OFF` is allowed, because migration tools send
+//! it alone: `foreign_keys.rs` refuses the writes that rely on it. So is `defer_foreign_keys`,
+//! which Prisma sends before it: without it, a violation only fails sooner.
 //!
-//! *Invariant*: a PRAGMA that sets the default passes. So does one that ends an earlier setting.
+//! *Invariant*: a PRAGMA that sets the default, or undoes an earlier setting, is allowed.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! dqlite's way to delete a database, which only a node inside of libdqlite (a *hosted* node)
-//! knows: `BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT`.
+//! dqlite's way to delete a database, supported only by a node inside of libdqlite (a *hosted*
+//! node): `BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT`.
 //!
 //! SQLite sees neither the PRAGMA nor the COMMIT. The node drops the database while the transaction
 //! holds the write slot, and then rolls the empty transaction back.
@@ -18,12 +18,12 @@ use super::{ClientRequestId, DqliteConnection, Refusal};
 /// Runs in place of the PRAGMA. It has no effect and no rows.
 pub(super) const NOTHING: &str = "PRAGMA cell_size_check = ON";
 
-/// These two texts are dqlite's.
+/// dqlite's own error messages.
 const NEEDS_SLOT: &str =
     "PRAGMA delete_database must be run in a write transaction. Use BEGIN IMMEDIATE to start one.";
 const NOT_ALONE: &str = "PRAGMA delete_database must be the only statement run in the transaction.";
 
-/// How far a connection has come on the way to a deletion.
+/// Progress of a connection's `PRAGMA delete_database`.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Deletion {
     #[default]
@@ -99,12 +99,12 @@ impl DqliteConnection {
         self.recreate_if_deleted().await?;
         let open = self.opened()?;
         if !open.session.holds_write_slot() && open.deletion == Deletion::Asked {
-            // The transaction has ended, and the session tells the client why.
+            // The transaction was rolled back. The session reports why.
             open.deletion = Deletion::NotPossible;
         }
         let is_asked = open.deletion == Deletion::Asked;
         if sql::pieces(statement).nth(1).is_some() {
-            // Only a query gets here with several statements, and it must have one.
+            // Only a Query request gets here with several statements, which it must not have.
             return Err(Failure::NonemptyTail.into());
         }
 
@@ -144,8 +144,8 @@ impl DqliteConnection {
         Ok(())
     }
 
-    /// Rolls the transaction back. dqlite would commit its writes and keep the database without a
-    /// word, but here a COMMIT that succeeds has done all that was asked.
+    /// Rolls the transaction back. dqlite would silently commit its writes and keep the database,
+    /// but here a COMMIT that succeeds has done all that was asked.
     fn abort_deletion(&mut self) -> Refusal {
         if let Some(open) = &mut self.open {
             open.deletion = Deletion::NotPossible;
@@ -209,7 +209,7 @@ impl DqliteConnection {
     }
 
     /// Creates the open database again if it is gone. In dqlite, the connections to a deleted
-    /// database go on with an empty one, and host programs keep them in their pools.
+    /// database continue with an empty one, and host programs keep them in their pools.
     pub(super) async fn recreate_if_deleted(&mut self) -> Result<(), Refusal> {
         // Quire's own clients send Hello, and expect an error that says what has happened.
         let Some(open) = self.open.as_ref().filter(|_| self.version == 0) else { return Ok(()) };

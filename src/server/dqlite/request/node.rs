@@ -8,8 +8,8 @@ use quire_client::wire::{Response, Text, code};
 use super::{DqliteConnection, Refusal};
 
 impl DqliteConnection {
-    /// On a hosted node: waits while the new node listens for an existing cluster, and fails if it
-    /// has founded a second one. go-dqlite would follow it, and forget the other members.
+    /// On a hosted node: waits while a newly bootstrapped node listens for an existing cluster, and
+    /// fails if there is one. go-dqlite would follow this node, and forget the other members.
     pub(super) async fn check_only_cluster(&mut self) -> Result<(), Refusal> {
         let member = self.client.member();
         let listening = member.network().identity().other_clusters().listening();
@@ -28,8 +28,8 @@ impl DqliteConnection {
         let (id, listed) = self.client.member().leadership().leader.unwrap_or_default();
         self.named_itself = id == self.client.member().id();
 
-        // A copy of a cluster begins with the addresses of its original. A client that followed
-        // the listed address would write to the original.
+        // A cluster that was started from copied data directories still lists the original's
+        // addresses. A client that followed them would write to the original.
         let address = self.client.member().network().present_address(id, &listed);
         let address = Text::from(address::for_clients(&address));
         if self.legacy { Response::NodeLegacy { address } } else { Response::Node { id, address } }

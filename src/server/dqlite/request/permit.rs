@@ -1,4 +1,4 @@
-//! What each request of the dqlite protocol needs, and the audit of administrative requests.
+//! The role that each request of the dqlite protocol needs, and the audit of administrative ones.
 //!
 //! *Invariant*: [`need_of`] has no arm for "all other requests". So a new request cannot be served
 //! before its need is decided.
@@ -108,7 +108,6 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
 }
 
 impl DqliteConnection {
-    /// Fails unless the client may make this request.
     pub(super) async fn authorize(&mut self, request: &Request) -> Result<(), Denial> {
         match need_of(request) {
             RequestNeed::Nothing => {}
@@ -148,7 +147,7 @@ impl DqliteConnection {
         }
     }
 
-    /// Returns the member, if the client is a schema gate that has opened its database.
+    /// Returns the member, if the client is a node's schema migration (gate) with an open database.
     pub(crate) fn member_if_gate(&self) -> Option<Arc<Member>> {
         (self.options.is_gate && self.has_database()).then(|| self.client.member().clone())
     }

@@ -86,7 +86,7 @@ impl DqliteConnection {
         let session = &mut self.opened()?.session;
         let ran = match session.execute(sql, || values(params), once, cancel).await {
             // After such codes as "disk full", dqlite's Python client forgets its transaction, and
-            // its next `commit()` succeeds. Our own clients need the code, to repeat nothing.
+            // its next `commit()` succeeds. Our own clients need the real code, to avoid a retry.
             Err(Failed(failure))
                 if !has_sent_hello && sql::control(sql) == Some(Control::Commit) =>
             {
@@ -206,7 +206,7 @@ impl DqliteConnection {
     }
 
     /// Returns the applied version as soon as it differs from `seen`, or after a time limit. The
-    /// client names the version that it knows, so no change can fall between two requests.
+    /// client sends `seen`, so it misses no change between two requests.
     pub(super) async fn watch(
         &mut self,
         id: u64,

@@ -33,13 +33,12 @@ impl DqliteConnection {
         Response::DatabasesOk { names: names.collect() }
     }
 
-    /// Answers Catalog, Import and Schedule.
     pub(super) async fn manage(
         &mut self,
         request: Request,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
-        // A closed schema gate is no obstacle: the operator may need a restore to open it.
+        // The schema gate is not checked: the operator may need a restore to open it.
         self.client.check_belongs()?;
         let (context, member) = (&self.client.context, self.client.member());
         match request {
@@ -112,7 +111,7 @@ impl DqliteConnection {
         out: &mut BytesMut,
     ) -> Result<SendState, Refusal> {
         if with_digest {
-            // A removed member has an old copy, whose backup would pass for a current one.
+            // A removed member's replica is stale, but its backup would look current.
             self.client.check_belongs()?;
         }
         self.client.member().try_to_catch_up().await;

@@ -23,7 +23,7 @@ impl DqliteConnection {
             SupervisorAction::Take { machine } => {
                 let machine = machine.to_string_lossy();
                 let taken = supervisors::take(member, supervisor, &names, &machine).await;
-                // A standby is refused several times a second, so only a success is audited.
+                // A standby supervisor polls several times a second, so only a success is audited.
                 taken.inspect(|_| self.audit_each("take the lease of", &names))
             }
             SupervisorAction::Renew => supervisors::renew(member, supervisor, &names).await,

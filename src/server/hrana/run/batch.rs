@@ -15,7 +15,6 @@ use super::{ResultForm, StreamRunner};
 const MESSAGE_BYTES_MAX: usize = 2000;
 
 impl StreamRunner {
-    /// Runs a batch, and writes its result between two texts.
     pub(super) async fn batch(
         &mut self,
         batch: &Batch,

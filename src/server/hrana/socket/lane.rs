@@ -45,11 +45,10 @@ use crate::server::client::one_shot::order::RequestTurn;
 /// Interval of the empty requests that keep a baton valid.
 const RENEW_EVERY: Duration = Duration::from_secs(limits::STREAM_IDLE_MAX.as_secs() / 3);
 
-/// A request in the queue of its stream.
 pub(super) struct LaneJob {
     pub id: i32,
     pub request: StreamRequest,
-    /// Has the token that the client had shown when the request arrived.
+    /// Has the token that the client had sent when the request arrived.
     pub call: HttpRequest,
     /// Counts the request among the socket's unanswered ones, until its answer is sent.
     pub permit: OwnedSemaphorePermit,
@@ -67,14 +66,13 @@ pub(super) fn done(id: i32, kind: RequestKind, permit: OwnedSemaphorePermit) -> 
     Reply::receipt(out, permit)
 }
 
-/// Returns the message that answers a request with an error.
 pub(super) fn failed(id: i32, error: &Value) -> Vec<u8> {
     format!(r#"{{"type":"response_error","request_id":{id},"error":{error}}}"#).into()
 }
 
 /// An error as JSON, because it may come from another member.
 enum LaneError {
-    /// Only this request has failed, and the stream goes on.
+    /// Only this request has failed. The stream stays usable.
     OfRequest(Value),
     /// The stream ends. Each later request gets the same error.
     OfStream(Value),
@@ -98,7 +96,6 @@ enum State {
     Failed(Value),
 }
 
-/// One stream of a socket.
 pub(super) struct Lane {
     call: HttpRequest,
     account: Arc<Account>,
@@ -113,7 +110,6 @@ impl Lane {
         Lane { call, account, state: State::Blank, cursor: None, one_shot }
     }
 
-    /// Answers requests until their queue is closed.
     pub(super) async fn run(
         mut self,
         mut jobs: mpsc::UnboundedReceiver<LaneJob>,
@@ -148,7 +144,7 @@ impl Lane {
         }
     }
 
-    /// Waits for the next request. Keeps the stream, within the limits of its transaction.
+    /// Waits for the next request. Meanwhile renews the baton, and enforces the idle timeouts.
     async fn wait(&mut self, jobs: &mut mpsc::UnboundedReceiver<LaneJob>) -> Option<LaneJob> {
         let idle_max = self.call.member().config().timeouts.idle_transaction;
         let mut idle_at_renewal = RENEW_EVERY;
@@ -232,14 +228,14 @@ impl Lane {
         drop(held);
 
         if ran.is_err() {
-            // The client hears of this failure, so no later write has to tell it. But the writes
-            // that it has sent already must fail.
+            // The client gets this error, so no later write needs to report the lost state. But the
+            // writes that it has sent already must fail.
             self.one_shot.mark_used();
             turn.fail_waiting_writes();
         }
 
         out.put(r#""type":"response_ok"}"#);
-        // The request may have committed, so a lack of memory must not invite a repeat.
+        // The request may have committed, so a lack of memory must not cause a retry.
         let whole =
             |()| out.into_whole().map_err(|it| LaneError::from(Problem::unknown(it.message)));
         let (json, held) = match ran.and_then(whole) {

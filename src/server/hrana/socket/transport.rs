@@ -53,7 +53,6 @@ const RECEIPT_DELAY_MAX: Duration = Duration::from_millis(1);
 type Io = TokioIo<Upgraded>;
 type WebSocket = WebSocketStream<Join<MeteredReader, WriteHalf<Io>>>;
 
-/// Reason why a socket ends.
 pub(super) enum SocketEnd {
     /// The client has gone, or does not read.
     Gone,
@@ -137,7 +136,7 @@ pub(super) async fn run(call: &HttpRequest, upgrade: OnUpgrade) -> Option<()> {
     let first = timeout(limits::HTTP_FIRST_REQUEST_MAX, first).await.ok()??;
     let greeted = HranaSocket::open(call, &account, first).await;
 
-    // The library's refusal could not name the setting, so its limit is wider.
+    // The WebSocket library's error would not name `limits.frame_bytes`, so `Reader` checks first.
     socket.limits_mut().set_max_payload_len(Some(bytes_max.saturating_mul(2)));
     let (mut sink, messages) = socket.split();
     let (replies, queued) = mpsc::unbounded();
@@ -159,7 +158,6 @@ pub(super) async fn run(call: &HttpRequest, upgrade: OnUpgrade) -> Option<()> {
     timeout(limits::SHUTDOWN_CLOSE_MAX, close(sink, closing)).await.ok()?
 }
 
-/// Returns the first message that is no ping or pong.
 async fn first_message(socket: &mut WebSocket, arrived: &AtomicUsize) -> Option<Message> {
     loop {
         let message = socket.next().await?.ok()?;
@@ -205,7 +203,6 @@ async fn write(
     Some(())
 }
 
-/// Sends the closing frame with its reason.
 async fn close(mut sink: SplitSink<WebSocket, Message>, closing: SocketEnd) -> Option<()> {
     let (code, why) = match &closing {
         SocketEnd::Gone => return sink.flush().await.ok(),

@@ -1,5 +1,5 @@
-//! One sending of a request to which a follower has given a request id, and what has become of it
-//! on the leader. `runner` runs its statements.
+//! One attempt of a forwarded request that carries a follower's request id (idempotency key), and
+//! its outcome on the leader. `runner` runs its statements.
 
 pub(crate) mod runner;
 
@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 
 use crate::server::http::once::RequestKey;
 
-/// Header of a forwarded request, with an [`RelayAttempt`].
+/// Header of a forwarded request, with a [`RelayAttempt`].
 pub(crate) const ATTEMPT_HEADER: &str = "quire-attempt";
 
-/// One sending of a request. As text: `first KEY` or `repeat KEY`.
+/// One attempt of a forwarded request. As text: `first KEY` or `repeat KEY`.
 #[derive(Clone, Copy)]
 pub(crate) struct RelayAttempt {
     pub(in crate::server::http) key: RequestKey,
@@ -44,7 +44,7 @@ enum AttemptStatus {
     Open,
     /// The transaction has committed, and the session has given its answers.
     Committed,
-    /// The database cannot tell whether it has executed the request. Nothing ran.
+    /// The id may have expired, so an earlier execution cannot be ruled out. Nothing ran.
     Forgotten,
 }
 
@@ -62,7 +62,7 @@ impl RunningAttempt {
     /// True when the client must not get the answer of this attempt.
     pub(crate) fn is_declined(&self) -> bool {
         match *self.verdict.lock() {
-            // The error of a repeat would hide that an earlier attempt can still commit.
+            // A retry's error would hide that an earlier attempt can still commit.
             AttemptStatus::Open => self.attempt.is_repeat,
             AttemptStatus::Committed => false,
             AttemptStatus::Forgotten => true,

@@ -25,14 +25,14 @@ use crate::member::Leadership;
 use crate::server::context::ConnectionContext;
 use quire_base::{NodeId, limits};
 
-/// Header of `/livez`. Without it, a follower of 0.17 gives no ids to the writes that it forwards.
+/// Header of `/livez`. Without it, a follower of release 0.17 adds no ids to forwarded writes.
 pub(crate) const HONOURS_HEADER: &str = "quire-attempts";
 
-/// Header of `/livez` that a member of 0.17 lacks. Such a member ignores the keys of Hrana.
+/// Header of `/livez`: this member honours `Idempotency-Key` for Hrana, unlike release 0.17.
 pub(crate) const HRANA_KEYS_HEADER: &str = "quire-hrana-keys";
 
-/// Window of a connection between members: the largest possible. So one slow client cannot hold up
-/// the others. The window of each request is the real limit.
+/// HTTP/2 flow control window of a connection between members: the largest possible. So one slow
+/// client cannot hold up the others. The window of each request is the real limit.
 pub(crate) const WINDOW_BYTES: u32 = (1 << 31) - 1;
 
 const ANSWER_WINDOW_BYTES: u32 = 128 << 10;
@@ -53,15 +53,14 @@ const REPLACED_WAIT: Duration = Duration::from_millis(100);
 const LIVE_MAX: Duration = Duration::from_millis(500);
 const LIVE_PAUSE: Duration = Duration::from_secs(1);
 
-/// A first answer that takes longer shows a busy member, and not its distance.
+/// Cap of the measured round trip. A slower first answer means load, not network latency.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
-/// Time without any leader after which the last one is asked for `/livez`. With that question, a
-/// request ends when its wait for a leader does.
+/// Time without any leader after which the last one is asked for `/livez`. Chosen so that this
+/// probe ends within the request's time limit for finding a leader.
 const NO_LEADER_MAX: Duration =
     limits::HTTP_LEADER_WAIT_MAX.saturating_sub(REPLACED_WAIT).saturating_sub(LIVE_MAX);
 
-/// An open connection to a member.
 #[derive(Clone)]
 pub(crate) struct MemberLink {
     pub to: Recipient,
@@ -85,7 +84,6 @@ pub(crate) enum RelayError {
     Lost,
 }
 
-/// The member that gets a request.
 #[derive(Clone, Copy)]
 pub(crate) struct Recipient {
     pub id: NodeId,
@@ -109,7 +107,7 @@ async fn replaced(context: &ConnectionContext, to: Recipient) {
     }
 }
 
-/// True if `to` is a leader that this member does not hear any more.
+/// True if `to` is addressed as the leader, but this member has lost contact with its leader.
 fn is_unheard(context: &ConnectionContext, to: Recipient) -> bool {
     to.is_leader && context.member.time_without_leader().is_some()
 }
@@ -125,7 +123,6 @@ fn livez() -> Request<Full<Bytes>> {
 }
 
 impl Forwarder {
-    /// Returns the connection to a member. Makes one if none is open.
     pub(crate) async fn link(
         &self,
         context: &ConnectionContext,

@@ -1,4 +1,4 @@
-//! The way of a request from a follower to the leader.
+//! Forwarding of requests from a follower to the leader.
 //!
 //! | file | content |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Decides whether a follower may send a request again after the leader's answer was lost.
+//! Decides whether a follower may retry a request after the leader's answer was lost.
 //!
 //! *Invariant*: a request is [`RepeatRule::Freely`] only if it cannot commit, and [`RepeatRule::WithId`]
 //! only if all its writes are in one transaction. The functions are pure.
@@ -18,8 +18,8 @@ pub(crate) enum RepeatRule {
     WithKey,
     /// A request id of the follower prevents a second execution.
     WithId,
-    /// As `WithKey`, but a leader of 0.17 ignores the key. `takes_id`: without that key, the
-    /// request would be `WithId`.
+    /// As `WithKey`, but a leader of release 0.17 ignores the key. `takes_id`: without that key,
+    /// the request would be `WithId`.
     WithHranaKey {
         takes_id: bool,
     },
@@ -35,7 +35,7 @@ pub(crate) enum Precondition {
     Transaction,
 }
 
-/// What a statement means for a repeat.
+/// The effect of a statement, as far as it matters for a retry.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SqlEffect {
     Read,
@@ -45,7 +45,7 @@ pub(crate) enum SqlEffect {
     Begin,
     Commit,
     Rollback,
-    /// Neither a stored answer nor a second execution can stand for the statement.
+    /// A statement that can be neither replayed from a stored answer nor run twice.
     Other,
 }
 
@@ -79,7 +79,7 @@ enum Phase {
 }
 
 impl RepeatRule {
-    /// Judges the statements that a request runs in a new session.
+    /// Returns the rule for the statements that a request runs in a new session.
     pub(crate) fn of<'a>(
         statements: impl IntoIterator<Item = (&'a str, Precondition)>,
     ) -> RepeatRule {
@@ -127,8 +127,8 @@ impl RepeatRule {
             }
         }
 
-        // The leader stores `PRAGMA foreign_keys` without an id. A late attempt would undo what the
-        // client has said since.
+        // The leader stores `PRAGMA foreign_keys` without an id. A late attempt would undo the
+        // client's later PRAGMA.
         if !(writes && commits) {
             if keys.has_sent_pragma() { RepeatRule::Never } else { RepeatRule::Freely }
         } else if keys.is_one_shot() || forbids_writes {
@@ -142,14 +142,14 @@ impl RepeatRule {
         }
     }
 
-    /// Judges statements that the node itself runs as one transaction.
+    /// Returns the rule for statements that the node wraps in one transaction.
     pub(crate) fn of_transaction<'a>(statements: impl Iterator<Item = &'a str>) -> RepeatRule {
         let all = ["BEGIN"].into_iter().chain(statements).chain(["COMMIT"]);
         RepeatRule::of(all.map(|sql| (sql, Precondition::Success)))
     }
 }
 
-/// True if `BEGIN IMMEDIATE` can stand for this BEGIN.
+/// True if `BEGIN IMMEDIATE` can replace this BEGIN.
 fn is_plain_begin(sql: &str) -> bool {
     const MODES: [&str; 4] = ["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT"];
     let mut rest = tokens(sql::skip_blank(sql)).skip(1).peekable();

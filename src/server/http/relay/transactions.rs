@@ -1,7 +1,7 @@
 //! The open transactions of Hrana that run through this follower. A follower that stops lets them
 //! finish, and then closes the others. Otherwise they would keep the leader's write slot.
 //!
-//! *Invariant*: a stream is closed only with its latest baton. So a client that has gone on through
+//! *Invariant*: a stream is closed only with its latest baton. So a client that has switched to
 //! another member keeps its transaction.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use quire_base::{NodeId, limits};
 
 use super::forward::{Forwarder, Recipient};
 
-/// Time after its last request in which a client may go on through another member.
+/// Time after a client's last request in which it may still switch to another member.
 const MOVE_WAIT: Duration = Duration::from_millis(250);
 
 /// Longest time that a stop waits for the leader to close the streams.
@@ -38,7 +38,7 @@ struct RelayedTransaction {
     database: String,
     caller: HeaderValue,
     used_at: Instant,
-    /// Makes a stop wait.
+    /// Delays a graceful stop.
     _open: OpenTransaction,
 }
 
@@ -54,7 +54,7 @@ impl RelayedTransactions {
         };
 
         let mut all = self.0.lock();
-        // A transaction that has ended through another member is never forgotten by a request.
+        // Evict idle entries: a transaction may have ended through another member.
         while let Some(oldest) = all.first_entry()
             && oldest.get().used_at.elapsed() > limits::STREAM_IDLE_MAX
         {

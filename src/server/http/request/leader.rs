@@ -1,4 +1,4 @@
-//! The way of a request to the leader, and to the next leader if the answer is lost.
+//! Forwards a request to the leader, and retries at the next leader if the answer is lost.
 //!
 //! *Invariant*: a request that may have been executed is sent again only if it commits nothing, has
 //! the client's key, or has the request id of its first attempt. In the last case, both attempts go
@@ -34,7 +34,7 @@ use super::{
     ResendRule, Services,
 };
 
-/// Number of first attempts that leaders may decline. The next one goes without a request id.
+/// Number of new request ids that leaders may decline as too old. The next attempt has no id.
 const DECLINED_MAX: usize = 2;
 
 fn unknown() -> Problem {
@@ -107,7 +107,7 @@ impl HttpRequest {
     /// Answers with `here` if this node leads, and else with the leader's answer. Waits a few
     /// seconds for a leader. `here` must fail with [`NOT_LEADER`] only if it has done nothing.
     ///
-    /// Refuses a change if the handler has not read its body.
+    /// Refuses a write request that has a body, unless the handler has read it.
     pub(crate) async fn at_leader<F: Future<Output = HttpResult>>(
         &self,
         here: impl Fn() -> F,
@@ -118,8 +118,8 @@ impl HttpRequest {
         self.at_leader_repeating(|| RepeatRule::Never, here).await
     }
 
-    /// Like [`HttpRequest::at_leader`], for a request with SQL. `judge` says whether that SQL may
-    /// be sent again. The session of `here` must call [`JsonSession::serve`].
+    /// Like [`HttpRequest::at_leader`], for a request with SQL. `judge` returns whether that SQL
+    /// may be retried. The session of `here` must call [`JsonSession::serve`].
     ///
     /// [`JsonSession::serve`]: crate::server::http::statement::JsonSession::serve
     pub(crate) async fn at_leader_repeating<F: Future<Output = HttpResult>>(
@@ -137,7 +137,7 @@ impl HttpRequest {
         let answer = loop {
             let mut problem = Problem::not_leader();
             if member.leading_term().is_ok() && member.time_without_leader().is_some() {
-                // This leader hears no quorum, so it could neither confirm a read nor commit.
+                // This leader has lost its quorum, so it could neither confirm a read nor commit.
             } else if member.leading_term().is_ok() {
                 // The follower that has sent the first attempt may be the next leader itself.
                 let running = received.or(attempts.repeat()).map(RunningAttempt::new);
@@ -199,7 +199,7 @@ impl HttpRequest {
     }
 
     /// On a leader that loses its quorum: waits for as long as a request waits for a leader. Never
-    /// ends for a request that may commit, because that is not sure to have done nothing.
+    /// ends for a request that may commit, because its outcome would be unknown.
     async fn wait_to_give_up(&self, judge: impl Fn() -> RepeatRule) {
         self.member().wait_without_leader(limits::HTTP_LEADER_WAIT_MAX).await;
         if self.repeat_of_route().unwrap_or_else(judge) != RepeatRule::Freely {
@@ -236,7 +236,7 @@ impl HttpRequest {
         self.attempt.lock().clone()
     }
 
-    /// Tells the follower that its attempt has no answer, and names a position for a new id.
+    /// Answers `KEY_FORGOTTEN`, with the current position for the follower's next id.
     async fn decline(&self) -> Response {
         let mut response = Problem::from(crate::sqlite::OnceRequest::forgotten()).into_response();
         let position = self.position().await.map(|it| HeaderValue::try_from(it.to_string()));
@@ -262,8 +262,8 @@ impl HttpRequest {
         self.send(self.link(to).await?, None).await
     }
 
-    /// Asks the member `to` about itself, with a GET of `path` in this caller's name. The caller
-    /// limits the time.
+    /// Asks the member `to` about itself, with a GET of `path` on the client's behalf. It has no
+    /// timeout of its own.
     pub(crate) async fn ask_member(&self, to: NodeId, path: &str) -> Option<serde_json::Value> {
         let Services { forwarder, context, .. } = self.services();
         let link = forwarder.link(context, Recipient { id: to, is_leader: false }).await.ok()?;
@@ -357,8 +357,8 @@ impl HttpRequest {
             let whole = self.unless_ended(whole).await.ok().flatten().ok_or(RelayError::Lost)?;
             Response::new(Body::from(whole.to_bytes()))
         } else {
-            // A task passes a long answer on. So the request can end while its client does not
-            // read. The request keeps its permit until the answer has passed.
+            // A task streams a long answer. So the request can end while its client does not read.
+            // The request keeps its permit until the answer is sent.
             let call = self.clone();
             let pass = |mut out: Output| async move {
                 let Services { forwarder, context, .. } = call.services();

@@ -9,14 +9,14 @@ use super::RequestParts;
 /// Database of a URL without one.
 const MAIN: &str = "main";
 
-/// Endings of a database's name in a path. libSQL's clients permit no options in a URL's query.
+/// Suffix of a database's name in a path, as libSQL's clients permit no query parameters.
 const LOCAL: &str = "@local";
 
 /// Suffix of a name that asks for that read level, whatever the level of the database is.
 const LINEARIZABLE: &str = "@linearizable";
 const EXTENDED_CODES: &str = "@extended_codes";
 
-/// Last suffix of a name. It changes nothing here, but 0.17 refuses it, and ignores Hrana's keys.
+/// Last suffix of a name. It only makes release 0.17 refuse, which would ignore idempotency keys.
 const ONCE: &str = "@once";
 
 impl RequestParts {
@@ -51,7 +51,7 @@ impl RequestParts {
     }
 
     /// Like [`RequestParts::database`], for a drop or a replacement. With `@local` the client may
-    /// mean one member's copy, and would lose that of each member.
+    /// mean one member's copy, but all members would lose theirs.
     pub(crate) fn database_to_destroy(&self) -> Result<DatabaseName, Problem> {
         if self.is_local() { Err(Problem::local_write()) } else { self.database() }
     }

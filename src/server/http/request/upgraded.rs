@@ -1,4 +1,4 @@
-//! A request that has opened a WebSocket. The socket's messages are served in its name.
+//! A request that has opened a WebSocket. The socket's messages are served as its caller.
 
 use std::sync::Arc;
 

@@ -17,7 +17,7 @@ use quire_cli::api::answers::{
 };
 use quire_client::ScheduleStatus;
 
-/// Has the leader log `line` and run `change`. The answer is the result of `change`.
+/// Has the leader write `line` to the audit log and run `change`. Answers with its result.
 pub(super) async fn act<T: Serialize, F>(
     call: &HttpRequest,
     line: String,
@@ -59,7 +59,7 @@ pub(super) async fn create_database(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
     let creation = AdminAction::create_database(name.as_str());
     call.client.require(creation.need).await?;
-    // Some clients send an object without meaning. Any other body was meant as the content.
+    // Some clients always send a JSON object. Any other body was meant as the database's content.
     let body = call.read_body().await?;
     if !body.trim_ascii_start().starts_with(b"{") && check_no_body(&call.head, body).is_err() {
         let why = "this path takes no body: send an SQLite file to /db/NAME/file";

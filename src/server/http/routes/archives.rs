@@ -1,4 +1,4 @@
-//! Continuous archives, and the keys for which the members encrypt.
+//! Continuous archives, and the public keys that encrypt archives and backups.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `/db/NAME/changes`: turns the recording of changes on and off, and sends changes as server-sent
+//! `/db/NAME/changes`: turns change data capture on and off, and sends changes as server-sent
 //! events. `sqlite::connection::changes` records them.
 //!
 //! Any member serves a consumer from its own copy. That copy has only committed transactions.
@@ -25,10 +25,10 @@ use crate::sqlite::{AllRows, CHANGES_TABLES, Cancel, Value, preupdate};
 use quire_base::{DatabaseName, Freshness, Permission, limits};
 use quire_cli::api::answers::ChangeLimits;
 
-/// Interval of the comments that keep an idle stream open.
+/// Interval of the keep-alive comments on an idle event stream.
 pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);
 
-/// Shortest time between two reads of one consumer. A busy database's changes so go in groups.
+/// Shortest time between two reads of one consumer. This batches a busy database's changes.
 pub(super) const READ_PAUSE: Duration = Duration::from_millis(2);
 
 const ENDS: &str = "SELECT recording, \
@@ -41,14 +41,14 @@ const NEXT: &str = "SELECT recording, position, change FROM _quire_changes_kept 
     LEFT JOIN _quire_changes ON position > ?1 \
     AND position <= (SELECT min(position) FROM _quire_changes WHERE position > ?1) + 65536";
 
-/// Reads the end of the next change, and whether that change is beyond the limits of the recording.
+/// Reads the end of the next change, and whether that change is beyond the retention.
 const EXPIRED: &str = "SELECT position, \
     unixepoch() - at > (SELECT seconds FROM _quire_changes_kept) \
     OR (SELECT max(position) FROM _quire_changes) - position \
     > (SELECT bytes FROM _quire_changes_kept) \
     FROM _quire_changes WHERE position > ?1 ORDER BY position LIMIT 1";
 
-/// Limits of the kept changes. A missing limit stays as it is.
+/// Retention of the changes. A missing limit stays as it is.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct KeepLimits {
@@ -149,7 +149,7 @@ async fn open_stream(call: &HttpRequest) -> HttpResult {
     let end = TablePosition::new(call, session.database_id(), recording, newest);
     let at = |offset| TablePosition { offset, ..end };
 
-    // Replacements of EventSource that cannot set a header send the option `lastEventId`.
+    // Polyfills of EventSource that cannot set a header send the option `lastEventId`.
     let last_id = call.option("lastEventId");
     let after = call.option("after");
     let given = [call.header("last-event-id"), last_id.as_deref(), after.as_deref()];
@@ -163,7 +163,7 @@ async fn open_stream(call: &HttpRequest) -> HttpResult {
         })?,
     };
 
-    // A change may expire at any moment, so a position that was just chosen is not judged again.
+    // A change may expire at any moment, so a position that was just chosen is not checked again.
     let is_chosen = matches!(given, None | Some("now" | "0" | "oldest"));
     let is_kept = sent == at(sent.offset)
         && (oldest..=newest).contains(&sent.offset)

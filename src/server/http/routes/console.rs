@@ -14,7 +14,7 @@ use crate::server::http::problem::{HttpResult, Problem, typed};
 use crate::server::http::request::RequestSource;
 use crate::server::http::router::FinalSlashes;
 
-/// The page may use only its own node, stands in no frame, and cannot turn a text into HTML.
+/// The page may use only its own node, may not be framed, and cannot turn a text into HTML.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";

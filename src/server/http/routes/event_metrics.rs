@@ -1,4 +1,4 @@
-//! The metrics for the checkpoints of event logs.
+//! The metrics for the checkpoints of event logs: the positions that their consumers have saved.
 //!
 //! *Invariant*: the name of a checkpoint is content of its database. Only a caller that may read
 //! the database sees it.
@@ -13,7 +13,7 @@ use crate::metrics::{Gauge, Series, series};
 use crate::server::client::Client;
 use quire_base::Permission;
 
-/// Series of one metric. Those with the highest values are shown.
+/// Limit of the series of one metric. Those with the highest values are shown.
 const SERIES_MAX: usize = 100;
 
 struct GaugeSample<'a> {
@@ -57,7 +57,7 @@ fn set_first(gauges: &Series<Gauge>, label: &'static str, samples: &[GaugeSample
     let mut seen = BTreeSet::new();
     let firsts = samples.iter().filter(|sample| seen.insert((sample.database, sample.label)));
     for sample in firsts.take(SERIES_MAX) {
-        // The encoder writes a label as it is.
+        // The encoder does not escape labels.
         let text = sample.label.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
         series(gauges, &[("database", sample.database), (label, &text)]).set(sample.value as f64);
     }

@@ -1,6 +1,7 @@
-//! `/db/NAME/logs`, `checkpoints` and `leases`. [`quire_events::http`] has their JSON and SQL.
+//! Event logs, their consumers' checkpoints, and applications' leases: `/db/NAME/logs`,
+//! `checkpoints` and `leases`. [`quire_events::http`] has their JSON and SQL.
 //!
-//! The leader answers, but any member serves a client that follows a log from its own copy.
+//! The leader answers. But any member serves a client that tails a log, from its own replica.
 //!
 //! *Invariant*: all events of one stream come from one database. After a restore the stream ends,
 //! and the client's next request finds out if events were lost.
@@ -36,12 +37,12 @@ use super::changes::{COMMENT_EVERY, READ_PAUSE, for_event_source, wants_events};
 /// Interval of a stream's checks that this member has a leader. All streams share these checks.
 const LEADER_CHECK_EVERY: Duration = Duration::from_millis(400);
 
-/// Time limit of such a check while the member hears no leader, and while it hears one. A distant
-/// leader needs several round trips.
+/// Time limits of such a check: without contact to a leader, and with it. A distant leader needs
+/// several round trips.
 const LEADERLESS_MAX: Duration = Duration::from_millis(1200);
 const LEADER_CHECK_MAX: Duration = Duration::from_secs(5);
 
-/// Checks a request. It gets the name of its log, checkpoint or lease, its query and its body.
+/// Parses a request. It gets the name of its log, checkpoint or lease, its query and its body.
 type Parse = fn(&str, &str, &[u8]) -> Result<Call, Refusal>;
 
 pub(super) async fn list_logs(call: HttpRequest) -> HttpResult {
@@ -90,7 +91,6 @@ pub(super) async fn drop_log(call: HttpRequest) -> HttpResult {
     .await
 }
 
-/// The records of restores could not be read.
 fn unread(error: anyhow::Error) -> Problem {
     Problem::unavailable("UNAVAILABLE", error)
 }
@@ -259,7 +259,7 @@ struct EventSender {
 }
 
 impl EventSender {
-    /// Answers with `text`. With a `follower`, events follow while its database keeps its name.
+    /// Answers with `text`. With a `follower`, then tails the log until the database is replaced.
     async fn start(
         call: &HttpRequest,
         db: Arc<SessionDatabase>,
@@ -315,7 +315,7 @@ impl EventSender {
             call.client.check(AccessNeed::On(name.as_str(), Permission::Read)).ok()?;
             let next_version = db.state.lock().await.json.session.watched().ok()?.next_version();
             let (began, text) = (Instant::now(), follower.read().await.ok()?);
-            // A session continues with the database that has its name now.
+            // After a restore, the session has switched to the new database of that name.
             if db.state.lock().await.json.session.database_id() != database {
                 return None;
             }

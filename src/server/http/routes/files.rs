@@ -117,7 +117,6 @@ async fn send_pages(
     Ok(out)
 }
 
-/// Imports an SQLite file.
 pub(super) async fn put_file(call: HttpRequest) -> HttpResult {
     let (name, _held) = admit_upload(&call, "import").await?;
     let mut file = StreamBuffer::new(body_pieces(&call));
@@ -233,7 +232,7 @@ pub(super) async fn copy(call: HttpRequest) -> HttpResult {
     let snapshot = store.snapshot_applied().map_err(Failure::from)?;
     let Header { page_size, pages, digest, version, .. } =
         header_of(call.member(), &snapshot, &from);
-    // The digest proves that the copy is the same. It need not be any better than its source.
+    // The digest proves that the copy equals its source, so it needs no integrity check.
     let name = format!("{to}{}", origins::COPY).as_str().into();
     let target = ImportTarget { name, page_size, pages, replace: false, check: false };
     let pages = Box::pin(pieces(snapshot));
@@ -269,7 +268,7 @@ fn body_pieces(call: &HttpRequest) -> PieceStream {
 }
 
 fn refused(why: impl std::fmt::Display) -> Problem {
-    // The leader's advice names the flags of the command.
+    // The leader's error names flags of the CLI. Replace them by the URL's options.
     let why = why.to_string().replace("--replace", "?replace").replace("--no-check", "?no_check");
     Problem::bad("REFUSED", format!("{why}; nothing was changed"))
 }
@@ -293,7 +292,7 @@ async fn upload(
 }
 
 /// Imports `pages` as a client of the leader. `state` says when they were saved. With it, the
-/// erasures since then are repeated.
+/// encryption keys that were erased since then are erased again.
 async fn import(
     call: &HttpRequest,
     target: ImportTarget,
@@ -332,7 +331,7 @@ async fn import(
     task.await.unwrap_or_else(|error| Err(Problem::unknown(error)))
 }
 
-/// Sends the pages. A restore has a `digest`, and returns the finding of its check.
+/// Sends the pages. A restore has a `digest`, and returns a failed integrity check as a warning.
 async fn send(
     call: &HttpRequest,
     import: &mut Import,

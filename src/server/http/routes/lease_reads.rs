@@ -1,4 +1,4 @@
-//! `/db/NAME/lease-reads`: the read level of the clients that name none.
+//! `/db/NAME/lease-reads`: makes lease reads the default read level of a database.
 
 use super::admin::act;
 use crate::member::{Failure, lease_reads};

@@ -19,7 +19,6 @@ use quire_store::pages::{Point, Store};
 
 const LIMIT_DEFAULT: usize = 1000;
 
-/// Returns the page that the URL asks for, if any.
 fn page_of(call: &HttpRequest) -> Result<Option<DatabaseRange>, Problem> {
     let [prefix, after, limit] = ["prefix", "after", "limit"].map(|key| call.option(key));
     if prefix.is_none() && after.is_none() && limit.is_none() {
@@ -70,7 +69,7 @@ pub(super) async fn databases(call: HttpRequest) -> HttpResult {
                 import: imports.get(&store.id()).cloned(),
                 is_unwritten: proof.covers(store.id(), point.version),
             };
-        // The number would tell a tenant how many others there are.
+        // The remaining capacity would tell a tenant how many others there are.
         let room = call.client.has(AccessNeed::ADMIN).then(|| {
             let limit = member.config().limits.databases as usize;
             limit.saturating_sub(member.catalog().count_visible())
@@ -98,7 +97,7 @@ pub(super) async fn caller(call: HttpRequest) -> HttpResult {
     }
     let is_admin = call.client.has(AccessNeed::ADMIN);
     let page = page.map(|page| {
-        // Only a role on a database set, or on all databases, reaches the name that is its prefix.
+        // Only a role on a set such as `t_*`, or on all databases, covers the prefix itself.
         let prefix = if page.prefix.is_empty() { "*" } else { &page.prefix };
         let reads_all = call.client.has(AccessNeed::On(prefix, Permission::Read));
         CallerPage { next: next(&page, &listed), reads_all }

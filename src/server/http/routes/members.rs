@@ -1,4 +1,4 @@
-//! `/members`: what each member knows only about itself. The leader asks them.
+//! `/members`: each member's release and free disk space. The leader asks them.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use super::state::VERSION;
 /// Time in which a member must answer. On a new connection, that takes five round trips.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// A field is `None` if the member has not told it.
+/// A field is `None` if the member has not reported it.
 #[derive(Serialize)]
 struct MemberReport {
     id: NodeId,
@@ -42,7 +42,7 @@ async fn report_of(call: &HttpRequest, id: NodeId) -> MemberReport {
         return MemberReport { id, version: Some(VERSION.to_owned()), disk_free_bytes };
     }
 
-    // A frozen member would delay each answer by the whole time.
+    // Skip a member that has been silent: it would delay each answer by the whole timeout.
     let unheard_for = member.core().answer_ages().get(&id).copied();
     if unheard_for.is_some_and(|time| time.is_none_or(|time| time > ANSWER_MAX)) {
         return MemberReport { id, version: None, disk_free_bytes: None };

@@ -124,7 +124,6 @@ impl QueryRequest {
     }
 }
 
-/// Runs a [`QueryRequest`] in its session, and writes the answer.
 struct QueryRunner<'a> {
     query: &'a QueryRequest,
     call: &'a HttpRequest,
@@ -172,7 +171,7 @@ impl QueryRunner<'_> {
         }
     }
 
-    /// Returns the bytes before the stored answer of a transaction.
+    /// Returns the prefix of a transaction's stored answer: the request's hash and the row format.
     fn outcome_head(&self) -> Vec<u8> {
         [&self.call.fingerprint()[..], &[self.query.layout.row_form() as u8]].concat()
     }
@@ -193,7 +192,7 @@ impl QueryRunner<'_> {
         self.send_last(vacuum).await
     }
 
-    /// True when no statement can write to the database. SQLite is asked where words do not tell.
+    /// True when no statement can write to the database. Prepares a statement if in doubt.
     async fn only_reads(&mut self) -> bool {
         let session = &mut self.session.session;
         if session.permission() == Permission::Read {
@@ -221,7 +220,7 @@ impl QueryRunner<'_> {
     async fn send_last(&mut self, statement: &BoundStatement) -> Result<(), Problem> {
         let layout = self.query.layout;
         if matches!(layout, JsonLayout::Each(_)) || statement.expected.is_any() {
-            // The rows wait, so that even a late error has its own status.
+            // Buffer the rows, so that even a late error can set the HTTP status.
             let _memory = Box::pin(self.hold_result(statement)).await?;
             self.out.put(layout.closing());
             return self.session.flush_if_full(&mut self.out).await;
@@ -279,7 +278,7 @@ impl QueryRunner<'_> {
             // Frees the write slot before the wait. If this fails, the end of the session does it.
             let _ = self.session.run("ROLLBACK").await;
         }
-        // An error can show what the statements have read, too.
+        // Wait for the quorum even after an error, which can also reveal what was read.
         self.session.session.release_answers().await?;
         ran
     }
@@ -329,7 +328,7 @@ impl QueryRunner<'_> {
     async fn commit(&mut self) -> Result<(), Problem> {
         if self.query.key.is_some() {
             let mut outcome = self.outcome_head();
-            // A list of results grows with its script. Without that list, the key still holds.
+            // If a list of results is too large to store, the key still prevents a second run.
             if self.out.bytes.len() + 64 <= limits::REQUEST_RESULT_BYTES_MAX {
                 outcome.extend_from_slice(&self.out.bytes);
             } else if !matches!(self.query.layout, JsonLayout::Each(_)) {

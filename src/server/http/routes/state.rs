@@ -29,7 +29,7 @@ pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Number of databases that have a series of their own. The others share the label [`OTHER`].
+/// Number of databases that have a series of their own. The others share [`OTHER`].
 const DATABASE_SERIES_MAX: usize = 100;
 
 /// Label of the series that has the worst value of all databases without one of their own.
@@ -59,7 +59,7 @@ pub(super) async fn live(Extension(arrival): Extension<RequestSource>) -> HttpRe
 pub(super) async fn ready(Extension(arrival): Extension<RequestSource>, uri: Uri) -> HttpResult {
     let context = &*arrival.connection.services.context;
     let must_lead = options::flag(&uri, "leader")?;
-    // Some proxies cannot take a request back from a frozen leader, but a follower can.
+    // Some proxies cannot retry a request that hangs at a frozen leader, but a follower can.
     let must_follow = options::flag(&uri, "follower")?;
     let wrong_role = || match context.member.leading_term() {
         Ok(_) => must_follow.then(|| "this node leads".into()),
@@ -76,7 +76,7 @@ pub(super) async fn ready(Extension(arrival): Extension<RequestSource>, uri: Uri
     Ok(with_cluster(context, response))
 }
 
-/// Tells a client whose node it has reached, before it sends a token or a request.
+/// Adds the cluster's id, so that a client can check it before it sends a token or a request.
 fn with_cluster(context: &ConnectionContext, mut response: Response) -> Response {
     let name = quire_backup::owner::cluster_name(context.member.network().cluster());
     if let Some(Ok(name)) = name.map(HeaderValue::try_from) {
@@ -91,7 +91,7 @@ async fn why_no_rollout(context: &ConnectionContext, is_own: bool) -> Option<Str
     if outage.as_ref().is_some_and(|outage| outage.needs_restarts()) {
         return None;
     }
-    // A probe that also routes clients must not fail on all nodes for the disk of one.
+    // A probe that also routes clients must not fail on all nodes because one disk has stalled.
     let of_others = || context.member.why_no_restarts().filter(|_| !is_own);
     let why = context.member.why_not_rolled_out().await;
     let why = why.or_else(|| why_no_rules(context)).or_else(of_others)?;
@@ -277,7 +277,7 @@ fn set_archives(client: &Client) {
     let mut archives = history::status::all(member);
     archives.retain(|it| !it.is_dropped);
 
-    // A database may have several archives. A sound one must not hide another.
+    // A database may have several archives. A healthy one must not hide one that lags.
     let mut lags = BTreeMap::<&str, f64>::new();
     let mut gaps = BTreeMap::<&str, f64>::new();
     for archive in &archives {

@@ -16,7 +16,7 @@ pub(super) async fn show(call: HttpRequest) -> HttpResult {
     call.at_leader(|| async { Ok(json(&setting::show(call.member(), &name).await?)) }).await
 }
 
-/// This needs the cluster's admin, because a supervisor's pages pass no check.
+/// This needs the cluster's admin, because the pages that `quire run` sends are not validated.
 pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
     call.client.require(AccessNeed::ADMIN).await?;

@@ -18,7 +18,7 @@ impl JsonSession {
         let leftover = Leftover::of(sql);
         let in_transaction = self.session.client_has_transaction();
         let is_refused = match leftover {
-            // The client knows its stream, and closes it to roll back.
+            // Within a transaction, the client closes its stream on purpose, to roll back.
             Leftover::Transaction => !in_transaction,
             Leftover::KeysOff => false,
             Leftover::Setting(_) => true,
@@ -34,7 +34,7 @@ impl JsonSession {
             return Ok(None);
         }
 
-        // Python's `libsql` hides this error, and goes on as if foreign keys were off.
+        // Python's `libsql` hides this error, and continues as if foreign keys were off.
         self.keys.follow(sql, in_transaction);
         Ok(Some(Problem::bad("SQL_INPUT_ERROR", leftover.refusal())))
     }

@@ -1,8 +1,8 @@
 //! A push of Turso's sync SDK: a batch that lists the changes which a device has made already.
 //!
-//! The list is complete, so no action of a foreign key may add to it, and only its end must be
-//! consistent. Most pushes meet that with foreign keys on. Any other one runs with them off,
-//! between two searches for broken references. docs/decisions/0068 has the reasons.
+//! The list is complete, so foreign key actions must change nothing more, and only the final state
+//! must be consistent. Most pushes satisfy that with foreign keys on. The others run with them off,
+//! and broken references are compared before and after. docs/decisions/0068 has the reasons.
 //!
 //! *Invariant*: a push keeps all its changes or none. Anybody can send one, so it runs only
 //! statements that its client could have sent itself.
@@ -125,7 +125,7 @@ fn begins_with(sql: &str, verbs: &[&str]) -> bool {
     tokens(sql).next().is_some_and(|verb| is_any(verb, verbs))
 }
 
-/// Puts each name that is compared, as in `"id" = ?`, into backticks, which never mean a text.
+/// Puts each compared name, as in `"id" = ?`, into backticks, which SQLite never reads as a string.
 fn with_strict_names(sql: &str) -> String {
     let mut strict = String::new();
     let mut rest = tokens(sql).peekable();
@@ -157,7 +157,6 @@ fn created_if_missing(sql: &str) -> Option<(&str, String)> {
     (rest.next()? != ".").then_some((kind, name))
 }
 
-/// The transaction of a push.
 struct PushAttempt<'a> {
     run: &'a mut StreamRunner,
     out: &'a Output,
@@ -218,7 +217,6 @@ impl PushAttempt<'_> {
         self.control(COMMIT).await
     }
 
-    /// Runs the BEGIN or the COMMIT of the push.
     async fn control(&mut self, sql: &str) -> Result<(), Problem> {
         let ran = self.execute(sql, None).await?;
         self.results.push(ran);
@@ -266,8 +264,8 @@ impl PushAttempt<'_> {
         Ok(ran)
     }
 
-    /// Fails if the device has pushed these changes, or later ones, meanwhile. It may have given up
-    /// on this push, which would now set newer rows back.
+    /// Fails if the device has pushed these changes, or later ones, meanwhile. This push may then
+    /// be one that timed out, and would overwrite newer rows.
     async fn check_not_late(&mut self, record: &str, stmt: &Stmt) -> Result<(), Problem> {
         let params = values_of(stmt, record)?;
         let found = self.run.stream.session.select::<(i64,)>(FIND_LATER_PUSH, params).await;

@@ -1,7 +1,7 @@
 //! Finds the rows that refer to a missing parent.
 //!
 //! `PRAGMA foreign_key_check` names such rows by their rowid. Some tables have none, and a new row
-//! can take the rowid of a deleted one. So this module counts rows by the value that they name.
+//! can take the rowid of a deleted one. So this module counts rows by their foreign key's value.
 //!
 //! *Invariant*: all statements run in the client's session, with the client's role.
 

@@ -18,7 +18,7 @@ const LATER_COLUMNS: &str = "SELECT name FROM pragma_table_xinfo(?1, 'main') \
 pub(super) struct NamedColumns(BTreeSet<(String, String)>);
 
 impl NamedColumns {
-    /// Takes the next change before it runs. Fails if it drops a column before a named one.
+    /// Call it before each change. Fails if it drops a column that precedes one named earlier.
     pub(super) async fn follow(
         &mut self,
         session: &mut JsonSession,

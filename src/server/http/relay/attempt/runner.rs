@@ -1,12 +1,12 @@
-//! The leader's side of a request with one write or one transaction, and an id: that of a follower,
-//! or the key of a Hrana client.
+//! The leader's side of an idempotent request: one write or one transaction, with a follower's
+//! request id or a Hrana client's key.
 //!
 //! A single statement stores its result as any statement with an id does. A transaction stores the
-//! answers of all its statements at COMMIT. Its repeat gets these answers one by one, inside an
-//! empty transaction, so each protocol writes the same answer as for the first attempt.
+//! answers of all its statements at COMMIT. A retry gets these answers one by one, inside an empty
+//! transaction, so each protocol writes the same answer as for the first attempt.
 //!
 //! *Invariant*: the request writes only in the transaction that carries its id. The answer to a
-//! repeat counts only if that transaction has committed, now or before.
+//! retry counts only if that transaction has committed, now or before.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use quire_base::{Permission, limits};
 
 use super::{AttemptStatus, RelayAttempt, RunningAttempt};
 
-/// Largest outcome of a transaction. The rest of a stored result is for its head.
+/// Largest outcome of a transaction. The rest of a stored result is for its header.
 const OUTCOME_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
 
 /// Stored answer of one statement of a transaction. docs/format.md shows the JSON.
@@ -53,11 +53,11 @@ fn hash_of(sql: &str) -> u32 {
 }
 
 enum Stage {
-    /// No statement has carried the id yet. `None` if the id is for another history.
+    /// No statement has carried the id yet. `None` if it predates a restore or a recovery.
     Unused(Option<ClientRequestId>),
-    /// The transaction runs. Has its answers as lines of JSON, or `None` if they cannot be stored.
+    /// The transaction runs. Holds its answers as JSON lines, or `None` if they cannot be stored.
     Recording(Option<Vec<u8>>),
-    /// The transaction was committed before. Has the answers that are still due.
+    /// The transaction has committed before. Holds the answers that are not replayed yet.
     Replaying(std::vec::IntoIter<StoredAnswer>),
     Spent,
 }
@@ -68,7 +68,7 @@ pub(crate) struct AttemptRunner {
     stage: Stage,
     /// True for a first attempt in a database that has no page yet.
     finds_no_page: bool,
-    /// Precedes the stored answers, if the id is a client's: it may use a key twice by mistake.
+    /// Hash of the body, stored before the answers. It detects a client's reuse of its key.
     fingerprint: Option<[u8; 16]>,
 }
 
@@ -84,7 +84,6 @@ impl AttemptRunner {
         Some(Box::new(AttemptRunner { running, stage, finds_no_page, fingerprint: None }))
     }
 
-    /// Returns a runner for the key of a client.
     pub(crate) fn of_key(
         call: &HttpRequest,
         key: RequestKey,
@@ -98,7 +97,6 @@ impl AttemptRunner {
         })
     }
 
-    /// True when the request's transaction has committed, now or before.
     pub(crate) fn has_committed(&self) -> bool {
         *self.running.verdict.lock() == AttemptStatus::Committed
     }
@@ -125,8 +123,8 @@ impl AttemptRunner {
                 session.start_into(sql, params, sink).await
             }
             (Stage::Unused(once), SqlEffect::Write | SqlEffect::Begin) => {
-                // The id must not write the first page, because that page fixes `auto_vacuum`. The
-                // follower then sends the request without an id.
+                // Storing the id must not write the first page, because that page fixes
+                // `auto_vacuum`. The follower then sends the request without an id.
                 let once = once.filter(|_| !self.finds_no_page || writes_first_page(sql));
                 self.stage = Stage::Spent;
                 let answer = match once {
@@ -163,8 +161,8 @@ impl AttemptRunner {
             (Stage::Unused(_) | Stage::Spent, SqlEffect::Read | SqlEffect::Commit) => {
                 session.start_into(sql, params, sink).await
             }
-            // The follower has judged that the request has no such statement. If one ran without
-            // the id, a repeat would run it again.
+            // The follower gives no id to a request with such a statement. If one ran without the
+            // id, a retry would run it again.
             (Stage::Unused(_) | Stage::Spent, _) => {
                 Err(sql_error(ffi::SQLITE_ABORT, "the transaction of this request has ended"))
             }
@@ -264,7 +262,7 @@ fn forgotten() -> ClientError {
 fn record(lines: &mut Option<Vec<u8>>, sql: &str, answer: &NextRows) {
     *lines = lines.take().and_then(|mut lines| {
         let Ok(QueryAnswer::Done(ran, sink)) = answer else { return None };
-        // The repeat of a shortened result would pass for a whole one.
+        // A replay of a truncated result would look complete.
         if sink.rows.len() > OUTCOME_BYTES_MAX || sink.rows_left_out > 0 {
             return None;
         }

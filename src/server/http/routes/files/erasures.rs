@@ -22,7 +22,7 @@ use quire_events::erasure;
 
 use super::ImportSummary;
 
-/// Time limit for the read that only decides about a warning.
+/// Time limit for the check for keys, which only decides whether to warn.
 const PROBE_MAX: Duration = Duration::from_secs(10);
 
 pub(super) struct UploadErasures {
@@ -30,7 +30,7 @@ pub(super) struct UploadErasures {
     name: String,
     replaces: bool,
     state: SavedState,
-    /// True once the new content has shown the table of the keys.
+    /// True once the uploaded pages have contained the table of encryption keys.
     has_key_table: bool,
     subjects: Vec<String>,
     /// Why `subjects` may be incomplete.
@@ -121,7 +121,7 @@ impl UploadErasures {
         Ok(())
     }
 
-    /// Erases the subjects in the new content, and reports the result in `answer`.
+    /// Erases the keys of `subjects` in the uploaded database, and reports the result in `answer`.
     pub(super) async fn repeat(self, answer: &mut ImportSummary) {
         let name = &self.name;
         if let Some(why) = &self.unread

@@ -1,4 +1,4 @@
-//! Judges who will reach the rows of an uploaded backup, as `quire restore` does. Tokens and roles
+//! Checks who will have access to an uploaded backup, as `quire restore` does. Tokens and roles
 //! stay with a name, which may have passed to another customer.
 
 use std::sync::Arc;
@@ -21,7 +21,8 @@ pub(super) async fn are_for(
     let own_id = state.id_in(|cluster| clusters.iter().any(|it| it == cluster));
 
     let present = member.catalog().by_name(name).filter(|it| it.applied().version > 0);
-    // A new cluster may get its users first. In the backup's own, a drop has removed the grants.
+    // A new cluster may get its grants before the data. In the backup's own cluster, the drop has
+    // removed them, so these are for another database.
     let Some(present) = present else { return Ok(own_id.is_none()) };
     let lineage = origins::lineage(member, present.id()).await?;
     Ok(own_id == Some(present.id())

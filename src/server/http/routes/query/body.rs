@@ -207,8 +207,8 @@ impl<'a> StatementCollector<'a> {
     }
 }
 
-/// Returns the indexes of a BEGIN and a COMMIT that only say what holds for each request. Settings
-/// may stand before the BEGIN, as they do in a dump.
+/// Returns the indexes of a BEGIN and a COMMIT around the whole script, which are redundant.
+/// Settings may come before the BEGIN, as they do in a dump.
 fn transaction_frame(script: &str) -> Option<[usize; 2]> {
     const BEGIN: &[&str] =
         &["BEGIN", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", "TRANSACTION", ";"];

@@ -9,7 +9,7 @@ use quire_base::sql::{self, Verb};
 
 pub(super) const NDJSON: &str = "application/x-ndjson";
 
-/// Length of the start of a statement, by which a reader knows its result.
+/// Length of the statement's prefix that labels its result.
 const LABEL_BYTES_MAX: usize = 200;
 
 #[derive(Clone, Copy)]
@@ -37,7 +37,6 @@ impl JsonLayout {
         matches!(self, JsonLayout::Each(_) | JsonLayout::Libsql)
     }
 
-    /// Returns the text before the first result.
     pub(super) fn opening(self) -> &'static str {
         match self {
             JsonLayout::Last | JsonLayout::Lines => "",
@@ -46,7 +45,6 @@ impl JsonLayout {
         }
     }
 
-    /// Returns the text after the last result.
     pub(super) fn closing(self) -> &'static str {
         match self {
             JsonLayout::Last => "\n",

@@ -1,9 +1,10 @@
 //! The generations of libSQL's replicas. A replica knows only its *generation*, and its number of
 //! frames in that generation. When the leader names a later generation, the replica empties its
-//! write-ahead log, and goes on with the next number, at frame 1. See docs/decisions/0068.
+//! write-ahead log, and continues with the next number, at frame 1. See docs/decisions/0068.
 //!
-//! Only the leader that began a generation has its [`FrameLog`]. A leader that cannot repeat a frame
-//! begins a new generation, three numbers later. On its way there, a replica passes *bridges*:
+//! Only the leader that began a generation has its [`FrameLog`]. A leader that cannot resend a
+//! frame begins a new generation, three numbers later. On its way there, a replica passes
+//! *bridges*, generations that only let it catch up:
 //!
 //! | Number | Frames |
 //! |---|---|
@@ -43,18 +44,18 @@ const BRIDGE: u32 = 2;
 const GENERATION_BEFORE: u32 = 3;
 const FULL_BRIDGE: u32 = 4;
 
-/// A generation ends when a log has this many frames more than two whole answers. That bounds the
-/// replicas' write-ahead logs, and the leader's list of where answers have ended.
+/// A generation ends when a log exceeds twice the database's pages by this many frames. That bounds
+/// the replicas' write-ahead logs, and the leader's list of where answers have ended.
 const FRAMES_EXTRA: u32 = 4096;
 
 /// Limit of the copied pages of all logs of a node. Further parts keep snapshots.
 const COPIED_PAGES_MAX: usize = 32_768;
 
-/// After a repair or a detour (see [`GenerationEnd`]), replicas get all pages. So the next one waits this
-/// long for each page.
+/// After a repair or a detour (see [`GenerationEnd`]), replicas get all pages. So these are
+/// rate-limited, by this pause for each page of the database.
 const PAUSE_PER_PAGE: Duration = Duration::from_millis(100);
 
-/// The leader looks this often for pages that it need not keep.
+/// Interval at which the leader frees old pages.
 const SWEEP: Duration = Duration::from_secs(10);
 
 type GenerationSlot = tokio::sync::Mutex<Option<Generation>>;
@@ -72,7 +73,7 @@ impl Default for Generations {
 }
 
 impl Generations {
-    /// Waits until no other request of the database makes its plan.
+    /// Locks a database's generation, so that one request at a time plans its answer.
     pub(super) async fn lock(
         &self,
         member: &Member,
@@ -90,21 +91,20 @@ impl Generations {
         slot.lock_owned().await
     }
 
-    /// Reserves memory for copies of `pages` pages, if the node has room for them.
     pub(super) fn room_for(&self, pages: u32) -> Option<OwnedSemaphorePermit> {
         self.room.clone().try_acquire_many_owned(pages).ok()
     }
 }
 
-/// Why a generation ends before its time.
+/// Why a generation ends early.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum GenerationEnd {
-    /// A replica lacks frames that the leader cannot repeat.
+    /// A replica lacks frames that the leader can no longer resend.
     Forgotten,
     /// A replica's file has other frames than the log. It may also have other pages.
     Repair,
-    /// A replica has stopped at the start of a bridge. Another client may have filled their file's
-    /// write-ahead log since, so the replica must empty it once more.
+    /// A replica resumes at the start of a bridge. Another client of the same file may have filled
+    /// its write-ahead log since, so the replica must empty it once more.
     Detour,
 }
 
@@ -114,7 +114,7 @@ pub(super) struct Generation {
     pub current: u32,
     history: u64,
     store: Weak<Store>,
-    /// By their numbers.
+    /// By generation number.
     logs: BTreeMap<u32, FrameLog>,
     ending: Option<GenerationEnd>,
     /// When the last repair began, also in an earlier generation.
@@ -132,7 +132,7 @@ impl Generation {
         let term = now.member().leading_term()?;
         if !known.as_ref().is_some_and(|it| it.lasts(term, now)) {
             // The next number may get stored even if this request fails. Then the old generation
-            // must not go on.
+            // must not be used.
             let before = known.take();
             let generation = Generation::begin(before, term, now).await?;
             let slot = Arc::downgrade(OwnedMutexGuard::mutex(known));
@@ -157,7 +157,7 @@ impl Generation {
         now: &ReplicaSource,
     ) -> Result<Generation, Failure> {
         let last = replicas::issued(now.member(), &now.name).await?;
-        // A replica of another cluster must not find its number here.
+        // Start at a random number, so that a replica of another cluster is not mistaken for ours.
         let first = last.as_ref().map_or_else(|| rand::random_range(1..1 << 30), |it| it.first);
         let current =
             last.as_ref().map_or(first, |it| it.current.saturating_add(GENERATION_BEFORE));
@@ -174,7 +174,7 @@ impl Generation {
         if current > first {
             logs.insert(current - BRIDGE, FrameLog::new(base));
         }
-        // A bridge without a base has all pages, so no replica needs the full one.
+        // A bridge without a starting version has all pages, so no replica needs the full one.
         if base.is_some() && current - first >= FULL_BRIDGE {
             logs.insert(current - FULL_BRIDGE, FrameLog::new(None));
         }
@@ -202,7 +202,7 @@ impl Generation {
         (self.first..=self.current).contains(&number)
     }
 
-    /// Returns what a replica lacks that has `has` frames of the generation `number`. After
+    /// Returns what a replica lacks, if it has `has` frames of the generation `number`. After
     /// [`FrameGap::Forgotten`] this generation is over.
     pub(super) fn missing(
         &mut self,
@@ -239,7 +239,7 @@ impl Generation {
         FrameGap::Forgotten
     }
 
-    /// Records that a replica gets no frames of the generation `number`, and so goes on.
+    /// Records that a replica gets no frames of the generation `number`, and so moves to the next.
     pub(super) fn send_on(&mut self, number: u32) {
         if let Some(next) = self.logs.get_mut(&number.saturating_add(1)) {
             next.expect_replica();

@@ -1,8 +1,8 @@
 //! The protocol of libSQL's embedded replicas: `info`, `export` and `sync`. The leader answers. A
 //! replica appends *frames* to its write-ahead log: pages with a header.
 //!
-//! *Invariant*: each answer with frames is one transaction, which leaves the applied version.
-//! Status 400 is no error to a replica: it ends a sync, or a generation.
+//! *Invariant*: each answer with frames is one transaction, which brings the replica to the applied
+//! version. Status 400 is no error to a replica: it ends a sync, or a generation.
 
 use std::sync::Arc;
 
@@ -99,9 +99,8 @@ pub(in crate::server::http) async fn sync(call: HttpRequest) -> HttpResult {
     call.at_leader(|| Box::pin(send_frames(call.clone()))).await
 }
 
-/// The answer to one request of a sync.
 enum SyncPlan {
-    /// No frames: the replica goes on until it is in this generation.
+    /// No frames: the replica advances, one generation at a time, until it is in `current`.
     GoOn {
         current: u32,
     },
@@ -145,8 +144,8 @@ async fn plan(
 ///
 /// The replica's file may be newer than the first parts: after an export, or when another client of
 /// the file has gone ahead. A commit after each part would then mix versions. But SQLite stores a
-/// page only once in a transaction, and its frames would get other numbers than ours. So a frame
-/// that a later one overrides names a page beyond the end of the database, which SQLite ignores.
+/// page only once in a transaction, and its frames would get other numbers than ours. So a
+/// superseded frame names a page beyond the end of the database, which SQLite ignores.
 fn page_numbers(parts: &[Arc<LogPart>], page_count: u32) -> Vec<PageNo> {
     let mut numbers: Vec<PageNo> = parts.iter().flat_map(|part| &part.pages).copied().collect();
     let mut is_taken = vec![false; page_count as usize + 1];

@@ -19,7 +19,7 @@ use super::source::{PageSelection, ReplicaSource, catch_up, role_for_pages};
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// A waiting request looks this often whether its database was replaced.
+/// Interval at which a long poll checks whether its database was replaced.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 pub(in crate::server::http) async fn pull(call: HttpRequest) -> HttpResult {

@@ -1,6 +1,6 @@
 //! The version of a database that a replica gets, and the reading of its pages.
 //!
-//! *Invariant*: pages leave only while the caller has the role that it needed at the start.
+//! *Invariant*: pages are sent only while the caller has the role that it needed at the start.
 
 use std::sync::Arc;
 
@@ -124,14 +124,14 @@ impl ReplicaSource {
         })
     }
 
-    /// Logs that the caller gets a whole copy.
+    /// Writes to the audit log if the caller gets all pages.
     pub(super) fn audit(&self, pages: &PageSelection) {
         if let PageSelection::All(_) = pages {
             self.call.client.audit(&AdminAction::copy_database(self.call.database_text()));
         }
     }
 
-    /// Returns the pages that changed after `version`, so that later commits do not change them.
+    /// Returns the pages that changed after `version`, as copies or as a snapshot.
     pub(super) async fn part_after(&self, version: Option<u64>) -> Result<LogPart, Problem> {
         let pages = self.pages_after(version).await?;
         let is_small = pages.count() <= COPIED_PAGES_MAX;

@@ -27,7 +27,7 @@ const SNAPSHOTS_MAX: usize = 8;
 /// Limit of a part's age. Its pages may hold content that was deleted since.
 const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// Time in which a request counts as the sequel of the answer that ended at its frame.
+/// A request within this time after the answer that ended at its frame continues the same sync.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Answers after which a sync ends, if the next request comes on the last answer's connection.
@@ -43,7 +43,7 @@ const UNSTORED_MAX: u32 = 3;
 const STORING: Duration = Duration::from_secs(10);
 const STORING_PER_FRAME: Duration = Duration::from_millis(5);
 
-/// Within this time after an answer, its replica may still hold the lock of its file.
+/// Within this time after storing an answer, a replica may still hold the lock of its file.
 const LOCKED: Duration = Duration::from_secs(1);
 
 /// Some pages of one version, in ascending order.
@@ -57,7 +57,7 @@ pub(in crate::server::http) struct LogPart {
 }
 
 pub(in crate::server::http) enum PartContent {
-    /// The bytes of the pages, with their share of the node's room for copies.
+    /// The bytes of the pages, with their share of the node's limit of copied pages.
     Copied {
         bytes: Vec<u8>,
         _room: OwnedSemaphorePermit,
@@ -113,13 +113,12 @@ struct UnstoredAnswers {
     due: Instant,
 }
 
-/// What a replica lacks of a log.
 pub(in crate::server::http) enum FrameGap {
     Nothing,
     Frames(SyncRound),
     /// Frames that the log no longer has.
     Forgotten,
-    /// No answer has ended at its frame.
+    /// No answer has ended at the replica's last frame, so it has not followed this log.
     Unknown,
 }
 
@@ -137,7 +136,7 @@ pub(in crate::server::http) struct FrameLog {
     unstored: BTreeMap<u32, UnstoredAnswers>,
     /// When a replica has last shown that it stored an answer.
     stored: Option<Instant>,
-    /// Number of replicas that were sent on to this log, and have not asked for its frames yet.
+    /// Number of replicas that were sent to this generation, and have not asked for frames yet.
     expected: u32,
 }
 
@@ -222,14 +221,14 @@ impl FrameLog {
         (answer, end)
     }
 
-    /// Records that the last frame of an answer leaves.
+    /// Records that the last frame of an answer is being sent.
     pub(in crate::server::http) fn record_sent(&mut self, frame: u32) {
         let Some(end) = self.ends.get_mut(&frame) else { return };
         let now = Instant::now();
         end.sent = Some(now);
 
-        // A client also fails while another one stores frames in the same file. That passes by
-        // itself, and a repair would harm both: each must lock the file for a new generation.
+        // A client also fails while another one stores frames in the same file. That is transient,
+        // and a repair would harm both: each must lock the file for a new generation.
         if self.stored.is_some_and(|at| at.elapsed() < LOCKED) {
             return;
         }
@@ -241,7 +240,6 @@ impl FrameLog {
         }
     }
 
-    /// Drops the oldest parts until the log is within its limits.
     pub(super) fn forget_old_parts(&mut self) {
         let mut copied = 0;
         let mut snapshots = 0;
