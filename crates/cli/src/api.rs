@@ -41,15 +41,15 @@ const PROBE_OF_MEMBER: &str = "/livez";
 /// have an unknown outcome.
 const PROBE_OF_LEADER: &str = "/cluster?leader";
 
-/// Route that a secure node refuses with 403 if it comes in plain text from another machine.
+/// Route with which a client tests whether a node refuses unencrypted requests (403).
 const PROBE_OF_PLAIN_TEXT: &str = "/version";
 
-/// Pause between the probes of a member that is working on a request, and their time limit.
+/// Interval and timeout of the liveness probes to a member that is working on a request.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 const WATCH_ANSWER_MAX: Duration = Duration::from_millis(2500);
 
-/// Header that each error of a node has, except that of a probe. A proxy's error lacks it.
-/// Its value is the error's code, which a member reads when it forwards the answer.
+/// Header with the code of a node's error. Errors of probes and of proxies lack it. A member reads
+/// it when it forwards the answer.
 pub const CODE_HEADER: &str = "quire-error";
 
 const OUTCOME_UNKNOWN: &str = "It is unknown if the change was made: look before you repeat it";
@@ -98,9 +98,8 @@ pub(crate) struct RefusedRequest {
     message: String,
 }
 
-/// Returns `None` for a request that the cluster has refused, as for lack of a role. Any other
-/// error stays one: a check must not pass because an election was under way, or a member has
-/// failed.
+/// Returns `None` for a request that the cluster has refused, as for lack of a role. Other errors
+/// are returned: a check must not pass because an election was under way, or a member has failed.
 pub(crate) fn unless_refused<T>(answer: Result<T>) -> Result<Option<T>> {
     let is_refusal = |refused: &RefusedRequest| refused.status.is_client_error();
     match answer {
@@ -110,7 +109,6 @@ pub(crate) fn unless_refused<T>(answer: Result<T>) -> Result<Option<T>> {
 }
 
 impl Api {
-    /// Sends JSON, and returns the answer's JSON.
     pub async fn call(&self, method: Method, path: &str, body: Value) -> Result<Value> {
         self.call_as(method, path, body).await
     }
@@ -207,7 +205,7 @@ impl Api {
     }
 }
 
-/// Asks one member a probe, such as `/readyz`. The error has the member's address and its reason.
+/// Sends a probe, such as `/readyz`, to one member. The error has its address and its reason.
 pub(crate) async fn probe(address: &str, path: &'static str, within: Duration) -> Result<()> {
     let request = anonymous(path);
     ask::learn_name(address).await;
@@ -254,7 +252,7 @@ async fn wait_until_frozen(address: &str, probe: &ApiRequest) {
         sleep(WATCH_EVERY).await;
         let deadline = Instant::now() + WATCH_ANSWER_MAX;
         let is_missed = exchange(address, probe, deadline).await.is_err();
-        // A member that refuses at once may be full or stopping, and still finish its request.
+        // Only a timeout counts: an overloaded or stopping member may still finish the request.
         if is_missed && Instant::now() >= deadline {
             return;
         }

@@ -19,15 +19,15 @@ use quire_client::{Client, DriverError, Leader, MemoryStore, NodeInfo, Options};
 /// A member that does not answer a light request within this time counts as frozen.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// Time limit of a name's first lookup. Each unresponsive name server costs 5 s, and there may be
-/// two.
+/// Time limit of a name's first DNS lookup. Each unresponsive name server costs 5 s, and there may
+/// be two.
 const LOOKUP_MAX: Duration = Duration::from_secs(12);
 
 /// Time for which [`race`] waits for one address, before it also asks the next.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// Waits for the first lookup of `address`. Call it before a short time limit begins: a slow name
-/// server must not make a healthy member look frozen.
+/// Waits for the first DNS lookup of `address`. Call it before a short time limit begins: a slow
+/// name server must not make a healthy member look frozen.
 pub(crate) async fn learn_name(address: &str) {
     let dial = super::credentials::apply(Options::default()).dial;
     // The connection reports a failure.
@@ -76,7 +76,6 @@ pub(crate) async fn locate(client: &Client, id: u64, listed: &str) -> anyhow::Re
     located.map_err(|error| anyhow!("the member at {listed} does not answer ({error})"))
 }
 
-/// Outcome of [`race`].
 pub(crate) struct Race<'a, T, E> {
     /// The first address that has answered, with its answer.
     pub winner: Option<(&'a str, T)>,
@@ -84,8 +83,8 @@ pub(crate) struct Race<'a, T, E> {
     pub failures: Vec<(&'a str, E)>,
 }
 
-/// Asks the addresses in their order until one answers, but does not wait for a slow one. So
-/// `question` must be harmless, and have a time limit.
+/// Sends hedged requests: asks the addresses in order until one answers, without waiting for a slow
+/// one. So `question` must be safe to repeat, and have a timeout.
 pub(crate) async fn race<'a, T, E, F: Future<Output = Result<T, E>>>(
     addresses: &[&'a str],
     question: impl Fn(&'a str) -> F,

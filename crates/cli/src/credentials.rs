@@ -157,7 +157,7 @@ impl ControlDial {
             return Err(io::ErrorKind::InvalidInput.into());
         }
         match std::os::unix::net::UnixStream::connect(&socket) {
-            // A path that is too long is invalid here, but `connect_control` can use it.
+            // A path too long for a socket fails here, but `connect_control` handles it.
             Err(error) if error.kind() != io::ErrorKind::InvalidInput => Err(error),
             _ => Ok(Arc::new(ControlDial(socket))),
         }

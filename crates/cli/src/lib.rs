@@ -44,7 +44,7 @@ use events::{erasures, leases, logs, projections};
 use process::{CommandError, block_on, block_on_detached};
 use run::{bench, config, supervisor, up};
 
-/// The node's code with which a command checks a file before it changes a cluster.
+/// Hooks into the node's code, with which a command checks a file before it changes a cluster.
 #[derive(Clone, Copy)]
 pub struct NodeRules {
     pub functions: data::Functions,

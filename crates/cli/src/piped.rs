@@ -1,5 +1,5 @@
-//! `-` in place of a file. The image has no `tar` for `kubectl cp`, so files leave and enter a
-//! container through standard output and input.
+//! `-` in place of a file. The container image has no `tar` for `kubectl cp`, so files leave and
+//! enter a container through standard output and input.
 //!
 //! *Invariant*: a command fails unless its reader has taken the whole file.
 
@@ -55,7 +55,7 @@ impl PipeSpool {
     }
 }
 
-/// A pipe can block for ever. After Ctrl-C, the runtime would wait for a thread of its own.
+/// Uses a detached thread: a pipe can block forever, and Tokio would wait for it after Ctrl-C.
 async fn on_own_thread(copy: impl FnOnce() -> io::Result<()> + Send + 'static) -> Result<()> {
     let (sender, done) = tokio::sync::oneshot::channel();
     std::thread::Builder::new().spawn(move || sender.send(copy()))?;

@@ -87,7 +87,7 @@ pub(crate) fn block_on_detached<F: Future>(work: F) -> Result<F::Output, Command
 }
 
 fn runtime() -> Result<Runtime, CommandError> {
-    // Tokio panics if it gets no worker, as at a container's limit of processes.
+    // Tokio panics if it cannot start a worker thread, as at a container's limit of processes.
     let mut builder = if can_start_threads(2) {
         Builder::new_multi_thread()
     } else {
@@ -103,12 +103,12 @@ fn can_start_threads(count: u8) -> bool {
     count == 0 || start().is_ok_and(|thread| thread.join().unwrap_or(false))
 }
 
-/// The error of a step that Ctrl-C or SIGTERM has ended, with the word for that signal.
+/// The error of a step that Ctrl-C or SIGTERM has ended, with "interrupted" or "terminated".
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct InterruptedError(&'static str);
 
-/// Ends at the first Ctrl-C or SIGTERM, with the word for it.
+/// Resolves at the first Ctrl-C or SIGTERM, to "interrupted" or "terminated".
 type Interruption = Shared<BoxFuture<'static, &'static str>>;
 
 /// Set by [`remember_interruption`].
@@ -126,8 +126,8 @@ pub(crate) fn next_interruption() -> Result<Interruption> {
     Ok(first.boxed().shared())
 }
 
-/// From now on, a signal also ends each later [`unless_interrupted`]. A command of several steps
-/// would else miss a signal between two of them, or in a step whose failure it accepts.
+/// From now on, a signal also ends each later [`unless_interrupted`]. Otherwise a command would
+/// miss a signal between two such steps, or in a step whose error it ignores.
 ///
 /// No signal kills the process any longer, so each change and each long wait must be such a step.
 pub(crate) fn remember_interruption() -> Result<()> {

@@ -1,4 +1,4 @@
-//! Temporary files of commands. Under a read-only root they go to the node's data directory.
+//! Temporary files of commands. If the root is read-only, they go to the node's data directory.
 
 use std::fs::Permissions;
 use std::io;
@@ -24,7 +24,7 @@ pub(crate) fn new_directory() -> Result<TempDir> {
     builder.tempdir_in(&parent).with_context(|| scratch::cannot_write(&parent))
 }
 
-/// Creates a file that only this user can read, and that is removed unless it gets a name.
+/// Creates a file that only this user can read, and that is removed unless it is persisted.
 pub(crate) fn file_in(directory: &Path) -> io::Result<NamedTempFile> {
     NamedTempFile::new_in(directory).map_err(owners::explain(directory))
 }

@@ -37,7 +37,7 @@ use crate::output::table::Output;
 pub use args::SqlArgs;
 use runner::{ScriptEnd, Shell, report};
 
-/// As much as a pipe takes at once.
+/// The capacity of a pipe.
 const OUTPUT_BUFFER_BYTES: usize = 64 << 10;
 
 pub(crate) async fn run(mut args: SqlArgs, functions: Functions) -> Result<ExitCode> {

@@ -182,7 +182,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
     Ok(())
 }
 
-/// `action` is `add` or `change`, by which the route knows whether the user must exist already.
+/// `action` is `add` or `change`, and tells the route whether the user must exist already.
 async fn save(api: &Api, args: &UserArgs, action: &str) -> Result<()> {
     let UserArgs { name, role, password_file, remove_password } = args;
     let password = password_file.as_deref().map(read_password).transpose()?;

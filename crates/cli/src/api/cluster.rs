@@ -1,7 +1,7 @@
-//! Chooses a cluster when the user's addresses lead to several, by the [`Vote`] of the driver.
+//! Chooses a cluster if the user's addresses belong to several. Each address counts in a [`Vote`].
 //!
 //! *Invariant*: each later request names that cluster, so a node of another one refuses it even if
-//! it has missed the vote.
+//! that node did not answer during the vote.
 
 use std::collections::BTreeSet;
 

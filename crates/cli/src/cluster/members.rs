@@ -209,7 +209,7 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
         ClusterCommand::Leader(asked) => {
             let client = asked.client()?;
             let leader = client.leader().await?;
-            // A leader that has lost its quorum keeps its title. A dqlite server has no status.
+            // A leader without a quorum still calls itself leader. dqlite has no status request.
             let trouble = client.status().await.map(|it| it.why.to_string()).unwrap_or_default();
             ensure!(
                 !trouble.starts_with(NO_LEADER),
@@ -280,8 +280,8 @@ fn is_voter(member: &NodeInfo) -> bool {
     role_of(member) == Some(Role::Voter)
 }
 
-// The leader refuses with the words of dqlite, such as "server ID is not valid". So the next four
-// functions check first, and name the cause.
+// The leader refuses with dqlite's vague messages, such as "server ID is not valid". So the next
+// four functions check first, and name the cause.
 
 async fn replace(named: &MemberArgs, new: Option<&str>) -> Result<()> {
     let old = named.find().await?;
@@ -394,8 +394,7 @@ impl RequestArgs {
     }
 
     /// Waits until the cluster has a member without a vote, and tells the user how to start one.
-    /// That may be the member to replace: the leader gives a dead one's vote to a new one by
-    /// itself.
+    /// The non-voter may be the member to replace, since the leader itself demotes a dead voter.
     async fn wait_for_spare(&self, client: &Client) -> Result<()> {
         let (deadline, mut said) = (Instant::now() + self.timeout, false);
         loop {
@@ -436,8 +435,8 @@ impl RequestArgs {
         }
     }
 
-    /// Returns the list of any server, if too few of its voters answer to elect a leader, or if no
-    /// address leads to the leader.
+    /// Returns the member list from any server that answers, but only if there is no quorum or the
+    /// leader is unreachable. Otherwise returns `None`.
     async fn list_without_quorum(&self, client: &Client) -> Option<Vec<MemberLine>> {
         let addresses = self.server.addresses();
         let servers: Vec<&str> = addresses.iter().map(String::as_str).collect();
@@ -540,10 +539,10 @@ struct MemberLine {
     /// Reason why the member is not healthy.
     #[serde(skip_serializing_if = "Option::is_none")]
     trouble: Option<String>,
-    /// True when the member answers at a given address, and not at its own.
+    /// True when the member is reached at an address from the user (a forwarded port), not its own.
     #[serde(skip)]
     is_forwarded: bool,
-    /// The leader that the member hears.
+    /// The leader that the member follows.
     #[serde(skip)]
     follows: Option<u64>,
 }
@@ -575,7 +574,7 @@ impl MemberLine {
         let status = member.status().await?;
         self.trouble = Some(status.wrong.to_string()).filter(|why| !why.is_empty());
         self.follows = status.why.as_bytes().is_empty().then_some(status.leader);
-        // A leader that has lost its quorum keeps its title.
+        // A leader without a quorum still names itself as leader.
         self.leader &= !status.why.to_string().starts_with(NO_LEADER);
         Ok(())
     }

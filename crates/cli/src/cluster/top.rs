@@ -31,11 +31,11 @@ use crate::process::{next_interruption, say};
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// Limits of the databases that are asked for projections, and of the rows of the two lists.
+/// Most databases that are asked for projections, and most projections or slow statements shown.
 const DATABASES_MAX: usize = 20;
 const ROWS_MAX: usize = 10;
 
-/// A narrower terminal shows the members in two tables, which have these columns of the one table.
+/// In a narrower terminal, the members' table is split into two, with the columns listed below.
 const ONE_TABLE_WIDTH_MIN: u16 = 120;
 const STATE_COLUMNS: &[usize] = &[0, 1, 2, 3, 10];
 const LOAD_COLUMNS: &[usize] = &[0, 4, 5, 6, 7, 8, 9];
@@ -124,7 +124,7 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
     let mut before = sample_all(&client, &members).await;
     loop {
         tokio::time::sleep(args.every).await;
-        // The first addresses may be gone by now.
+        // The addresses from `--server` may be down by now, so use those that answered last.
         if !before.is_empty() {
             api.addresses = before.values().map(|sample| sample.address.clone()).collect();
         }
@@ -194,7 +194,7 @@ async fn sample_all(client: &Client, members: &[MemberSummary]) -> BTreeMap<u64,
 }
 
 impl MemberSample {
-    /// Adds the series of a metric that have `label`.
+    /// Sums the series of a metric that have `label`.
     fn sum(&self, name: &str, label: &str) -> f64 {
         let is_wanted =
             |series: &str| series.split('{').next() == Some(name) && series.contains(label);
@@ -273,7 +273,7 @@ fn draw_members(
     Ok(())
 }
 
-/// Adds a line if transactions were replayed or refused.
+/// Adds a line if concurrent transactions were replayed or had conflicts.
 fn draw_replays(
     output: &mut Output<'_>,
     before: &BTreeMap<u64, MemberSample>,

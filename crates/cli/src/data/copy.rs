@@ -16,7 +16,7 @@ use crate::process::{note, unless_interrupted};
 use quire_base::DatabaseName;
 use quire_client::Client;
 
-/// The answer comes at the end of the copy. So its time limit grows by this for each page.
+/// The node answers only when the copy is done. So the timeout grows by this for each page.
 const PAGE_MAX: Duration = Duration::from_millis(5);
 
 const COPY_MAX: Duration = Duration::from_secs(120);

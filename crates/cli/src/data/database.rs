@@ -22,7 +22,7 @@ use crate::args::{ServerArgs, parse_wait};
 use crate::backup::statuses::show_keep;
 use crate::process::note;
 
-/// Time limit and number of the attempts of [`look_up`].
+/// Timeout and maximum number of attempts of [`look_up`].
 const LOOK_UP_MAX: Duration = Duration::from_secs(10);
 const LOOK_UPS_MAX: usize = 2;
 
@@ -163,7 +163,7 @@ pub async fn execute(
 }
 
 /// Warns after a drop or a replacement if the database's archive fails. The leader allows those
-/// changes while it cannot see the archive's files, because they are usually only out of reach.
+/// changes even if it cannot read the archive's files, because that is usually temporary.
 pub(super) async fn warn_of_failing_archive(client: &Client, name: &str) {
     let listed = archives_of(client, name).await.map(|it| it.archives).unwrap_or_default();
     if let Some(error) = listed.into_iter().filter(|it| it.database == name).find_map(|it| it.error)
@@ -179,9 +179,8 @@ async fn archives_of(client: &Client, name: &str) -> Option<ArchiveList> {
     look_up(client, None, &format!("/archives?database={name}")).await.ok()
 }
 
-/// Returns a warning if a rename has shortened the retention under `name`. A database has one
-/// archive. If it brings its own, with another destination than `name` had, it also brings its own
-/// retention.
+/// Returns a warning if a rename has shortened the retention under `name`. A renamed database whose
+/// archive has another destination than that of `name` keeps that archive and its retention.
 async fn archive_after_rename(client: &Client, name: &str) -> Option<String> {
     let archives = settled_archives(client, name).await?;
     let of_name = archives.archives.iter().filter(|it| it.database == name);
@@ -196,7 +195,7 @@ async fn archive_after_rename(client: &Client, name: &str) -> Option<String> {
 }
 
 /// Lists the archives under a name. The archive of a database that was just dropped needs a moment
-/// to end. Until then it cannot be told from that of the present database, so this waits.
+/// to end. Until then it looks like the archive of the live database, so this waits.
 async fn settled_archives(client: &Client, name: &str) -> Option<ArchiveList> {
     let deadline = tokio::time::Instant::now() + LOOK_UP_MAX;
     loop {

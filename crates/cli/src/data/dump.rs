@@ -33,7 +33,7 @@ pub struct DumpArgs {
 
 pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
     if args.file == Path::new(piped::NAME) {
-        // The node ends a copy that is not read, and the reader of a pipe may be slow.
+        // Spools to a file: the node aborts a stalled dump, and the pipe's reader may be slow.
         let spool = PipeSpool::for_output()?;
         let mut dump = begin(args).await?;
         let copy = async {

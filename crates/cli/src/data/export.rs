@@ -155,8 +155,8 @@ async fn write(
     };
 
     let mut rows = session.query_stream(&query, params![]).await?;
-    // A column may still await its type here, but have its final one in the table that imports the
-    // file. So the values are written for the latter.
+    // An untyped column may have a type in the importing table, so values are written for that
+    // case.
     let with_type = |it: &Column| Column { awaits_type: false, ..it.clone() };
     let columns = table.map(|table| table.columns.iter().map(with_type).collect());
     let columns: Vec<Column> = columns.unwrap_or_else(|| {

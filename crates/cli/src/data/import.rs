@@ -4,14 +4,14 @@
 //! |---|---|
 //! | `database` | the steps for a whole database |
 //! | `source`, `dump` | reads an SQLite file; first turns a dump into one |
-//! | `bound` | the INSERTs of a dump that need no compiling |
+//! | `bound` | runs a dump's INSERTs as prepared statements |
 //! | `literals` | the values of a dump that SQLite would change |
 //! | `contents` | the tables of that file, and what a replacement would lose |
 //! | `load` | the steps for the rows of a table |
 //! | `table`, `rows` | the table in the cluster; the passes over the file |
 //! | `definition` | the types and comments that an import gives to columns |
 //! | `insert`, `references` | one transaction; the row that breaks a foreign key |
-//! | `bookmark` | how far an import in parts has got |
+//! | `bookmark` | the progress of `--commit-every` |
 //! | `report` | the notes and the refusals, and `--dry-run` |
 //!
 //! *Invariant*: the cluster's databases change in one step at the end, or not at all, unless the
@@ -99,7 +99,7 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
         !table.quoted.to_lowercase().starts_with("temp."),
         "a temporary table would end with this command"
     );
-    // The node refuses these too, but only after a missing database has been created.
+    // The node also refuses reserved names, but by then a missing database would have been created.
     let is_reserved =
         sql::is_reserved(&table.name) || table.name.to_ascii_lowercase().starts_with("sqlite_");
     ensure!(!is_missing || !is_reserved, "the name {name} is reserved: choose another one");

@@ -33,7 +33,7 @@ enum MigrateMode {
     Repair,
 }
 
-/// The words of the command line.
+/// The positional arguments, parsed.
 #[derive(Clone, Copy)]
 pub(crate) struct MigrateTarget<'a> {
     mode: MigrateMode,
@@ -100,7 +100,7 @@ fn parse_placeholder(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl MigrateArgs {
-    /// Returns the database and the folder, wherever `status` or `repair` stands.
+    /// Returns the database and the folder, at any position of `status` or `repair`.
     pub(crate) fn target(&self) -> Result<MigrateTarget<'_>, CommandError> {
         let usage = |text: &str| Err(CommandError::Usage(text.to_owned()));
         let (mode, name, dir) = match (&*self.database, &*self.dir, self.third.as_deref()) {
@@ -150,7 +150,7 @@ pub(crate) async fn run(
         baseline: args.baseline.as_deref().map(find).transpose()?,
         ignores_history: args.ignore_history,
         has_foreign_keys: !args.no_foreign_keys,
-        // Nobody reads a warning among those of a thousand tenants.
+        // In a set, tables without a migration history are an error. A warning would be overlooked.
         needs_history: set.is_some(),
         is_repair: mode == MigrateMode::Repair,
         is_dry: args.dry_run,
@@ -194,7 +194,7 @@ async fn run_on_one(
         };
         let report = match migration.run(&*database).await {
             Ok(report) => report,
-            // It is not dropped again, because another command may be migrating it by now.
+            // The new database is not dropped, because another command may be migrating it by now.
             Err(error)
                 if !exists
                     && !args.dry_run

@@ -1,5 +1,5 @@
-//! Reads a database for the checks of an import or a restore. A closed schema gate admits no SQL,
-//! but it gives a dump. So the queries then run on a temporary copy.
+//! Reads a database for the checks of an import or a restore. A closed schema gate (during a schema
+//! upgrade) refuses SQL but allows a dump. The queries then run on a temporary copy.
 
 use std::io::Write as _;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `quire reads`: the read level of the clients that name none.
+//! `quire reads`: sets or shows a database's default read level.
 
 use anyhow::Result;
 use clap::Subcommand;

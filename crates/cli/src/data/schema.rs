@@ -1,4 +1,5 @@
-//! `quire schema`: updates of an application's schema, and the state of each node's schema gate.
+//! `quire schema`: updates of an application's schema, and the state of each node's *schema gate*,
+//! which refuses clients until all nodes have a compatible schema.
 //!
 //! *Invariant*: `schema check` and `schema dump` change no database of a cluster. `schema new`
 //! never overwrites a file.
@@ -159,7 +160,7 @@ async fn check(dir: &Path, data: &rehearsal::DataArgs, node: NodeRules) -> Resul
         schema.len() - own,
         schema.len(),
     ));
-    // Builds that lack only these can run beside this one.
+    // The trailing compatible updates: builds that lack only those can run beside this one.
     let last = module.updates().iter().rev().take_while(|update| update.is_compatible());
     if let Some(first) = last.last() {
         say(format_args!("compatible with old builds: all updates from {}", first.name()));
@@ -237,12 +238,12 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
     let mut lines = Vec::new();
     for node in &reply.nodes {
         let mut line = LevelLine::of(node);
-        // The address of an application's instance is no member's, and must not get our token.
+        // Only members are asked. An application's instance must not get our token.
         if line.name == name_of_member(line.id)
             && let Some(own) = ask_at(client, line.id, &line.address, ASK_MAX).await
         {
             line.gate = Some(own.gate.to_string());
-            // An open gate stays open when another node takes API extensions back.
+            // An open gate stays open even if another node is downgraded to fewer API extensions.
             if own.open != 0 && line.status == NodeStatus::Blocked.to_string() {
                 line.status = NodeStatus::Online.to_string();
                 line.message = NodeStatus::Online.message();
@@ -294,8 +295,8 @@ async fn ask_at(
 }
 
 /// Asks each member, because the table of nodes shows neither a running migration nor a failed one.
-/// The report of a migrating node replaces the leader's: its migration blocks the heartbeats of the
-/// others, and only it knows that.
+/// A migrating node's report replaces the leader's, because only that node knows why the others'
+/// heartbeats are blocked.
 async fn add_own_reports(client: &Client, of_leader: SchemaStatus) -> SchemaStatus {
     let members =
         of_leader.nodes.iter().filter(|node| node.name.to_string() == name_of_member(node.id));

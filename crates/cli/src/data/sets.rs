@@ -1,5 +1,5 @@
-//! What the commands on a set of databases share: the list of its databases, and the work on each.
-//! A database of a set is a *tenant*.
+//! Lists the databases of a set such as `t_*`, and runs a command's work on each. A database of a
+//! set is a *tenant*.
 //!
 //! *Invariant*: a failed tenant does not stop the others. It is named, and the command fails.
 
@@ -60,12 +60,12 @@ pub(crate) async fn list(api: &Api, set: &DatabaseSet) -> Result<Vec<ListedDatab
     }
 }
 
-/// The error of a command whose set is empty. It is more likely mistyped than finished.
+/// The error of a command whose set is empty. The pattern is probably mistyped.
 pub(crate) fn no_match(set: &DatabaseSet) -> anyhow::Error {
     anyhow::anyhow!("no database that you may read belongs to {set}: see `quire database list`")
 }
 
-/// True if the database exists. Asks for no other.
+/// True if the database exists. Does not list all databases.
 pub(crate) async fn exists(client: &Client, name: &str) -> Result<bool, DriverError> {
     Ok(digest_if_exists(client, name).await?.is_some())
 }
@@ -82,7 +82,7 @@ pub(super) async fn digest_if_exists(
 
 /// Runs one command's work on the tenants of a set, and remembers those that have failed.
 pub(crate) struct TenantRun<'a> {
-    /// Tells a failed tenant from a cluster that is down. `None` if the work needs no leader.
+    /// Probed after failures, to stop early if the cluster is down. `None` if no leader is needed.
     api: Option<&'a Api>,
     failed: Vec<String>,
 }
@@ -150,7 +150,7 @@ pub(crate) fn count(databases: usize) -> String {
     plural(databases as u64, "database")
 }
 
-/// Joins the first of `names`.
+/// Joins the first `NAMED_MAX` of `names`.
 pub(crate) fn some_of(names: &[String]) -> String {
     let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
     names[..names.len().min(NAMED_MAX)].join(", ") + more
@@ -186,7 +186,7 @@ impl SetRoles {
         self.0.iter().any(|(set, ..)| set.contains(name))
     }
 
-    /// Names the users who get a role on `names`. `former` is the name before a renaming.
+    /// Prints who gains access to `names` by a role on a set. `former` is the name before a rename.
     pub(crate) fn print_gains(&self, names: &[&str], former: Option<&str>) {
         for gain in self.gains(names, former) {
             note(format_args!("note: {gain}"));

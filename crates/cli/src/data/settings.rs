@@ -11,7 +11,7 @@ use crate::api::answers::SettingsInfo;
 use crate::output::table::Output;
 use quire_client::Value;
 
-/// Each is also the command that changes it.
+/// The names of the settings. Each is also the command that changes that setting.
 const NAMES: [&str; 4] = ["concurrent", "changes", "reads", "replicas"];
 
 impl SettingsInfo {

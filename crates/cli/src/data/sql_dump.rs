@@ -150,7 +150,7 @@ impl DumpWriter<'_> {
         Ok(own.filter(|object| selected.is_empty() || selected.contains(&object.id)).collect())
     }
 
-    /// Writes SQL that is no row of a table.
+    /// Writes a statement other than a row's INSERT, unless `data_only` is set.
     fn define(&mut self, sql: &str) -> Result<()> {
         if !self.selection.data_only {
             writeln!(self.out, "{sql}")?;

@@ -1,4 +1,4 @@
-//! `quire supervised`: gives a database to a program under `quire run`, and moves that program.
+//! `quire supervised`: reserves a database for a program under `quire run`, or moves the program.
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 

@@ -25,7 +25,7 @@ pub(crate) struct UnknownOutcome {
     pub advice: String,
 }
 
-/// Returns the cause of `error`, without the words that nothing was changed.
+/// Returns the cause of `error`, without the suffix "nothing was changed".
 pub(crate) fn cause_of(error: &anyhow::Error) -> &anyhow::Error {
     error.downcast_ref().map_or(error, |UnchangedError(cause)| cause)
 }
@@ -40,8 +40,7 @@ pub(crate) fn is_interruption(error: &anyhow::Error) -> bool {
 pub struct RestoreUpload<'a> {
     /// The leader checks this digest, and only warns if the database fails its other checks.
     pub digest: u128,
-    /// Suffix of the database's name in the requests. It tells the leader what the database
-    /// continues.
+    /// Suffix of the database's name in the requests. It names the original of the restore.
     pub name_suffix: &'a str,
     /// False if the caller shows the progress.
     pub shows_progress: bool,

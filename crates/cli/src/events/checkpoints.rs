@@ -1,4 +1,4 @@
-//! `quire events checkpoints`: lists the checkpoints of consumers, with their lag.
+//! `quire events checkpoints`: lists how far each event consumer has read, and its lag.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! `quire erasures`: lists and repeats the erasures of `quire-events`. A backup has the keys of the
-//! subjects that were erased after it. So a restore or an import repeats the erasures too.
+//! `quire erasures`: lists and repeats the erasures of `quire-events`. An *erasure* destroys the
+//! encryption key of a *subject*, such as a person. An older backup still has that key, so a
+//! restore or an import repeats the later erasures.
 //!
-//! *Invariant*: a database is replaced only after its list is in a file, unless it is missing or
-//! cannot be read. That file is removed only when the database has all its erasures.
+//! *Invariant*: a readable database is replaced only after its erased subjects are saved in a file.
+//! That file is removed only when the database has all its erasures.
 
 mod known;
 mod lists;
@@ -86,7 +87,7 @@ pub(crate) async fn run(args: &AdminArgs<ErasuresCommand>) -> Result<()> {
     }
 }
 
-/// The erasures that the new content of a database must get.
+/// The erasures that must be repeated in a restored or imported database.
 pub struct PendingErasures {
     client: Client,
     name: String,
@@ -95,9 +96,9 @@ pub struct PendingErasures {
     subjects: Vec<String>,
     /// File with `subjects`, unless there are none.
     file: Option<PathBuf>,
-    /// True once the new content has shown the table of the keys.
+    /// True once the table `ev_key` was seen in the uploaded pages.
     has_key_table: bool,
-    /// True if the new content has got `subjects` before its upload.
+    /// True if `subjects` were erased in the file before its upload.
     is_repeated: bool,
     replaced: ReplacedDatabase,
     /// True if no later erasure can be missing from `subjects`.
@@ -107,7 +108,7 @@ pub struct PendingErasures {
 /// What is known of the database that the upload replaces.
 enum ReplacedDatabase {
     Unasked,
-    /// It is missing, damaged or not readable by this user. Has the reason.
+    /// It is missing, damaged or not readable by this user. The string is the reason.
     Lost(String),
     Read {
         id: Option<DatabaseId>,
@@ -125,7 +126,7 @@ pub(crate) struct UnrepeatedErasures {
 }
 
 impl PendingErasures {
-    /// Begins with the operator's list. With `replaces`, the present database is asked too.
+    /// Starts with the list from `--erasures`. With `replaces`, the old database's are added later.
     pub fn new(
         cluster: &ClusterArgs,
         name: &str,
@@ -147,8 +148,8 @@ impl PendingErasures {
         })
     }
 
-    /// Takes each piece of a restore, and `None` after the last. Then it collects the erasures, and
-    /// writes them to a file. Only content with keys makes it ask the `sources`.
+    /// Call with each chunk of restored pages, then with `None`, which collects the erasures and
+    /// saves them in a file. `sources` are read only if the pages have the table `ev_key`.
     pub(crate) async fn follow(
         &mut self,
         pages: Option<&[u8]>,
@@ -185,15 +186,15 @@ impl PendingErasures {
             let found = LocatedState { state: SavedState::of_file(&self.name), destination: None };
             let had_list = self.is_complete;
             self.read_sources(sources, &found).await?;
-            // Only the name ties the file to those sources. If the replaced database was read, it
-            // lacked some subjects of the file, so only the operator's list makes this complete.
+            // The sources match the file only by name. If the replaced database was read, it lacked
+            // some of the file's subjects. The list is then complete only with `--erasures`.
             self.is_complete &= had_list || !matches!(self.replaced, ReplacedDatabase::Read { .. });
         }
         self.save()
     }
 
-    /// Adds the subjects of the present database. Fails if a later attempt may get a list that this
-    /// one has not.
+    /// Adds the erased subjects of the database to be replaced. Fails on errors that a retry may
+    /// cure.
     async fn read_replaced(&mut self) -> Result<()> {
         if !self.replaces || self.args.no_erasures {
             return Ok(());
@@ -264,7 +265,7 @@ impl PendingErasures {
         Ok(())
     }
 
-    /// True if a schema gate may keep the erasures out after the upload.
+    /// True if a closed schema gate may refuse the SQL that repeats the erasures after the upload.
     pub(crate) fn may_meet_gate(&self) -> bool {
         let has_gate = matches!(self.replaced, ReplacedDatabase::Read { has_gate: true, .. });
         has_gate && self.has_key_table && !self.subjects.is_empty()
@@ -277,7 +278,7 @@ impl PendingErasures {
         Ok(())
     }
 
-    /// Takes the error of the upload. Keeps the file if the database may have been replaced.
+    /// Handles the upload's error. Keeps the saved list if the database may have been replaced.
     pub fn abandon(&self, mut error: anyhow::Error) -> anyhow::Error {
         match (&self.file, error.downcast_mut::<UnknownOutcome>()) {
             (Some(file), Some(unknown)) => unknown.advice = format!(", and {}", self.advice(file)),
@@ -367,9 +368,8 @@ impl PendingErasures {
         ));
     }
 
-    /// A command that was killed after its upload leaves a database without the erasures, and their
-    /// list. Only the operator knows whether a list is of this cluster, and no erasure can be
-    /// undone.
+    /// Warns of lists saved by commands that were killed before they could repeat them. They are
+    /// not applied, because they may be from another cluster, and no erasure can be undone.
     fn warn_of_lists_left_behind(&self) {
         let name = &self.name;
         let is_known = |subject: &String| self.subjects.binary_search(subject).is_ok();

@@ -1,6 +1,6 @@
 //! `quire leases`: shows and ends the leases of an application that uses `quire-events`.
 //!
-//! *Invariant*: the end of a lease raises its fence. So its owner can commit no fenced write.
+//! *Invariant*: ending a lease raises its fencing token, so the old owner's fenced writes fail.
 
 use anyhow::{Result, ensure};
 use clap::Subcommand;

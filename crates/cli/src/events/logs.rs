@@ -254,7 +254,7 @@ impl EventSelection {
         Ok((feed, after, vec![Filter { types, tags, source }]))
     }
 
-    /// Returns the error of a read after a position. Only the node knows where to resume.
+    /// Adds advice to the error of a read past the log's end. Only the node knows where to resume.
     async fn explain(&self, cluster: &ClusterArgs, after: Position, error: Error) -> anyhow::Error {
         if !matches!(error, Error::BeyondHead { .. }) {
             return error.into();
@@ -347,7 +347,7 @@ async fn output_closed() {
 fn print(events: &[Event]) -> Result<bool> {
     let mut lines = String::new();
     for event in events {
-        // JSON has these characters only between its tokens, where an escape would be wrong.
+        // In JSON, raw line ends and tabs occur only between tokens, so they must not be escaped.
         lines += &one_line(&http::event_json(event).replace(['\n', '\r', '\t'], " "));
         lines.push('\n');
     }

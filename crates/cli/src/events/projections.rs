@@ -1,4 +1,4 @@
-//! `quire projections`: shows and steers the projections of an application that uses
+//! `quire projections`: shows and controls the projections of an application that uses
 //! `quire-events`.
 //!
 //! *Invariant*: the command runs no handler. It records a request, and the application's projectors
@@ -26,7 +26,7 @@ use crate::process::{note, plural, say, shell_word};
 /// Beginning of the name of a consumer's checkpoint.
 const CONSUMER: &str = "reactor:";
 
-/// Pause between two looks at a rebuild.
+/// Interval at which a rebuild's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, Args)]
@@ -171,7 +171,7 @@ fn list(output: &mut Output<'_>, all: &[Status], checkpoints: &[CheckpointLag]) 
             let names =
                 [name.as_str().into(), stream.as_str().into(), aggregate_type.clone().into()];
 
-            // A status has a lag even if its log is elsewhere, or was dropped.
+            // The lag is hidden if the log is in another database or was dropped.
             let has_lag = position == 0 || position <= *head && !is_unmeasured;
             let head = has_lag.then_some(*head);
             let lag = has_lag.then_some(lag);
@@ -282,7 +282,7 @@ async fn follow(db: &dyn Database, name: &str, generation: u64, patience: Durati
             last.1.elapsed() < patience,
             "no projector builds {name} now: the rebuild goes on when the application runs one"
         );
-        // A look at many aggregates is slow. The rebuild gets most of the database's time.
+        // The status query is slow with many aggregates, and must not starve the rebuild.
         tokio::time::sleep(POLL_INTERVAL.max(4 * begun.elapsed())).await;
     }
 }

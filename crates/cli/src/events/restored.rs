@@ -6,7 +6,7 @@ use crate::api::answers::{RestoredLog, RestoredLogs};
 use crate::data::database::look_up;
 use crate::process::note;
 
-/// Prints a note for each log. The restore is done, so a leader that cannot tell is no failure.
+/// Prints a note for each log. The restore is done, so a failed request is ignored.
 pub(crate) async fn print_positions(client: &Client, database: &str) {
     let answer = look_up(client, None, &format!("/db/{database}/restored-logs")).await;
     let listed: RestoredLogs = answer.unwrap_or_default();

@@ -50,7 +50,7 @@ pub fn stdout() -> Box<dyn Write> {
     protect(Box::new(super::watched::WatchedStdout), io::stdout().is_terminal())
 }
 
-/// A terminal gets escapes, and a program gets the exact bytes.
+/// Wraps `out` to escape control characters if it is a terminal. A pipe gets the exact bytes.
 pub fn protect(out: Box<dyn Write>, is_terminal: bool) -> Box<dyn Write> {
     if is_terminal { Box::new(EscapingWriter(out)) } else { out }
 }

@@ -23,7 +23,7 @@ pub(super) fn with_margin(value: f64) -> String {
     }
 }
 
-/// A quick proof that `text` would survive twice the error. It needs a text without an exponent.
+/// Fast check that `text` reads as `size` even with twice that error. `None` if it has an exponent.
 fn has_wide_margin(size: f64, text: &str) -> Option<bool> {
     let (whole, fraction) = text.split_once('.')?;
     let fraction_digits: u64 = fraction.parse().ok()?;

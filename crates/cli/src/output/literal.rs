@@ -36,7 +36,7 @@ pub fn name(name: &str) -> String {
 
 /// Returns a text of `sqlite_schema` with a semicolon. The text may end within a comment.
 pub fn statement(stored: &str) -> String {
-    // SQLite ignores all after the first statement, so a script must not run that either.
+    // SQLite ignores any text after the first statement, so the dump must not have it either.
     match sql::pieces(stored).next() {
         Some(first) if first.complete => first.text.to_owned(),
         _ => {

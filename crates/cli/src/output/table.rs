@@ -85,12 +85,12 @@ pub struct OutputStyle {
     pub null: Option<String>,
     /// Table of the mode `insert`.
     pub table: Option<String>,
-    /// Puts `'` before each text for which `needs_guard` is true, in `csv`, `tabs` and `list`.
+    /// Prefixes formula-like texts with `'`, in the modes `csv`, `tabs` and `list`.
     pub guards_formulas: bool,
 }
 
-/// True if a spreadsheet may run `text` as a formula. Leading `'` are skipped, so that a reader can
-/// tell the guard from a `'` of the text.
+/// True if a spreadsheet may run `text` as a formula. Leading `'` are skipped, so that an import
+/// can tell an added `'` from one of the text.
 pub(crate) fn is_formula(text: &[u8]) -> bool {
     text.iter().find(|byte| **byte != b'\'').is_some_and(|first| b"=+-@\t\r".contains(first))
 }
@@ -119,7 +119,7 @@ pub struct ResultWriter<'a, 'w> {
     columns: Vec<String>,
     /// What precedes the value of each column, in the modes that repeat the names.
     labels: Vec<String>,
-    /// The current row. It leaves in one piece, because a terminal needs whole characters.
+    /// Buffer for the current row. It is written at once, because escaping needs whole characters.
     text: Vec<u8>,
     /// Table and columns of the mode `insert`, as SQL.
     target: String,

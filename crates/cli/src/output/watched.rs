@@ -23,7 +23,7 @@ impl Write for WatchedStdout {
 }
 
 fn remember(error: &io::Error) {
-    // A reader such as `head` has all that it wants, and an interrupted write is repeated.
+    // A closed pipe, as with `head`, loses nothing wanted, and an interrupted write is retried.
     if !matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::Interrupted) {
         FIRST_ERROR.get_or_init(|| error.to_string());
     }

@@ -32,7 +32,6 @@ pub(crate) fn check(first: u16, count: u16) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Finds `count` free ports.
 pub fn find(count: u16) -> std::io::Result<Vec<u16>> {
     // All listeners stay open until the end, so that the ports differ.
     let listeners: Vec<TcpListener> =

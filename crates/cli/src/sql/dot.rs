@@ -50,7 +50,7 @@ impl Shell {
             (".mode", arguments) => self.set_mode(arguments)?,
             (".nullvalue", [text]) => style.null = Some((*text).into()),
             (".once" | ".output", arguments) => self.begin_redirect(command, arguments)?,
-            // The rest of a script must not run on the wrong database.
+            // A failure overrides `.bail off`, or the script would use the wrong database.
             (".open", arguments) => {
                 self.open(command, arguments, rest).await.inspect_err(|_| self.bail = true)?
             }

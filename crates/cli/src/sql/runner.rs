@@ -131,8 +131,8 @@ async fn show(
 pub(super) struct Shell {
     /// The command line. `.open` changes its database.
     pub args: SqlArgs,
-    /// Client for the commands about whole databases. The session's client has one connection,
-    /// which the session may be holding.
+    /// Client for the commands about whole databases. It is separate, because the session may hold
+    /// the only connection of its own client.
     pub admin: Client,
     pub session: Session,
     pub output: Output<'static>,
@@ -147,10 +147,10 @@ pub(super) struct Shell {
     pub files: Vec<String>,
     /// True while the open transaction may have changes.
     has_uncommitted: bool,
-    /// True if the session ends with its script. A script that stops early closes the connection
-    /// of its `pipeline`, and with it `last_insert_rowid()` would be lost.
+    /// True for a non-interactive run. Only then are reads pipelined: stopping early closes the
+    /// connection, and a later input would miss its `last_insert_rowid()`.
     ends_with_script: bool,
-    /// Has the answers to the next statements, if those were sent ahead.
+    /// The pending answers to the statements that were sent ahead.
     pipeline: Option<Pipeline>,
 }
 
@@ -275,7 +275,7 @@ impl Shell {
         step: &ScriptStep<'_>,
         rest: &Script<'_>,
     ) -> Result<(), ScriptEnd> {
-        // The flag is taken first, so that `.once` covers all steps of a `.read`.
+        // `is_once` is cleared before the step, so that `.once` covers all steps of a `.read`.
         let is_last = self
             .redirect
             .as_mut()
@@ -334,13 +334,13 @@ impl Shell {
         Err(ScriptEnd::Failed { line, message: format!("{message} (in {file})") })
     }
 
-    /// Runs one statement. A read goes to the node together with the reads that follow it.
+    /// Runs one statement. A read is pipelined with the reads that follow it in `rest`.
     async fn statement_before(
         &mut self,
         piece: Piece<'_>,
         rest: &Script<'_>,
     ) -> Result<(), ScriptEnd> {
-        // The timer would miss the work that is done ahead, and `.output |head` ends a read early.
+        // Pipelining would falsify `.timer`, and `.output |head` can end a read early.
         let may_send_ahead = self.ends_with_script && !self.timer && self.redirect.is_none();
         if may_send_ahead && self.pipeline.is_none() {
             let statements = std::iter::once(piece.text).chain(rest.upcoming());
@@ -371,8 +371,8 @@ impl Shell {
         let (begin, end, undo) = if self.session.in_transaction() {
             ("SAVEPOINT quire_batch", "RELEASE quire_batch", UNDO_SAVEPOINT)
         } else {
-            // A single statement would hold the write slot. A plain BEGIN may be concurrent, and so
-            // get rowids out of the order of commits.
+            // IMMEDIATE takes the write slot, as a single statement would. A plain BEGIN may be
+            // BEGIN CONCURRENT, whose rowids are not in commit order.
             ("BEGIN IMMEDIATE", "COMMIT", "ROLLBACK")
         };
         let Err(error) = self.together(begin, &text, end).await else { return Ok(()) };
@@ -388,8 +388,7 @@ impl Shell {
             return Err(ScriptEnd::Failed { line, message });
         }
         if self.schema_reads_counters().await {
-            // The undone attempt has changed the counters, so a second run could store wrong
-            // values.
+            // A rollback does not reset `last_insert_rowid()`, so a rerun could store wrong values.
             let message = format!("{message}; none of them has taken effect");
             return Err(ScriptEnd::Failed { line, message });
         }
@@ -398,7 +397,7 @@ impl Shell {
 
     /// True when a trigger, a view or a default calls `last_insert_rowid()` or `changes()`.
     async fn schema_reads_counters(&mut self) -> bool {
-        // If the session cannot read, the second run fails too, and names the cause.
+        // Errors are ignored: the rerun of the batch then fails too, and names the cause.
         let schemas: Vec<(i64, String, String)> =
             self.session.query_as("PRAGMA database_list", params![]).await.unwrap_or_default();
         for (_, schema, _) in schemas {

@@ -86,7 +86,7 @@ pub(crate) fn read(file: &Path) -> anyhow::Result<String> {
     quire_base::text::read(file).with_context(|| format!("cannot read {}", file.display()))
 }
 
-/// True for blanks, also those that SQLite would read as a part of a name.
+/// True for whitespace and invisible characters, even those that SQLite reads as part of a name.
 fn is_space(c: char) -> bool {
     c.is_whitespace() || is_invisible(c)
 }

@@ -43,8 +43,8 @@ impl AccountRecord {
 }
 
 impl AccountsBody {
-    /// True when an operator has made a user or a token here. Users may then also have been
-    /// removed on purpose. `archived` tells a restored admin from the automatic one.
+    /// True when an operator has made a user or a token here. Users may then also have been removed
+    /// on purpose. An admin with a token from `archived` is restored, not automatic.
     pub(crate) fn has_own_users(&self, archived: &AccountsBody) -> bool {
         let is_restored = |token| archived.users.iter().any(|user| user.tokens.contains(token));
         match &self.users[..] {
@@ -103,7 +103,7 @@ impl AccountsBody {
         self.users.iter().map(|user| user.name.as_str()).filter(is_unknown).collect()
     }
 
-    /// Names each change that an import of `archived` would make, after its topic.
+    /// Describes each change that an import of `archived` would make, with its category.
     pub(crate) fn changes(&self, archived: &AccountsBody) -> Vec<(&'static str, String)> {
         let mut changes = Vec::new();
         for user in &archived.users {
@@ -128,7 +128,7 @@ impl AccountsBody {
                 }
             }
 
-            // A token that exists keeps its database.
+            // An import does not change a token that exists already.
             let ids =
                 BTreeSet::from_iter(present.iter().flat_map(|it| &it.tokens).map(|it| &it.id));
             let is_new = |token: &&TokenRecord| !ids.contains(&token.id);

@@ -27,7 +27,7 @@ use crate::data::sets::some_of;
 use crate::piped;
 use crate::process::{note, say};
 
-/// Format 2 has `recipients`, and format 3 `holders`. A file has the lowest one that fits.
+/// Format 2 has `recipients`, and format 3 `holders`. An export uses the lowest format that it can.
 const FORMAT: u32 = 3;
 
 /// Fails if a node would refuse the `accounts` of this file.
@@ -155,7 +155,7 @@ async fn databases_reached_by(api: &Api, client: &Client, saved: &Json) -> Resul
 }
 
 /// Removes the new tokens and roles that would reach another database than they were given for.
-/// Returns their names.
+/// Returns the names of those databases.
 async fn withhold_grants(
     api: &Api,
     accounts: &mut Json,
@@ -189,7 +189,7 @@ pub(super) async fn import(api: &Api, args: &UserImportArgs, check: CheckAccount
         say(format_args!("imported the encryption for {}", keys.join(", ")));
     }
 
-    // The schedules come first, because the users may end the caller's access.
+    // The schedules come first, because importing the users may lock the caller out.
     let (client, mut failures) = (client(api)?, Vec::new());
     for saved in schedules.into_iter().filter(|_| with_schedules) {
         let what = format!("the schedule of {} to {}", saved.database, saved.destination);

@@ -23,18 +23,18 @@ pub struct ArchiveStatus {
     pub destination: String,
     pub keep_seconds: u64,
     pub every_seconds: u64,
-    /// The last version in the archive. `None` until the archive is known to follow the database.
+    /// The last version in the archive. `None` until the archive is known to match the database.
     pub version: Option<u64>,
     /// All commits that are older than this are in the archive.
     pub lag_seconds: f64,
     pub is_dropped: bool,
-    /// Milliseconds since 1970.
+    /// Times at which the archive resumed after a gap, in milliseconds since 1970.
     pub gaps: Vec<u64>,
     pub error: Option<String>,
     /// The alarm that `quire health` shows for this archive.
     #[serde(rename = "concern")]
     pub alarm: Option<String>,
-    /// True when the cluster's keys of today suffice to restore the newest version.
+    /// True when the cluster's current encryption keys suffice to restore the newest version.
     pub has_current_keys: bool,
     /// `id` and `keys` are for the leader's own use, and are not sent.
     #[serde(skip)]
@@ -56,8 +56,8 @@ pub struct ArchiveRule {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ArchiveChange {
     pub warning: Option<String>,
-    /// Only with `?keep_history`: nothing was changed, because the archive has a history of this
-    /// length, and would keep less.
+    /// Only with `?keep_history`: the length of the archive's history, if the request was ignored
+    /// because it would shorten that history.
     pub kept_seconds: Option<u64>,
 }
 

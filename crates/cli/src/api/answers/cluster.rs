@@ -25,7 +25,7 @@ pub struct ClusterState {
     pub unreachable: Option<String>,
     pub roles: RoleTargets,
     pub access: AccessMode,
-    /// Fingerprints of the CAs that the secret gives.
+    /// Fingerprints of the CAs that are derived from the cluster's secret.
     pub authorities: Vec<String>,
     pub disk_free_bytes: u64,
 }

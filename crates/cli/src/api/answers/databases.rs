@@ -39,9 +39,9 @@ pub struct ListedDatabase {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportOrigin {
     pub is_copy: bool,
-    /// For a restore: the saved version, in the words of the command that has restored it.
+    /// For a restore: the restore command's description of the backup or archived version.
     pub source: Option<String>,
-    /// For a restore: the first database that it continues, as `CLUSTER-ID`.
+    /// For a restore: the original database, before any restores, as `CLUSTER-ID`.
     pub lineage: Option<String>,
 }
 
@@ -83,7 +83,7 @@ pub struct SettingsInfo {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SupervisionInfo {
     pub is_on: bool,
-    /// The machine that has the lease.
+    /// The machine that holds the lease, and so runs the program.
     pub primary: Option<String>,
     /// Unix time at which it took the lease.
     pub since_ms: Option<u64>,

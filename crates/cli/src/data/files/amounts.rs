@@ -1,9 +1,9 @@
-//! What the numbers of a column show together: whether they are amounts or codes, and their type.
+//! Statistics of a column's numbers: are they amounts or codes (ids), and which type holds them?
 
 use super::remarks::Example;
 use super::values::numbers::{self, Amount, NumberStyle, ParsedNumber};
 
-/// A number with a plus or with blanks, and with this many digits, may be a telephone number.
+/// A number with a `+` or spaces, and with this many digits, may be a telephone number.
 const PHONE_DIGITS_MIN: usize = 7;
 
 #[derive(Default)]
@@ -24,7 +24,7 @@ pub(super) struct Amounts {
     pub with_comma: Option<Example>,
     pub is_formatted: bool,
     has_plus_or_exponent: bool,
-    /// Number of values such as `(212)` or `555 123 456` that are as long as the first of them.
+    /// Number of phone-like values, such as `(212)` or `555 123 456`, of length `phone_length`.
     like_phones: u64,
     phone_length: usize,
     /// `code` is the first value that would lose digits in any numeric column, `large` the first
@@ -32,7 +32,7 @@ pub(super) struct Amounts {
     pub code: Option<Example>,
     pub large: Option<Example>,
     pub shortened: Option<Example>,
-    /// The first value such as `1.10`.
+    /// The first value whose fraction is `.10`, `.20` or `.30`. It may be a version, not an amount.
     pub padded: Option<Example>,
 }
 
@@ -100,7 +100,7 @@ impl Amounts {
         self.code.is_some() || may_be_codes && !shows_amounts
     }
 
-    /// Returns the type that holds all of them.
+    /// Returns the SQL type that holds all the numbers.
     pub(super) fn declared(&self) -> &'static str {
         match (self.has_float, &self.large) {
             (false, _) => "INTEGER",

@@ -1,10 +1,9 @@
-//! Chooses how to read a column, after the first pass has found the readings that fit all its
-//! values.
+//! Chooses how to parse a column, among the [`FieldReading`]s that fit all its values.
 //!
-//! - If one remains, or all give the same values, that is stored.
-//! - If several remain, the user's options, the column's earlier files and the file's other columns
+//! - If one fits, or all give the same values, that is stored.
+//! - If several fit, the user's options, the column's earlier files and the file's other columns
 //!   may choose. Otherwise the file is refused.
-//! - If none remains, the column is text. Only a declared type refuses the file instead.
+//! - If none fits, the column is text. Only a declared type refuses the file instead.
 
 use crate::process::shell_word;
 
@@ -19,14 +18,13 @@ use super::values::numbers::Decimal;
 
 const NA: &str = "NA";
 
-/// The choice for one column.
 struct ColumnChoice<'a> {
     survey: &'a ColumnSurvey,
     /// The separator of the fields. JSON counts as a file with commas.
     separator: u8,
     options: &'a Options,
     reader: ColumnReader,
-    /// What the reading does to the values, for the summary.
+    /// The conversions that the values undergo, for the summary.
     changes: Vec<String>,
     findings: &'a mut Vec<FileFinding>,
 }
@@ -58,7 +56,7 @@ pub(super) fn choose(
     let mut readers = Vec::new();
     for survey in surveys {
         let mut reader = survey.reader.clone();
-        // R writes NA for a missing text too. Among codes it may be Namibia, or North America.
+        // R also writes NA for missing text. But among uppercase codes, NA may be Namibia.
         if is_from_r && survey.has_prose && fitting(survey).is_empty() {
             reader.column.spelling.null = Some(NA.to_owned());
         }
@@ -90,7 +88,7 @@ fn fitting(survey: &ColumnSurvey) -> Vec<&Candidate> {
 }
 
 impl<'a> ColumnChoice<'a> {
-    /// `proven` has the names of the readings that other columns are sure to have.
+    /// `proven` has the decimal marks and date formats that the file's unambiguous columns use.
     fn make(&mut self, proven: &[&str]) {
         self.check_day_counts();
         let mut fitting = fitting(self.survey);
@@ -151,7 +149,7 @@ impl<'a> ColumnChoice<'a> {
     }
 
     /// Returns the decimal point if a file with commas as separators implies it. There `1.250` is a
-    /// fraction, and `1,250` in an integer column is a count. The exception is a value such as
+    /// fraction, and `1,250` in an integer column is an integer. The exception is a value such as
     /// `12.500` in an integer column, which is hardly a fraction.
     fn usual_mark(&self, by_point: &Candidate) -> Option<Decimal> {
         let is_integer = self.reader.column.is_integer;
@@ -237,7 +235,7 @@ impl<'a> ColumnChoice<'a> {
         self.set_type("TEXT");
     }
 
-    /// Gives a type to a column that awaits one.
+    /// Sets the column's type, unless it has one already.
     fn set_type(&mut self, declared: &str) {
         let column = &mut self.reader.column;
         if column.awaits_type {
@@ -249,7 +247,7 @@ impl<'a> ColumnChoice<'a> {
     fn check_digits(&mut self, candidate: &Candidate) {
         let amounts = &candidate.amounts;
         let column = &self.survey.reader.column;
-        // A program that writes `1.9` does not write `1.10` for a number.
+        // Mixed decimals, as in `1.9` and `1.10`, suggest version numbers.
         let is_plain = self.separator == b',' && candidate.name() == "point";
         let is_uneven = amounts.has_one_decimal && !amounts.has_cents && amounts.unit.is_none();
         let may_be_labels = column.is_named_label() || column.awaits_type && is_uneven && !is_plain;
@@ -319,7 +317,7 @@ impl<'a> ColumnChoice<'a> {
         self.refuse("date-order", "the order of day, month and year is unclear", example, &advice);
     }
 
-    /// Refuses the file if the column cannot be text. Returns the candidate that got furthest.
+    /// If no candidate fits and the column cannot be text, refuses it. Returns the closest fit.
     fn refuse_misfit(&mut self) -> Option<&'a Candidate> {
         let ColumnSurvey { reader, candidates, requires_form: is_demanded, .. } = self.survey;
         let column = &reader.column;

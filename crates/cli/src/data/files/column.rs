@@ -13,7 +13,7 @@ pub(super) const COLUMNS_MAX: usize = 2000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ColumnKind {
     Number,
-    /// A type such as DATE or UUID. Text is usual here, but SQLite converts what reads as a number.
+    /// A type such as DATE or UUID. Text is usual here, but SQLite converts numeric-looking text.
     Loose,
     Text,
     Blob,
@@ -32,9 +32,9 @@ pub enum FirstValue {
     Text,
 }
 
-/// How earlier files have written a column's values, where the stored values no longer show it: for
-/// example with a `$`, or a decimal comma. It is kept in a comment in the column's definition, so
-/// that the next file is read alike.
+/// The format in which earlier imports' files had a column's values, where the stored values no
+/// longer show it: for example with a `$`, or a decimal comma. It is kept in a comment in the
+/// column's definition, so that the next file is read alike.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Spelling {
@@ -63,11 +63,11 @@ pub struct Column {
     pub is_not_null: bool,
     /// True in a view, where SQLite names a column without a type BLOB.
     pub may_lack_type: bool,
-    /// True in a table of FTS, which has no types, and finds a value by its spelling.
+    /// True in an FTS table, which has no types and matches a value by its text.
     pub is_searched: bool,
     /// SQL of the default value.
     pub default: Option<String>,
-    /// True until a file has values for the column, which then choose its type.
+    /// True while the column has no type. The first file with values for it decides the type.
     pub awaits_type: bool,
     /// True when the definition has only a name and a type, so that an import may change the type.
     pub is_bare: bool,
@@ -101,7 +101,7 @@ impl Column {
         }
     }
 
-    /// Returns the column with another type, and all else as it is.
+    /// Returns the column with another type.
     pub(super) fn with_type(&self, declared: &str) -> Column {
         Column {
             is_not_null: self.is_not_null,
@@ -145,11 +145,11 @@ impl Column {
     }
 }
 
-/// Finds the column that a name of the file means. Blanks, letter case and punctuation count only
-/// where they tell two columns apart.
+/// Maps a name in the file to a table column. Whitespace, case and punctuation matter only where
+/// they distinguish two columns.
 pub(super) struct ColumnFinder {
     by_name: HashMap<String, usize>,
-    /// `None` if several columns have these letters.
+    /// By name without case, whitespace and punctuation. `None` if several columns match.
     by_letters: HashMap<String, Option<usize>>,
     names: Vec<String>,
 }
@@ -190,7 +190,7 @@ impl ColumnFinder {
     }
 }
 
-/// Returns the punctuation that does more than to join or enclose words.
+/// Returns the punctuation that changes a name's meaning, such as `<` or a sign.
 fn telling_marks(name: &str) -> String {
     let name = name.trim();
     let name = name.strip_prefix('<').and_then(|it| it.strip_suffix('>')).unwrap_or(name);

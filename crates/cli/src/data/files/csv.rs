@@ -7,7 +7,7 @@
 //! | `header` | which field fills which column |
 //! | `table` | the rows of data in a CSV file |
 //! | `footer` | the totals and notes below them |
-//! | `style` | the blanks, quotes and backslashes that only the whole file explains |
+//! | `style` | detects padding, single quotes and backslash escapes |
 //! | `writer` | the CSV of an export |
 
 mod footer;
@@ -64,8 +64,8 @@ pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Resu
     findings.extend(style.findings(&file));
     let readers = choice::choose(&surveys, file.layout.separator, options, &mut findings);
 
-    // A row of units under the header is refused for a new table. In an existing table, it is
-    // suspected only if some value is no number.
+    // A suspected row of units below the header refuses the file for a new table. For an existing
+    // table, it does so only if a numeric column has a non-number.
     let has_misfit = findings.iter().any(|it| it.kind == "not-number");
     let may_have_units = table.is_empty() && !options.as_sqlite3 || has_misfit;
     if let Some(units) = file.layout.units.as_ref().filter(|_| may_have_units) {

@@ -66,7 +66,7 @@ fn decode_string(token: &str) -> Result<String> {
             continue;
         }
         match chars.next() {
-            // MySQL keeps these, for LIKE.
+            // MySQL keeps the backslash of `\%` and `\_`, for LIKE.
             Some(sign @ ('%' | '_')) => text.extend(['\\', sign]),
             Some(letter) => match u8::try_from(letter).ok().and_then(unescape) {
                 Some(byte) => text.push(byte.into()),
@@ -148,7 +148,7 @@ pub(super) fn json_without_nan(input: &mut dyn BufRead) -> impl BufRead {
     })
 }
 
-/// A text in which `rewrite` has replaced each byte.
+/// A reader that passes each byte of `input` through `rewrite`.
 struct RewritingReader<'a, F> {
     input: &'a mut dyn BufRead,
     rewrite: F,

@@ -1,8 +1,8 @@
-//! One field of a file, and the forms for values that plain CSV cannot hold.
+//! One field of a file, and the literals for values that plain CSV cannot hold.
 //!
 //! | value | field |
 //! |---|---|
-//! | NULL | empty; `\N` where the row would else pass for no data |
+//! | NULL | empty; `\N` where the row would otherwise be skipped |
 //! | blob | `x'00ff'`; a BLOB column also takes the shell's `00ff` |
 //! | text | in quotes where it could mean something else |
 //! | text that even quotes cannot keep, such as bytes that are not UTF-8 | `CAST(x'e9' AS TEXT)` |
@@ -16,15 +16,15 @@ use super::values::numbers::{self, Decimal, ParsedNumber};
 
 pub(super) const NULL: &str = "\\N";
 
-/// How a field is written. That shows whether its writer has meant it as a text.
+/// How a field is quoted, which shows whether it is meant as text.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Notation {
     Bare,
     /// In quotes, like all else in the file.
     AlwaysQuoted,
-    /// In quotes that it may have for another reason, such as a separator in it.
+    /// In quotes that need not mark it as text, as when it contains a separator.
     Quoted,
-    /// In quotes that can only say that it is a text.
+    /// In quotes that have no other purpose than to mark it as text.
     MarkedText,
     JsonString,
     /// A number or a boolean of JSON.
@@ -48,14 +48,14 @@ impl<'a> RawField<'a> {
         self.text.strip_prefix('\'').filter(is_guarded).unwrap_or(self.text)
     }
 
-    /// A number of JSON has a point, whatever mark the strings beside it have.
+    /// Parses a number. A JSON number always has a decimal point, whatever `decimal` is.
     #[inline]
     pub(super) fn number(self, decimal: Decimal) -> Option<ParsedNumber<'a>> {
         let is_json = self.notation == Notation::JsonValue;
         numbers::parse(self.text, if is_json { Decimal::Point } else { decimal })
     }
 
-    /// Reads a value for a BLOB column. Digits alone mean bytes there, so a number has a sign.
+    /// Reads a value for a BLOB column: hex digits are bytes, and only a signed value is a number.
     pub(super) fn bytes_or_number(self) -> Option<Value> {
         if self.notation == Notation::JsonValue || self.text.starts_with(['+', '-']) {
             return Some(self.number(Decimal::Point)?.amount.into());
@@ -65,7 +65,7 @@ impl<'a> RawField<'a> {
     }
 }
 
-/// Reads the forms for NULL, for a blob and for a text of any bytes.
+/// Parses the literals `\N`, `x'..'` and `CAST(x'..' AS TEXT)`.
 #[inline]
 pub(super) fn literal(text: &str) -> Option<Value> {
     let bytes = |text: &str| hex::decode(text.strip_prefix("x'")?.strip_suffix('\'')?).ok();

@@ -20,7 +20,7 @@ const HEAD_BYTES: u64 = 64 << 10;
 
 const SAVE_AS_CSV: &str = "save the table as CSV";
 
-/// First bytes of files that cannot be imported, their kind, and the cure.
+/// Magic bytes of files that cannot be imported, each with its description and advice.
 const FOREIGN: [(&[u8], &str, &str); 8] = [
     (&BACKUP_MAGIC, "a backup", "use `quire restore`"),
     (b"PK\x03\x04", "a ZIP archive or a workbook", "unpack it, or save the table as CSV"),
@@ -66,7 +66,7 @@ pub struct InputFile {
     path: PathBuf,
     head: Vec<u8>,
     rest: Box<dyn Read + Send>,
-    /// True when the bytes can be read again at `path`.
+    /// True for an uncompressed regular file, which can be reopened at `path`.
     is_plain: bool,
     is_compressed: bool,
     stamp: Option<FileStamp>,
@@ -135,7 +135,7 @@ impl InputFile {
         self.head.is_empty()
     }
 
-    /// Returns the path at which SQLite must open the file, unless its bytes are all there is.
+    /// Returns an SQLite file's path, where its journal is. `None` for a pipe or compressed file.
     pub(crate) fn path_of_database(&self) -> Option<PathBuf> {
         if !self.is_database() || self.is_compressed {
             return None;
@@ -148,8 +148,7 @@ impl InputFile {
             return None;
         }
 
-        // After `< FILE`, the system knows the file. SQLite then locks it, and finds its side
-        // files.
+        // After `< FILE`, stdin resolves to a path. SQLite can then lock it, and find its journal.
         let path = Path::new("/dev/stdin").canonicalize().ok()?;
         (path.is_file() && File::open(&path).is_ok()).then_some(path)
     }
@@ -158,7 +157,7 @@ impl InputFile {
         self.head.starts_with(SQLITE_MAGIC)
     }
 
-    /// Returns the format that the name shows, or else the one that the first words show.
+    /// Detects the format by the file's extension, or else by its first words.
     pub fn format(&self) -> FileFormat {
         FileFormat::of_name(&self.path).unwrap_or_else(|| self.format_of_words())
     }

@@ -199,7 +199,7 @@ fn parse<'a>(raw: &'a str, column: &Column) -> Result<JsonField<'a>> {
     })
 }
 
-/// True when a column may read a string as something else.
+/// True when the column may parse a JSON string as a number or a date.
 fn reads_strings(column: &Column) -> bool {
     !column.awaits_type && (column.kind == ColumnKind::Number || column.is_date)
 }
@@ -231,7 +231,6 @@ fn compact(json: &str) -> String {
     json.chars().filter(is_kept).collect()
 }
 
-/// Writes rows as objects.
 pub struct Writer {
     readers: Vec<ColumnReader>,
     /// The names of the columns, in quotes.

@@ -26,7 +26,7 @@ pub(super) const LABELS: &str = "index";
 
 /// What a file has beside its rows.
 pub(super) struct ScanExtras {
-    /// The keys beside that of the rows.
+    /// The other keys of the object that wraps the rows.
     pub other_keys: Vec<String>,
     /// A name of the header that `--columns` has at another position.
     pub moved_name: Option<Example>,
@@ -83,7 +83,6 @@ fn cause(error: &serde_json::Error, byte: u8) -> &'static str {
     }
 }
 
-/// Where the parser is.
 #[derive(Default)]
 struct ParserPosition {
     line: Cell<LineCounter>,
@@ -92,7 +91,6 @@ struct ParserPosition {
     last_byte: Cell<u8>,
 }
 
-/// Keeps the position up to date.
 struct PositionTracker<'a> {
     /// The parser asks for single bytes.
     input: BufReader<&'a mut dyn BufRead>,
@@ -124,7 +122,7 @@ struct ObjectVisitor<'a> {
     position: &'a ParserPosition,
     options: &'a Options,
     visit: RowCallback<'a>,
-    /// The columns of rows that are lists.
+    /// The column names, if the rows are JSON arrays.
     names: Vec<String>,
     awaits_header: bool,
     header: Vec<Box<RawValue>>,
@@ -202,7 +200,7 @@ impl ObjectVisitor<'_> {
             return Ok(());
         }
 
-        // Labels that only count the rows say nothing that their order does not.
+        // Labels 0, 1, 2 and so on only repeat the order of the rows, so they are not stored.
         let only_counts = rows.iter().enumerate().all(|(at, (label, _))| *label == at.to_string());
         let has_labels = self.options.labels.is_some() || !only_counts;
         ensure!(
@@ -241,7 +239,7 @@ impl ObjectVisitor<'_> {
             return Ok(());
         }
 
-        // Joined pages each have a header, and their columns may be in another order.
+        // Concatenated API pages each have a header, perhaps with the columns in another order.
         let is_in_row = |name: &RawValue| values.iter().any(|value| value.get() == name.get());
         ensure!(
             self.header.is_empty() || !self.header.iter().all(|name| is_in_row(name)),
@@ -258,7 +256,7 @@ impl ObjectVisitor<'_> {
         (self.visit)(line, &row)
     }
 
-    /// Ends the parser if a row was refused. The reason stays here, with its causes.
+    /// Stops the parser if a row has failed. Stores the error, as serde would drop its causes.
     fn check<E: de::Error>(&mut self, line: u64, result: Result<()>) -> Result<(), E> {
         self.failure = result.with_context(|| format!("line {line}")).err();
         self.failure.as_ref().map_or(Ok(()), |failure| Err(E::custom(failure)))
@@ -286,7 +284,7 @@ impl<'de> de::Visitor<'de> for &mut ObjectVisitor<'_> {
             return Ok(());
         }
 
-        // The list is one row, or else its first item is.
+        // The array is either one row, or an array of rows. Its first item decides.
         let first_line = self.position.line.get().number();
         self.position.row_bytes.set(0);
         let mut values = Vec::new();

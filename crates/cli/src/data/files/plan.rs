@@ -121,11 +121,11 @@ pub struct Options {
     /// a field is text, and `skip` counts rows.
     #[arg(skip)]
     pub as_sqlite3: bool,
-    /// No field means NULL or a blob.
+    /// True if no field is read as NULL or as a blob.
     #[arg(skip)]
     pub keeps_text: bool,
-    /// True when the header has quotes even around plain words. Each text of the file then has
-    /// them.
+    /// True if the first row quotes all fields, even those that need no quotes. Quotes then do not
+    /// mark a value as text.
     #[arg(skip)]
     pub quotes_all: bool,
 }
@@ -179,13 +179,13 @@ impl Options {
         }
     }
 
-    /// True when a form of dates is given for this very column.
+    /// True when `--date-format` names this column.
     pub(super) fn names_dates(&self, column: &str) -> bool {
         let mut names = self.date_format.iter().filter_map(|(name, _)| name.as_deref());
         names.any(|name| name.eq_ignore_ascii_case(column))
     }
 
-    /// Returns the user's forms of dates for a column, first those that name it.
+    /// Returns the `--date-format` values that apply to a column, first those that name it.
     pub(super) fn date_forms(&self, column: &str) -> impl Iterator<Item = &str> {
         let is_meant = move |name: &String| name.eq_ignore_ascii_case(column);
         let all = self.date_format.iter();
@@ -209,7 +209,7 @@ impl Options {
         found.map(|(_, declared)| declared.as_str()).or_else(|| has_booleans().then_some("BOOLEAN"))
     }
 
-    /// Returns the column of a new table. It awaits its type, unless the user or sqlite3 names one.
+    /// Returns a new table's column. Only the user or sqlite3's rules give it a type now.
     pub(super) fn new_column(&self, name: &str) -> Column {
         let declared = self.type_of(name).or(self.as_sqlite3.then_some("TEXT"));
         let column = Column::new(name, declared.unwrap_or_default());
@@ -221,7 +221,7 @@ impl Options {
         let Some(declared) = self.type_of(&column.name) else { return Ok(column.clone()) };
         let wanted = column.with_type(declared);
 
-        // SQLite stores any value as it is only in these, so they need no change.
+        // BLOB and untyped columns store any value unconverted, so their declared type can stay.
         if matches!(column.kind, ColumnKind::Any | ColumnKind::Blob) && !column.awaits_type {
             return Ok(Column { declared: column.declared.clone(), ..wanted });
         }
@@ -353,7 +353,7 @@ pub(crate) fn parse_separator(text: &str) -> Result<u8, &'static str> {
 /// Returns the text of the file from its beginning, for each pass.
 pub type TextOpener<'a> = &'a dyn Fn() -> Result<Box<dyn BufRead + 'a>>;
 
-/// Takes the values of a row, with its line.
+/// Callback for each row, with its line number and its values.
 pub type RowEmitter<'a> = &'a mut dyn FnMut(u64, &mut Vec<Value>) -> Result<()>;
 
 /// The second pass. It can be repeated, and refuses nothing.
@@ -363,7 +363,7 @@ pub struct FilePlan {
     /// The columns that the file fills. One with a `default` has two values in each row: first a
     /// boolean that says if the row has the column.
     pub columns: Vec<Column>,
-    /// What was detected, for the user.
+    /// The detected format, separator and so on, for the summary.
     pub detected: Vec<String>,
     pub findings: Vec<FileFinding>,
     pub rows: SecondPass,

@@ -1,4 +1,4 @@
-//! Turns the fields of one column into values, by the reading that the first pass has chosen.
+//! Parses a column's fields into values, by the [`FieldReading`] that the first pass has chosen.
 
 use quire_client::Value;
 
@@ -10,7 +10,7 @@ use super::values::dates::{self, DateForm, ParsedDate};
 use super::values::numbers::{self, Amount, Decimal, NumberStyle};
 use super::values::{is_null_marker, is_placeholder};
 
-/// The readings that a column's type and its stored values allow.
+/// Which [`FieldReading`]s a column's type and its stored values allow.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum ReadingRule {
     /// The file chooses the type.
@@ -61,16 +61,16 @@ pub(super) enum FieldReading {
     Mixed,
     Numbers(Decimal),
     Booleans,
-    /// By the first of these forms that fits. Dates that SQLite reads stay as they are.
+    /// Parsed by the first of these formats that fits. Dates that SQLite can read stay unchanged.
     Dates(Vec<DateForm>),
     Bytes,
 }
 
-/// What a field is, before its column's reading is known.
+/// The class of a field, which does not depend on the column's [`FieldReading`].
 pub(super) enum FieldClass<'a> {
-    /// The same in each reading.
+    /// NULL, a literal or a word of `--booleans`: its value is known already.
     Fixed(Value),
-    /// A text in each reading.
+    /// Marked as text, so it is never parsed.
     Text,
     Empty,
     /// A placeholder such as `NA` or `-`. It is NULL, unless the column is read as text.
@@ -83,10 +83,10 @@ pub(super) struct ColumnReader {
     pub column: Column,
     pub allowed: ReadingRule,
     pub reading: FieldReading,
-    /// True when `--type` names the column. That confirms what the type does to its values.
+    /// True when the user has given the column's type, and so has accepted its conversions.
     pub is_given: bool,
     pub booleans: Vec<Booleans>,
-    /// True when the column has a word of `--null` without quotes. With quotes it is then a text.
+    /// True once a word of `--null` was seen unquoted in this column. Quoted, it is then text.
     pub has_bare_null: bool,
 }
 
@@ -130,8 +130,8 @@ impl ColumnReader {
         }
     }
 
-    /// An export must be able to put any text into any column, so quotes can overrule a reading.
-    /// They never choose a type, because many programs put them around numbers.
+    /// True if a field's quotes mark it as text. An export must be able to put any text into any
+    /// column. But quotes never decide a new column's type, because many programs quote numbers.
     fn is_meant_as_text(&self, word: &str, notation: Notation, options: &Options) -> bool {
         let says_nothing = matches!(notation, Notation::AlwaysQuoted | Notation::JsonValue);
         if says_nothing || self.is_given || options.names_dates(&self.column.name) {
@@ -154,7 +154,7 @@ impl ColumnReader {
                 !(is_date || word.is_empty() || is_placeholder(word) && !is_marked)
             }
             _ if options.date_forms(&column.name).any(is_form) => false,
-            // JSON has no second way to write a text, so all but the usual forms of dates stay.
+            // JSON quotes all strings. So only non-ISO dates and missing values are converted.
             ReadingRule::Dates if notation == Notation::JsonString => {
                 let is_other_date = !dates::begins_with_iso_date(word) && dates::is_date(word);
                 !(is_other_date || is_placeholder(word) || word.is_empty())
@@ -250,26 +250,26 @@ impl ColumnReader {
         }
     }
 
-    /// Returns `None` if no form fits, or the date stays as it is.
+    /// Returns `None` if no format fits, or the date stays as it is.
     #[inline]
     pub(super) fn read_date(
         forms: &[DateForm],
         word: &str,
         options: &Options,
     ) -> Option<ParsedDate> {
-        // A form of the user may give another meaning to what looks like ISO's form.
+        // With `--date-format`, an ISO-looking date may mean something else, as in `%Y-%d-%m`.
         if options.date_format.is_empty() && dates::is_sqlite_date(word) {
             return None;
         }
         forms.iter().find_map(|form| form.read(word, options))
     }
 
-    /// Reads a number whose spelling says no more than its value.
+    /// Parses a number only if no detail of its text is lost, such as a trailing zero.
     fn plain_number(&self, word: &str) -> Option<Value> {
         let number =
             numbers::parse(word, Decimal::Point).filter(|it| it.style == NumberStyle::Plain)?;
         let is_usual = match number.amount {
-            // FTS finds a value by its spelling.
+            // FTS matches a value by its text, so that must stay the same.
             Amount::Float(float) if self.column.is_searched => numbers::float_text(float) == word,
             // `1.10` may be a code. An export writes only `1.0`, and `1.1250` in TSV.
             Amount::Float(_) => {
@@ -280,7 +280,7 @@ impl ColumnReader {
         is_usual.then_some(number.amount.into())
     }
 
-    /// True when a field is read as a text, whatever else its column has.
+    /// True when a field is read as a text, whatever the column's other values are.
     pub(super) fn is_always_text(&self, field: RawField<'_>, options: &Options) -> bool {
         let word = match self.classify(field, options) {
             FieldClass::Text => return true,

@@ -1,7 +1,7 @@
 //! The diagnostics of an import: what the user is told about a file.
 //!
 //! *Invariant*: a remark that may mean a wrong result stops the import, and names the option that
-//! settles it. All others only say what was done.
+//! resolves it. All others only say what was done.
 
 /// Most columns that one line names.
 const NAMED_MAX: usize = 5;
@@ -13,9 +13,9 @@ pub enum Severity {
     /// Says what was done.
     #[default]
     Note,
-    /// Says what is rightly not stored. Only `--strict` stops at it.
+    /// Reports something that is skipped on purpose. It is an error only with `--strict`.
     Omission,
-    /// The file is broken or has two readings, so nothing is stored.
+    /// The file is broken or ambiguous, so nothing is stored.
     Refusal,
 }
 
@@ -201,7 +201,7 @@ pub(crate) const SKIPPED_LINE: Remark = note("lines were left out");
 pub(crate) const STALE_INDEX: Remark = note("a stale index of FTS5 was rebuilt");
 pub const JOURNAL: Remark = note("a pipe or a compressed copy lacks the -journal of a file in use");
 
-/// A value of the file.
+/// A value of the file and its line, to quote in a message.
 #[derive(Clone, Debug)]
 pub(crate) struct Example {
     pub line: u64,
@@ -221,7 +221,7 @@ impl Example {
     }
 }
 
-/// One line for the user.
+/// One diagnostic, printed as one line.
 #[derive(Clone, Debug, Default)]
 pub struct FileFinding {
     pub kind: &'static str,

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::time::SystemTime;
 
-/// A file, with the size and the time of change that it had before it was read.
+/// A file, with its size and modification time from before it was read.
 pub struct FileStamp {
     file: File,
     before: (u64, SystemTime),

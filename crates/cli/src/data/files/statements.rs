@@ -127,7 +127,7 @@ pub fn split_rows(statement: &str, bytes: usize) -> Option<(&str, Vec<&str>)> {
                 lists.push(&statement[start..at]);
                 start = at + 1;
             }
-            // Another word may depend on the rows before, or apply to all rows.
+            // Any other word, as in a subquery or an upsert, may behave differently after a split.
             _ if token.starts_with(char::is_alphabetic) && !lexer::is_any(token, &SAFE) => {
                 return None;
             }

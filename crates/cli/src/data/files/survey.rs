@@ -1,6 +1,6 @@
-//! The first pass over a column: it keeps the readings that fit all values.
+//! Infers a column's type and format: keeps each [`FieldReading`] that parses all its values.
 //!
-//! *Invariant*: those readings follow from all values of the file, not from a sample.
+//! *Invariant*: the result follows from all values of the file, not from a sample.
 
 use jiff::tz::Offset;
 
@@ -16,43 +16,43 @@ use super::values::booleans;
 use super::values::dates::{self, DateForm, ParsedDate};
 use super::values::numbers::{self, Amount, Decimal, NumberStyle};
 
-/// One way to read a column.
+/// One possible interpretation of a column.
 pub(super) struct Candidate {
     pub reading: FieldReading,
-    /// The first value that it does not fit. It is not tried after that.
+    /// The first value that fails to parse. The candidate is not tried after that.
     pub misfit: Option<Example>,
     pub amounts: Amounts,
-    /// The first year of two digits that may be in two centuries.
+    /// The first date whose two-digit year could be in either of two centuries.
     pub century: Option<Example>,
 }
 
-/// What a candidate makes of a value.
+/// A value as one candidate parses it.
 #[derive(PartialEq)]
 enum Meaning {
     Amount(Amount),
     Moment(ParsedDate),
-    /// The same as for any other candidate that fits.
+    /// A value on which all candidates that accept it agree.
     Plain,
 }
 
 pub(super) struct ColumnSurvey {
     pub reader: ColumnReader,
     pub candidates: Vec<Candidate>,
-    /// The user's forms of dates, and that of the column's earlier files.
+    /// The date formats from `--date-format`, and the one recorded by earlier imports.
     given_forms: Vec<DateForm>,
-    /// True when only those forms may read the column: one names it, or fits its first value.
+    /// True when only those formats are allowed: one names the column, or fits its first value.
     pub requires_form: bool,
-    /// Number of values whose meaning depends on the reading: not NULL, empty or marked as text.
+    /// Number of values to parse: those that are not NULL, empty or marked as text.
     pub words: u64,
     /// The first value that two candidates read differently.
     pub unclear: Option<Example>,
-    /// The first value, as long as each may be a spreadsheet's count of days.
+    /// The first value, as long as all values may be spreadsheet serial dates.
     pub day_count: Option<Example>,
     /// The first placeholder, such as `NA`, and how it is written.
     pub placeholder: Option<(String, Notation)>,
     pub has_blob: bool,
     pub has_marked_text: bool,
-    /// True after a value that is no code of capital letters.
+    /// True after a value with a character other than `A` to `Z`.
     pub has_prose: bool,
     /// `None` until the column has a string of JSON, and false once it has a number or a boolean.
     pub has_only_strings: Option<bool>,
@@ -148,7 +148,7 @@ impl ColumnSurvey {
     }
 
     fn try_given_forms(&mut self, first: &str, options: &Options) {
-        // A date with an unknown zone still counts as fitting the form, so that it is refused
+        // A date with an unknown zone still counts as fitting the format, so that it is refused
         // later.
         let zone = [(first.rsplit(' ').next().unwrap_or(first).to_owned(), Offset::UTC)];
         let fits = |form: &DateForm| {
@@ -158,7 +158,7 @@ impl ColumnSurvey {
         };
         let is_named =
             options.names_dates(&self.reader.column.name) && !self.given_forms.is_empty();
-        // If earlier files had `31/01/2026`, then `02/28/2026` is a sign of trouble.
+        // If earlier files had `31/01/2026`, then `02/28/2026` must be refused, not detected anew.
         let recorded = self.reader.column.spelling.date_format.as_ref();
         let is_swapped = recorded.is_some_and(|form| {
             dates::detect(first, options).any(|other| {
@@ -173,7 +173,7 @@ impl ColumnSurvey {
         }
     }
 
-    /// At the first date that SQLite cannot read, makes a candidate of each form that can.
+    /// At the first date that SQLite cannot read, makes a candidate of each format that parses it.
     #[inline]
     fn detect_forms(&mut self, word: &str, notation: Notation, options: &Options) {
         let Some(Candidate { reading: FieldReading::Dates(forms), misfit: None, .. }) =
@@ -249,7 +249,7 @@ impl Candidate {
             FieldReading::Booleans => {
                 is_boolean() || booleans::is_plain_bit(word, &reader.booleans)
             }
-            // A view says BLOB for a column without a type, where `10` is no byte.
+            // A view calls untyped columns BLOB. So only `\x..` is a blob, and `10` is not hex.
             FieldReading::Bytes if column.may_lack_type && !reader.is_given => {
                 word.starts_with("\\x")
             }
@@ -259,7 +259,7 @@ impl Candidate {
         fits.then_some(Meaning::Plain)
     }
 
-    /// Returns the decimal mark or the form of dates, as an option names it.
+    /// Returns the decimal mark or the date format, as an option names it.
     pub(super) fn name(&self) -> &str {
         match &self.reading {
             FieldReading::Numbers(decimal) => decimal.name(),

@@ -12,8 +12,7 @@ use super::objects::{ObjectEntries, ObjectEntry};
 use super::plan::Options;
 use super::remarks::{self, FileFinding, excerpt};
 
-/// The usual keys of the rows. They count even if more objects follow, as the pages of an answer
-/// do.
+/// The usual keys for the rows. They also apply if more objects follow, as in a paginated response.
 const PAGE_KEYS: &[&str] = &["data", "rows", "records", "results", "values"];
 
 /// Keys with which an API describes its response. A string under any other key shows that the
@@ -23,7 +22,7 @@ const ANSWER_KEYS: &[&str] = &[
     "etag",
 ];
 
-/// Returns the options with the key of the rows, and a refusal if the shape is unclear. The first
+/// Returns the options with `rows_in` detected, and a refusal if the shape is unclear. The first
 /// pass reports any error of the file.
 pub(super) fn look_inside(
     input: &mut dyn BufRead,
@@ -97,7 +96,7 @@ pub(super) fn look_inside(
     (options, findings)
 }
 
-/// Returns the key of the rows and their names, for `{"columns":["a"],"data":[[1]]}`.
+/// Returns the rows' key and the column names, for `{"columns":["a"],"data":[[1]]}`.
 fn named_lists(object: &[ObjectEntry]) -> Option<(String, Vec<String>)> {
     let (_, names) = object.iter().find(|(key, _)| key == "columns")?;
     let (key, _) = object.iter().find(|it| is_any(&it.0, PAGE_KEYS) && !is_list_of_objects(it))?;

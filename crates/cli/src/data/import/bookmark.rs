@@ -1,7 +1,7 @@
-//! Remembers in the database how far an import in parts has got.
+//! Stores the progress of an import with `--commit-every` in the database, for `--resume`.
 //!
 //! *Invariant*: a bookmark changes in the transaction that stores its rows. So it is right however
-//! the command has ended, and an import goes on only at a bookmark that fits the file.
+//! the command has ended, and an import resumes only at a bookmark that matches the file.
 
 use anyhow::{Result, anyhow, bail, ensure};
 
@@ -17,7 +17,7 @@ const DEFINITION: &str = "quire_imports(target TEXT NOT NULL COLLATE NOCASE, \
                           stored INTEGER NOT NULL, checksum INTEGER NOT NULL, \
                           PRIMARY KEY(target, stored, checksum)";
 
-/// Marks a table that an import has created. One that an operator has created stays.
+/// Marks `quire_imports` as created by an import. If an operator has created it, it is not dropped.
 const TEMPORARY: &str = "/* dropped when it is empty */";
 
 const SCHEMA: &str = "SELECT sql FROM main.sqlite_schema WHERE name = 'quire_imports'";
@@ -25,7 +25,7 @@ const SCHEMA: &str = "SELECT sql FROM main.sqlite_schema WHERE name = 'quire_imp
 /// Most bookmarks of one table that are read.
 const BOOKMARKS_MAX: i64 = 1000;
 
-/// Most values by which a stored row is looked for. SQLite limits the depth of an expression.
+/// Most columns that `check_last_row` compares. SQLite limits the depth of an expression.
 const COMPARED_MAX: usize = 100;
 
 /// A position in a file: the number of rows before it, and the checksum of their values.
@@ -52,8 +52,8 @@ impl RowHasher {
             self.bytes.extend(bytes);
         };
 
-        // A correction of a later row of JSON may add a key or a default. That must not change the
-        // checksum of this row, so NULL and the booleans before defaults are left out.
+        // Fixing a later JSON row may add a column or a default, which must not change this row's
+        // checksum. So NULLs, and the presence flags of columns with defaults, are skipped.
         let values = row.iter().filter(|value| !matches!(value, Value::Boolean(_)));
         for (column, value) in columns.iter().zip(values) {
             match value {
@@ -82,7 +82,7 @@ pub(super) struct UnfinishedImports {
     pub bookmarks: Vec<Bookmark>,
     /// The bookmarks that this import removes, because their rows are gone or the user says so.
     pub obsolete: Vec<Bookmark>,
-    /// Number of rows in the table, up to those of the largest bookmark.
+    /// Number of rows in the table, counted only up to the largest bookmark.
     table_rows: u64,
 }
 

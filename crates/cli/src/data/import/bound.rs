@@ -1,4 +1,4 @@
-//! Runs a dump's INSERTs of one row through one prepared statement. To compile each of them would
+//! Runs a dump's single-row INSERTs through one prepared statement. To compile each of them would
 //! take most of an import's time.
 //!
 //! *Invariant*: a row is stored as if SQLite had compiled its INSERT.
@@ -15,7 +15,7 @@ use crate::data::files::statements::head_of;
 enum Literal<'a> {
     Null,
     Integer(i64),
-    /// SQLite reads these digits itself, because its last bit may differ from ours.
+    /// SQLite parses these digits itself, because Rust's result may differ in the last bit.
     Float(&'a str),
     Text(Cow<'a, str>),
     Blob(Vec<u8>),
@@ -24,7 +24,7 @@ enum Literal<'a> {
 pub(super) struct BoundInserts<'c> {
     sqlite: &'c Connection,
     read_float: Statement<'c>,
-    /// The statement before this one, if that was such an INSERT, and its text up to the row.
+    /// The previous statement, if a single-row INSERT: its text up to VALUES, and its handle.
     last: Option<(String, Statement<'c>)>,
 }
 

@@ -24,7 +24,7 @@ const TABLES: &str = r"SELECT name FROM pragma_table_list
     AND name NOT LIKE 'sqlite\_%' ESCAPE '\' AND name NOT LIKE '\_quire\_%' ESCAPE '\'
     AND name != 'quire_imports' ORDER BY name";
 
-/// A schema gate reserves the names that begin with this.
+/// The schema gate, which coordinates schema upgrades, reserves table names with this prefix.
 const GATE_PREFIX: &str = "quire_";
 
 /// Lists the stored columns of a table. A generated column holds nothing that could be lost.
@@ -127,7 +127,7 @@ pub(super) fn show(file: &Connection, checks: bool, out: &mut dyn Write) -> Resu
     Ok(())
 }
 
-/// The database that has the name of the import.
+/// How the cluster's database of the target name compares with the file.
 pub(super) enum ExistingDatabase {
     Missing,
     /// The node refuses to say if there is one. It will refuse the import too, and give the reason.
@@ -166,7 +166,7 @@ pub(super) async fn compare(
     else {
         return Ok(ExistingDatabase::Unreadable);
     };
-    // A gate makes its own tables again.
+    // The schema gate recreates its own tables, so they are no loss.
     present.retain(|table| !has_gate || !table.starts_with(GATE_PREFIX));
 
     let mut lost = Vec::new();

@@ -81,7 +81,7 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
         return Ok(());
     }
 
-    // A closed schema gate would refuse the erasures after the upload, so the file gets them first.
+    // A closed schema gate refuses SQL, so the erasures are applied to the file before the upload.
     if erasures.may_meet_gate() {
         let erased = temporary.path().join("erased.db");
         source = with_erasures(source, &erased, &mut erasures, functions)

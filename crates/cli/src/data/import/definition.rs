@@ -1,7 +1,7 @@
 //! The definitions of the columns that an import makes, reads and changes.
 //!
-//! A comment after the type says what the values alone do not. SQLite keeps it, so it follows the
-//! column through renames, dumps and backups, and ends with it.
+//! A comment after the type records how the file formatted the values, or that there were none.
+//! SQLite stores it in the schema, so it survives renames, dumps and backups.
 //!
 //! ```sql
 //! CREATE TABLE t("fee" /* no values yet */, "price" REAL /* imported from {"unit":"$"} */)
@@ -44,7 +44,7 @@ fn comment(column: &Column) -> String {
     format!(" {IMPORTED_FROM}{json} */")
 }
 
-/// Where a column's definition stands in its CREATE TABLE.
+/// The position of a column's definition in its CREATE TABLE.
 struct DefinitionSpan {
     name: String,
     /// From the end of the name to the end of the last token.
@@ -84,7 +84,7 @@ pub(super) fn read(create: &str, columns: &mut [Column]) {
     }
 }
 
-/// Gives the table the types and comments of `columns`, in the open transaction. That copies it.
+/// Rebuilds the table in the open transaction, if `columns` have other types or comments.
 pub(super) async fn change(
     session: &mut Session,
     table: &ClusterTable,

@@ -84,7 +84,7 @@ impl DumpContext<'_> {
         Ok(())
     }
 
-    /// Remarks on a statement that takes back earlier ones. Fails if it is a whole transaction.
+    /// Notes a ROLLBACK. Fails if it undoes a whole transaction, unless that is accepted.
     fn check_rollback(&self, piece: Piece<'_>, remarks: &mut Remarks) -> Result<()> {
         if Verb::of(piece.text) != Verb::Rollback {
             return Ok(());
@@ -101,7 +101,7 @@ impl DumpContext<'_> {
         Ok(())
     }
 
-    /// `quire sql` would store MySQL's escapes and bytes as other values.
+    /// Does not suggest `quire sql` for a MySQL dump: it would misread escapes and bytes.
     fn explain_missing_table(&self, insert: &str) -> String {
         let advice = if self.origin == DumpOrigin::Mysql
             || self.options.escapes
@@ -116,8 +116,8 @@ impl DumpContext<'_> {
         format!("the file does not create this table: {advice}")
     }
 
-    /// sqlite3 writes UTF-8, and copies any other bytes of a text. `--encoding` would garble the
-    /// rest.
+    /// Drops the advice to use `--encoding` for a dump of sqlite3. That is UTF-8 apart from invalid
+    /// texts, so another encoding would garble it.
     fn explain_encoding(&self, error: anyhow::Error) -> anyhow::Error {
         let message = format!("{error:#}");
         match message.strip_suffix(quire_base::text::ADVICE_UTF8) {
@@ -257,7 +257,7 @@ pub(super) fn load(
 
 /// Returns the table if `DROP TABLE IF EXISTS` removes rows. A dump begins each table with that
 /// statement, meant for a table of an older database. If it meets rows here, two tables of the dump
-/// have one name, as in joined dumps, or with MySQL's `T` and `t`.
+/// have one name, as in concatenated dumps, or with MySQL's `T` and `t`.
 fn overwritten_table(sqlite: &Connection, statement: &str) -> Option<String> {
     let mut tokens = lexer::tokens(statement);
     for word in ["DROP", "TABLE", "IF", "EXISTS"] {
@@ -267,7 +267,7 @@ fn overwritten_table(sqlite: &Connection, statement: &str) -> Option<String> {
     has_rows(sqlite, &table)?.then_some(table)
 }
 
-/// Finds the comments that stand for something that the database will lack.
+/// Returns a remark if a comment shows that data or schema objects will be missing.
 fn remark_on_comment(comment: &str) -> Option<Remark> {
     let words = comment.trim_start_matches(['/', '*', ' ']);
     let is_of_sqlite3 = comment.starts_with("/****")
@@ -283,7 +283,7 @@ fn remark_on_comment(comment: &str) -> Option<Remark> {
         .then_some(remarks::MYSQL_COMMENT)
 }
 
-/// Returns a note about the tables that end with this connection.
+/// Returns a note about the tables that are temporary or attached, and so are not imported.
 fn temporary_tables(sqlite: &Connection) -> Result<Option<FileFinding>> {
     const NAMES: &str = r"SELECT substr(group_concat(name, ', '), 1, 200) FROM pragma_table_list
         WHERE schema != 'main' AND type != 'shadow' AND name NOT LIKE 'sqlite\_%' ESCAPE '\'";
@@ -291,7 +291,7 @@ fn temporary_tables(sqlite: &Connection) -> Result<Option<FileFinding>> {
     Ok(names.map(|names| FileFinding::new(remarks::TEMPORARY, &names)))
 }
 
-/// Rebuilds each index of FTS5 that does not fit its external content. `.dump` gives new rowids to
+/// Rebuilds each FTS5 index that does not match its external content. `.dump` gives new rowids to
 /// the content, and keeps the old ones in the index. `PRAGMA integrity_check` does not see that.
 fn rebuild_stale_indexes(sqlite: &Connection) -> Result<Option<FileFinding>> {
     const INDEXES: &str =
@@ -370,7 +370,7 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
             }
             _ => {}
         }
-        // SQLite keeps its table of counters after the last table with AUTOINCREMENT is dropped.
+        // A dump may clear `sqlite_sequence` although no table with AUTOINCREMENT is left.
         if message.starts_with("no such table: sqlite_sequence") && empties_counters(text) {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! One transaction of an import of rows.
 //!
-//! *Invariant*: it inserts all its rows or none. Each row that a constraint or a trigger takes away
-//! is counted.
+//! *Invariant*: it inserts all its rows or none. Each row that a constraint or a trigger drops is
+//! counted.
 
 use anyhow::{Result, anyhow, ensure};
 
@@ -20,7 +20,6 @@ pub(super) struct ImportPart<'a> {
     /// True if the import begins its own transaction. False within one that the user of the shell
     /// has begun, where a savepoint is used instead.
     is_own: bool,
-    /// True from the begin to the commit.
     is_open: bool,
     /// The statement for one row, and what each further row adds.
     first: String,
@@ -28,7 +27,7 @@ pub(super) struct ImportPart<'a> {
     /// Number of rows that were sent, and of those that SQLite has stored.
     pub sent: u64,
     stored: u64,
-    /// Number of rows in the table before, if new rows can replace them.
+    /// The table's row count at the start, if it has ON CONFLICT REPLACE.
     before: Option<u64>,
 }
 
@@ -100,7 +99,7 @@ impl<'a> ImportPart<'a> {
         match session.execute(&sql, &values[..]).await {
             Ok(done) => self.stored += done.rows_affected,
             Err(error) => {
-                // This fails if SQLite has ended the transaction. Each row would then be committed.
+                // Fails if the transaction has ended. Single rows would then autocommit.
                 let is_undone = matches!(error, DriverError::Sqlite { .. })
                     && session.execute("ROLLBACK TO quire_rows", params![]).await.is_ok();
                 ensure!(is_undone, "lines {} to {}: {error}", lines[0], lines[lines.len() - 1]);
@@ -141,7 +140,7 @@ impl<'a> ImportPart<'a> {
         Ok(())
     }
 
-    /// Rolls back what is not committed.
+    /// Rolls back the part, unless it is committed.
     pub(super) async fn undo(self, session: &mut Session) {
         if !self.is_open {
             return;

@@ -1,4 +1,4 @@
-//! Finds the values of a dump's INSERT that SQLite does not store as they read.
+//! Finds the values of a dump's INSERT that SQLite would change on storing them.
 //!
 //! Other databases have exact decimals, and types such as `ENUM` or `UUID` that keep a text.
 //! SQLite makes a float or an integer of those values. MySQL's `0x41` is bytes, SQLite's a number.
@@ -28,7 +28,7 @@ impl Literals {
         Literals { is_mysql, head: String::new(), columns: Vec::new(), remarks: Remarks::default() }
     }
 
-    /// Remarks on the values of a statement. Returns the statement, with MySQL's bytes as blobs.
+    /// Notes the values that would change. Returns the statement with MySQL's bytes as blobs.
     pub(super) fn read<'a>(
         &mut self,
         sqlite: &Connection,
@@ -36,7 +36,7 @@ impl Literals {
     ) -> Result<Cow<'a, str>> {
         let text = piece.text;
         if Verb::of(text) != Verb::Insert {
-            // The statement may change a table.
+            // The statement may alter a table, so the cached columns are dropped.
             self.head.clear();
             return Ok(text.into());
         }
@@ -88,13 +88,13 @@ impl Literals {
     }
 }
 
-/// A quick test that spares most statements the lexer. It may also say yes within a string.
+/// A cheap filter that spares most statements the lexer. Strings can cause false positives.
 fn has_unusual_value(statement: &str) -> bool {
     let bytes = statement.as_bytes();
     (1..bytes.len()).any(|at| matches!(bytes[at - 1], b',' | b'(') && is_unusual(&bytes[at..]))
 }
 
-/// False when `text` begins with a value that each column stores as it reads: a word, a date, or a
+/// False when `text` begins with a value that each column stores unchanged: a word, a date, or a
 /// short number without spare zeros.
 fn is_unusual(text: &[u8]) -> bool {
     let text = text.trim_ascii_start();
@@ -179,12 +179,12 @@ fn hexadecimal_digits(value: &str) -> Option<&str> {
     (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(digits)
 }
 
-/// MySQL writes the number in such a column like bytes.
+/// True for MySQL's BIT, whose numbers are dumped like bytes.
 fn is_bit(column: &Column) -> bool {
     lexer::tokens(&column.declared).next().is_some_and(|word| is_any(word, &["BIT"]))
 }
 
-/// Returns the SQL of SQLite for a value that means bytes or bits in MySQL, if it needs other SQL.
+/// Translates a MySQL literal of bytes or bits to SQLite. Returns `None` if it needs no change.
 fn translate_bytes(value: &str, column: &Column) -> Option<String> {
     if let Some(digits) = hexadecimal_digits(value) {
         return (column.kind != ColumnKind::Number && !is_bit(column))
@@ -200,7 +200,7 @@ fn translate_bytes(value: &str, column: &Column) -> Option<String> {
     if has_bits { Some(format!("0x{}", digits_of_string(value)?)) } else { None }
 }
 
-/// Returns the bytes of a string as hexadecimal digits. One with a NUL has been decoded as a cast.
+/// Returns the bytes of a string as hexadecimal digits. A string with a NUL arrives as a CAST.
 fn digits_of_string(value: &str) -> Option<String> {
     if let Some(cast) = value.strip_prefix("(CAST(x'") {
         return cast.strip_suffix("' AS TEXT))").map(str::to_owned);

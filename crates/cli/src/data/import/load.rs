@@ -2,8 +2,8 @@
 //!
 //! The file is checked before the transaction begins, so a slow pipe holds up no other writer.
 //!
-//! *Invariant*: all rows are inserted or none, unless the user asks for parts. A file is refused
-//! before the first change.
+//! *Invariant*: all rows are inserted or none, unless the user gives `--commit-every`. A file is
+//! refused before the first change.
 
 use std::io::Write;
 use std::path::Path;
@@ -39,14 +39,13 @@ pub(crate) struct TableLoad {
     run: LoadArgs,
     /// What the summary says beyond its first line.
     notes: Vec<FileFinding>,
-    /// The number of rows, if a rehearsal has counted them and printed the summary.
+    /// The number of rows, if `rehearse` has counted them and printed the summary.
     rehearsed: Option<u64>,
     unfinished: UnfinishedImports,
-    /// How far an earlier command has got.
+    /// The progress of the earlier command that this one resumes.
     start: LoadProgress,
 }
 
-/// How far the commits have got.
 #[derive(Clone, Copy, Default)]
 struct LoadProgress {
     /// The position after the file's rows that are stored, also by an earlier command.
@@ -57,7 +56,7 @@ struct LoadProgress {
     unanswered: Option<PartExtent>,
 }
 
-/// The rows of one transaction.
+/// The rows of one *part*, which is one transaction of the import.
 #[derive(Clone, Copy)]
 enum PartExtent {
     /// More rows follow after this position.
@@ -68,7 +67,7 @@ enum PartExtent {
 #[derive(Clone, Copy, PartialEq)]
 enum PartEnding {
     Commit,
-    /// Rolls the first part back.
+    /// For `--dry-run`: inserts the first part, and rolls it back.
     Trial,
     /// Like `Trial`, but after a failed commit, only to find the row that breaks a foreign key.
     Diagnosis,
@@ -208,7 +207,7 @@ impl TableLoad {
         Err(error)
     }
 
-    /// Says what is stored after an error, and how to go on.
+    /// Says what is stored after an error, and how to resume.
     fn failure(&self, error: &anyhow::Error, progress: LoadProgress) -> anyhow::Error {
         let name = &self.file.name;
         let committed = progress.committed.rows;
@@ -263,7 +262,7 @@ impl LoadAttempt<'_> {
     async fn fill(&mut self) -> Result<()> {
         let is_new = self.load.table.columns.is_empty();
         self.part.begin(self.session, self.progress.inserted == 0).await?;
-        // A new table has no constraints to try.
+        // A new table has no constraints to test.
         if is_new && self.ending != PartEnding::Commit {
             return Ok(());
         }
@@ -297,7 +296,7 @@ impl LoadAttempt<'_> {
         self.finish(PartExtent::Rest).await
     }
 
-    /// Prints the notes of a part, and then commits or tries it.
+    /// Prints the notes of a part. Then commits it, or only checks its foreign keys.
     async fn finish(&mut self, extent: PartExtent) -> Result<()> {
         if self.ending != PartEnding::Diagnosis {
             self.load.report(self.part.losses(self.session).await?)?;
@@ -307,7 +306,7 @@ impl LoadAttempt<'_> {
         }
         self.move_bookmark(extent).await?;
 
-        // A signal may end the wait for the answer.
+        // Set before the commit, because a signal may cancel the wait for its answer.
         self.progress.unanswered = Some(extent);
         match self.part.commit(self.session).await {
             Ok(()) => self.progress.unanswered = None,

@@ -54,7 +54,7 @@ impl LoadArgs {
             findings.iter().filter(move |it| it.severity == severity && !is_accepted(it))
         };
 
-        // A wrong layout is the cause of any refusal of the values.
+        // A refusal of the layout hides those of single columns, which it probably causes.
         let is_layout = open(Severity::Refusal).any(|it| it.columns.is_empty());
         let refusals = open(Severity::Refusal).filter(|it| it.columns.is_empty() == is_layout);
         let texts: Vec<String> =

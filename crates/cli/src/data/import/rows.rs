@@ -23,7 +23,7 @@ use crate::data::files::plan::{FilePlan, Options, RowEmitter};
 use crate::data::files::stamp::FileStamp;
 use crate::data::files::{csv, json};
 
-/// Size of one INSERT. The node keeps a statement with this many parameters prepared.
+/// Size of one INSERT. The node still caches a statement with this many parameters.
 const BATCH_VALUES: usize = 4000;
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -111,7 +111,7 @@ impl RowFile {
         let mut count = 0;
         self.read("checking", &mut |line, row| {
             if range.contains(&count) {
-                // Removes the booleans that stand before values with a default.
+                // Removes the presence flags that precede the values of columns with a default.
                 row.retain(|value| !matches!(value, Value::Boolean(_)));
                 visit(line, row)?;
             }
@@ -161,7 +161,7 @@ impl RowFile {
         Ok(first_rows(&sqlite, "SELECT * FROM t")?)
     }
 
-    /// Sends the rows after the `skipped` first ones. A part has `part_rows` rows.
+    /// Sends batches of the rows after the first `skipped`. `part_rows` is `--commit-every`.
     pub(super) fn send(
         &self,
         skipped: u64,
@@ -203,7 +203,7 @@ impl RowFile {
 
             in_part += 1;
             if Some(in_part) == part_rows {
-                // No commit may store rows of a file that was not the checked one.
+                // Fails before the commit if the file has changed since the first pass.
                 self.stamp.check()?;
                 in_part = 0;
                 batch.end = Some(hasher.bookmark());
@@ -275,12 +275,12 @@ impl Read for PassReader<'_> {
     }
 }
 
-/// Returns the error for a file that has changed nothing.
+/// Returns the error of an import that has stored nothing.
 pub(super) fn refusal(name: &str, error: &anyhow::Error) -> anyhow::Error {
     anyhow!("{name}: {}; nothing was imported", advice(error))
 }
 
-/// Adds advice to an error of the node, of SQLite or of the decoder, which know no options.
+/// Appends the helpful command-line option to an error of the node, SQLite or the decoder.
 pub(super) fn advice(error: &anyhow::Error) -> String {
     let error = format!("{error:#}");
     let error = error.trim_end_matches(phrases::ADVICE_ROLLBACK);

@@ -65,7 +65,7 @@ impl SqliteSource {
         let lock = Connection::open_with_flags(&path, FLAGS).map_err(failed)?;
         functions(&lock).map_err(failed)?;
 
-        // A node takes no reserved bytes. VACUUM INTO writes a copy without them.
+        // A node refuses pages with reserved bytes. VACUUM INTO writes a copy without them.
         if header.has_reserved_bytes {
             lock.execute("VACUUM INTO ?", [format!("{}?reserve=0", uri(copy))]).map_err(failed)?;
             return SqliteSource::open(copy, name, &copy.with_added_extension("2"), functions);

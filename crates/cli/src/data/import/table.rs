@@ -19,12 +19,12 @@ pub(crate) struct ClusterTable {
     pub columns: Vec<Column>,
     /// The CREATE TABLE, unless it is a view, a virtual table or a temporary one.
     pub create: Option<String>,
-    /// True when a constraint or a trigger can take a row away without an error.
+    /// True when a constraint or a trigger can drop a row without an error.
     pub may_drop_rows: bool,
     pub replaces_rows: bool,
     /// True when a foreign key may be checked only at the commit.
     pub defers_keys: bool,
-    /// True for a table of FTS that keeps its content elsewhere, or nowhere.
+    /// True for a contentless or external-content FTS table.
     pub is_only_index: bool,
 }
 
@@ -54,7 +54,7 @@ impl ClusterTable {
                 session.query_as(&format!("{sql}(?{schema})"), params![bare]).await?;
             for (name, declared, default, is_not_null, is_key) in found {
                 let column = Column::new(&name, &declared);
-                // NULL would become a new id.
+                // NULL in an INTEGER PRIMARY KEY would become a new rowid.
                 let is_not_null = is_not_null || is_key && column.is_integer;
                 table.columns.push(Column { default, is_not_null, is_bare: !is_key, ..column });
             }
@@ -114,7 +114,7 @@ impl ClusterTable {
         Ok(())
     }
 
-    /// Finds the first value of each column whose reading depends on what it holds.
+    /// Samples the first stored value of each column whose parsing depends on its content.
     pub(super) async fn read_samples(&mut self, session: &mut Session) -> Result<(), DriverError> {
         let is_open = |column: &&mut Column| {
             !column.awaits_type

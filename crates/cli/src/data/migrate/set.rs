@@ -52,7 +52,7 @@ pub(super) async fn run(
     let mut round = TenantRun::new(Some(&api));
     let mut tally =
         Tally { is_dry: args.dry_run, is_repair: migration.is_repair, ..Tally::default() };
-    // A name may get another database, and a database another name. Either needs another visit.
+    // Keyed by id and name, so that a replaced or renamed tenant is visited again.
     let mut visited: BTreeSet<(DatabaseId, String)> = BTreeSet::new();
     for pass in 1.. {
         let mut tenants = sets::list(&api, set).await?;
@@ -74,7 +74,7 @@ pub(super) async fn run(
         // A renamed tenant may get its name back before the next listing.
         let gone = std::mem::take(&mut tally.gone);
         visited.retain(|(_, name)| !gone.contains(name));
-        // A service that creates its tenants up to date must not keep the command running.
+        // Stops if all new tenants were up to date. Otherwise steady sign-ups would never end this.
         if pass > 1 && tally.current - current_before == tenants.len() {
             break;
         }

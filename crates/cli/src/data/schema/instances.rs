@@ -18,7 +18,7 @@ use quire_client::{Begin, Client, Options};
 use quire_schema::nodes::{self, NodeRow, OFFLINE_MIN};
 use quire_schema::{DATABASE, Tx, count, with_present_names};
 
-/// Pause between two looks at the heartbeats.
+/// Interval at which the heartbeats are polled.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Args)]

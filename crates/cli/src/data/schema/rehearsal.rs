@@ -69,7 +69,7 @@ impl DataArgs {
         let mut copy = (node.begin_copy)(scratch, bytes)?;
         while let Some(pages) = source.next().with_context(|| name.clone())? {
             copy.append(&pages)?;
-            // Lets Ctrl-C in.
+            // Yields, so that Ctrl-C can cancel the copy.
             tokio::task::yield_now().await;
         }
         Ok((copy.finish()?, bytes))

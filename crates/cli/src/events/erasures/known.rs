@@ -1,8 +1,7 @@
 //! Tells whether a replaced database has all erasures that apply to its replacement.
 //!
-//! An erasure keeps its row of `ev_key`. So a database that has continued from the restored state
-//! knows all subjects of that state. One that an application has created again after a drop does
-//! not.
+//! An erasure keeps its row of `ev_key`. So a descendant of the restored state has all subjects of
+//! that state. A database that was dropped and created again does not.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, RandomState};

@@ -11,7 +11,7 @@ use quire_events::erasure;
 use crate::output::escape::one_line;
 use crate::scratch;
 
-/// The end of a saved list's name.
+/// Length of the random part of a saved list's file name.
 const RANDOM_LETTERS: usize = 6;
 const SUFFIX: &str = ".txt";
 

@@ -1,5 +1,5 @@
-//! Asks for the erasures that came after a saved state: first the live databases, then the ends of
-//! the archives, and last the later backups.
+//! Collects the erasures made after a backup or archived version: first from the live databases,
+//! then from the archives' newest versions, and last from later backups.
 //!
 //! *Invariant*: a source that exists and cannot be read is an error.
 
@@ -28,7 +28,7 @@ use crate::data::sets;
 use crate::process::note;
 use crate::scratch;
 
-/// One command's sources. Each is listed at most once, however many databases come back.
+/// Caches the listings of the sources, so each is listed once however many databases are restored.
 pub(crate) struct ErasureSources<'a> {
     api: Api,
     client: Client,
@@ -44,7 +44,7 @@ struct LiveCluster {
     databases: Vec<ListedDatabase>,
 }
 
-/// A saved state, and where it was found.
+/// The backup or archived version to restore, and where it was found.
 pub(crate) struct LocatedState {
     pub state: SavedState,
     /// The destination with the backups or archives, unless only the running cluster has named it.
@@ -89,8 +89,8 @@ impl<'a> ErasureSources<'a> {
         Ok(())
     }
 
-    /// Adds the subjects. The caller has those of the database `replaced`. Returns true if no later
-    /// erasure can be missing.
+    /// Adds the later erasures to `subjects`, apart from those of the database `replaced`, which
+    /// the caller has. Returns true if none can be missing.
     pub(super) async fn read(
         &self,
         LocatedState { state, destination }: &LocatedState,
@@ -144,8 +144,8 @@ impl<'a> ErasureSources<'a> {
         Ok(Some(LiveCluster { identity, databases: listed.unwrap_or_default() }))
     }
 
-    /// Adds the subjects of the databases that continue `state`, and their ids to `read`. Returns
-    /// true if one of them knows all erasures.
+    /// Adds the subjects of the databases that descend from `state`, and their ids to `read`.
+    /// Returns true if one of them knows all erasures.
     async fn read_live(
         &self,
         running: &LiveCluster,
@@ -170,7 +170,7 @@ impl<'a> ErasureSources<'a> {
         Ok(is_complete)
     }
 
-    /// Returns false if the database is damaged, or has lost its name since the listing.
+    /// Returns false if the database is damaged, or was renamed or dropped since the listing.
     async fn read_database(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! The forms of one value in the modes.
+//! Formats one value for each output mode.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};

@@ -11,7 +11,7 @@ const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
 pub(crate) struct LatencySample {
     latencies_ns: Histogram<u64>,
-    /// Times that a transaction has run again.
+    /// Number of transaction retries.
     pub retries: u64,
 }
 

@@ -99,7 +99,7 @@ impl Workload {
         }
     }
 
-    /// Time that the client works before each request of a transaction.
+    /// The client's think time before each request of a transaction.
     pub(crate) fn pause(self) -> Option<Duration> {
         match self {
             Workload::TransferPause | Workload::TpcbPause => Some(Duration::from_millis(1)),

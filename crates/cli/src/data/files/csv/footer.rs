@@ -1,9 +1,8 @@
-//! What follows the rows of a table: totals, and notes.
+//! Detects the footer below a CSV table: totals and notes.
 //!
-//! A row has totals if both its label and its sums say so. If only one does, the user must decide.
+//! A totals row has a label such as `Total`, and column sums. With only one, the user must decide.
 //!
-//! *Invariant*: a row that `quire export` has marked, by quotes or `\N`, is data wherever it
-//! stands.
+//! *Invariant*: a row that `quire export` has marked, by quotes or `\N`, is data at any position.
 
 use anyhow::Result;
 
@@ -16,13 +15,13 @@ use crate::data::files::remarks::{self, Example, FileFinding, Remarks};
 use crate::data::files::values::numbers::{self, Decimal};
 use crate::data::files::values::{dates, is_data, is_placeholder};
 
-/// A longer file is no report of a spreadsheet, so its columns are not added up.
+/// A longer file is no spreadsheet report, so summing stops after this many rows.
 const ROWS_MAX: u64 = 100_000;
 
 /// With fewer numbers above it, a row is too often their sum by chance, as in the ids 1, 2, 3.
 const TERMS_MIN: u64 = 3;
 
-/// Most rows at the end that are taken for balances.
+/// Most trailing rows that count as one ambiguous footer, such as a bank's closing balances.
 const BALANCES_MAX: u64 = 5;
 
 const LABELS: &[&str] = &[
@@ -52,11 +51,11 @@ fn words(label: &str) -> impl DoubleEndedIterator<Item = &str> {
 }
 
 fn is_label(word: &str) -> bool {
-    // Most words of a table are ids and numbers.
+    // A shortcut: most fields are ids or numbers, and no label ends in a digit.
     !word.ends_with(|c: char| c.is_ascii_digit()) && is_any(word, LABELS)
 }
 
-/// True when a row says by its first fields or by its sums that it may have totals. `above` is the
+/// True when a row may be a totals row, going by its first two fields or its sums. `above` is the
 /// first field of the row before.
 pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &SumComparison) -> bool {
     let has_label = |text: &&str| words(text).next_back().is_some_and(is_label);
@@ -89,7 +88,7 @@ pub(super) fn is_prose(text: &str) -> bool {
     text.contains(": ") || text.starts_with(['*', '©']) || text.split_whitespace().count() > 5
 }
 
-/// True when a text that is alone in its row begins the notes. `above` is the field above it.
+/// True when `text`, alone in its row, starts the footnotes. `above` is the field above it.
 pub(super) fn begins_notes(text: &str, above: &str, width: usize) -> bool {
     let has_label = text.split_once(':').is_some_and(|(label, _)| is_any(label, NOTE_LABELS))
         || text.contains(char::is_numeric) && words(text).take(2).any(|it| is_any(it, NOTE_WORDS));
@@ -100,7 +99,7 @@ pub(super) fn begins_notes(text: &str, above: &str, width: usize) -> bool {
     is_end_text(text) || width > 1 && is_note
 }
 
-/// The sums of a table's columns, with each decimal mark.
+/// The running sums of each column: one parsed with a decimal point, one with a comma.
 #[derive(Default)]
 pub(super) struct Sums {
     rows: u64,
@@ -169,7 +168,7 @@ impl Sums {
 }
 
 impl SumComparison {
-    /// A row of totals may also have averages.
+    /// True if at least half the numbers are column sums. The others may be averages.
     fn has_sums(&self) -> bool {
         self.sums > 0 && 2 * self.sums >= self.numbers
     }
@@ -187,7 +186,7 @@ impl SumComparison {
     }
 }
 
-/// Holds back the rows that may be a footer, until a row of data or the end of the table follows.
+/// Buffers the rows that may be a footer, until a row of data or the end of the table follows.
 #[derive(Default)]
 pub(super) struct Footer {
     sums: Sums,
@@ -197,17 +196,16 @@ pub(super) struct Footer {
     /// True when the data itself has had an empty row or a row with a single value. Another such
     /// row is then no sign of a footer.
     is_sparse: bool,
-    /// True after a row of data with a label of totals. `Total` is then one of a column's values.
+    /// True after a data row with a label such as `Total`. Such a label is then an ordinary value.
     has_label: bool,
     first_width: Option<usize>,
     last_line: u64,
-    /// `leading` is the first row, if it has a label of totals. `totals` is the latest row, if it
-    /// has both the label and the sums.
+    /// `leading` is the first row, if it has a totals label. `totals` is the latest row, if it has
+    /// both that label and the sums.
     leading: Option<CsvRecord>,
     totals: Option<CsvRecord>,
     notes: Vec<CsvRecord>,
-    /// Where the last rows begin to be ambiguous: only one sign, such as a label or the sums, says
-    /// that they are no data.
+    /// The first of the trailing rows that have only one sign of a footer, such as a label or sums.
     ambiguous: Option<Example>,
 }
 
@@ -237,14 +235,14 @@ impl Footer {
         }
         let text = record.field(0).0;
         let Some(above) = &self.above else { return is_end_text(text) };
-        // A line with all its fields may be a row that is not filled in yet.
+        // A line with all its separators may be a data row with empty fields.
         let is_no_row = record.width() < file.width_min || is_prose(text);
         let is_apart = self.has_gap && !self.is_sparse && is_no_row && !is_data(text.trim());
         let is_below = is_apart || self.totals.is_some() || !self.notes.is_empty();
         is_below && file.width > 1 || begins_notes(text, above, file.width)
     }
 
-    /// Takes the next row that is not empty.
+    /// Adds the next non-empty row: buffers it, or passes it to `visit`.
     #[inline]
     pub(super) fn add(
         &mut self,
@@ -269,12 +267,12 @@ impl Footer {
         let is_open = (is_apart || may_have_totals([first, record.field(1).0], above, &row))
             && !is_marked(file, record)
             && !file.options.accepts(remarks::TOTALS);
-        // A number before the label is an id, which is easily the sum of the ids above it.
+        // Only the first value can be the label: an id before it may be a sum of ids by chance.
         let label: Vec<&str> = record.filled().take(usize::from(is_open)).flat_map(words).collect();
         let has_label = label.iter().any(|word| is_label(word));
         let has_sums = if label.len() == 1 { row.has_sums() } else { row.has_long_sums() };
 
-        // With both signs the row has totals, unless more data follows.
+        // With both a label and sums, this is a totals row, unless more data follows.
         if has_label && has_sums && !self.has_label {
             self.totals = Some(record.clone());
             self.ambiguous = None;
@@ -286,7 +284,7 @@ impl Footer {
             self.sums = Sums::default();
         }
 
-        // With one sign the row is passed on, and the file is refused if no plain row follows it.
+        // With only one of the two, it is visited. The file is refused unless a plain row follows.
         let is_near = |first_row: &mut Example| record.line < first_row.line + BALANCES_MAX;
         let earlier = self.ambiguous.take_if(is_near);
         let is_ambiguous = is_open && self.above.is_some() && !self.has_label;
@@ -294,7 +292,7 @@ impl Footer {
             is_ambiguous.then(|| earlier.unwrap_or(Example::new(record.line, &record.shown())));
         self.has_label |= has_label;
 
-        // A program ends all rows alike. Otherwise `Doe, Jane,` may be a name and an empty field.
+        // All rows must have the same width. Otherwise `Doe, Jane,` may be one name, split.
         if *self.first_width.get_or_insert(record.width()) != record.width() && !file.options.pad {
             remarks.add(remarks::UNEVEN_ROWS, record.line, "");
         }
@@ -306,7 +304,7 @@ impl Footer {
         visit(record)
     }
 
-    /// Passes on what was held back, because more data follows it.
+    /// Passes the buffered rows to `visit`, because more data follows them.
     #[inline]
     fn release(
         &mut self,
@@ -330,7 +328,7 @@ impl Footer {
         Ok(())
     }
 
-    /// Judges what was held back. Another table with the same header may follow.
+    /// Reports the buffered rows as skipped or ambiguous. Another table may follow.
     pub(super) fn end_table(&mut self, file: &CsvFile, remarks: &mut Remarks) {
         let refusal = |example: &Example, option: &str| {
             let advice = format!("use {option} to leave it out, or --accept totals if it is data");

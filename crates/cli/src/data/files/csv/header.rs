@@ -19,7 +19,7 @@ pub(crate) struct CsvHeader<'a> {
     finder: ColumnFinder,
     /// True when the file or the user names the fields.
     has_names: bool,
-    /// True when all columns of the table have names that an import has invented.
+    /// True when all the table's columns have generated names: `c1`, `c2` and so on.
     has_invented_names: bool,
     /// The name of each field as it is given. It may be empty.
     given: Vec<String>,
@@ -77,10 +77,10 @@ impl<'a> CsvHeader<'a> {
         as_given.or_else(|| finder.find(&names[at]))
     }
 
-    /// Returns the fields that are left out if they are empty. Spreadsheets add such columns.
+    /// Returns the unnamed fields, which are dropped if always empty. Spreadsheets add them.
     pub(crate) fn spare_fields(&self) -> Vec<usize> {
         let is_needed = |at: usize| {
-            // Without a header, only its position says what a field of the next file means.
+            // Without a header, fields map to columns by position, so none may be dropped.
             let is_by_position =
                 !self.has_names && !self.has_invented_names && at < self.table.len();
             self.by_name(at).is_some() || is_by_position || !self.has_names && self.table.is_empty()
@@ -191,8 +191,8 @@ fn number_repeated(names: &mut [String], stays: impl Fn(usize) -> bool) {
     }
 }
 
-/// True when a field has the text of a header's field, in any letter case. Joined files repeat
-/// their header, with its byte order mark.
+/// True when a field has the text of a header's field, in any letter case. Concatenated files
+/// repeat their header, with its byte order mark.
 #[inline]
 pub(super) fn repeats(field: &str, name: &str) -> bool {
     // Each row is compared with the header, and most differ at once.
@@ -208,7 +208,7 @@ pub(super) fn repeats(field: &str, name: &str) -> bool {
         || !name.is_ascii() && field.to_lowercase() == name.to_lowercase()
 }
 
-/// Counts the names that are words. A row that repeats two of those is no data.
+/// Counts the header names that are words. With two or more, a row that repeats them is skipped.
 pub(super) fn count_words<'a>(names: impl Iterator<Item = &'a str>) -> usize {
     names.filter(|name| name.contains(char::is_alphabetic) && !is_data(name.trim())).count()
 }

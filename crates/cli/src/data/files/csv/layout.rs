@@ -26,7 +26,7 @@ pub(super) struct CsvLayout {
     /// Line of the header, or else of the first row.
     pub first_line: u64,
     pub has_header: bool,
-    /// The rows above the header that are skipped, although the user has not asked for it.
+    /// The title rows above the header, which are skipped without `--skip`.
     pub titles: Vec<CsvRecord>,
     /// The refusal if `has_header` is a guess, and the first rows also suggest the opposite.
     pub ambiguity: Option<Remark>,
@@ -88,7 +88,7 @@ pub(super) fn detect(
     })
 }
 
-/// Skips what stands above the table, and returns its number of lines.
+/// Skips the lines above the table, and returns their number.
 fn skip(mut records: CsvRecords<'_>, mut count: u64, options: &Options) -> Result<u64> {
     let mut record = CsvRecord::default();
     while options.as_sqlite3 && count > 0 && records.read(&mut record)? {
@@ -98,7 +98,7 @@ fn skip(mut records: CsvRecords<'_>, mut count: u64, options: &Options) -> Resul
     Ok(records.line() - 1)
 }
 
-/// Returns the sample with the right separator. The first sample has the comma.
+/// Returns the sample with the likeliest separator. The first sample has the comma.
 fn choose(mut samples: Vec<RowSample<'_>>) -> Result<RowSample<'_>> {
     // Each test keeps the samples with its highest score.
     let tests: [fn(&RowSample<'_>) -> usize; 9] = [
@@ -157,7 +157,7 @@ fn is_year(text: &str) -> bool {
     text.parse().is_ok_and(|year: u16| (1900..2100).contains(&year))
 }
 
-/// True for a row such as `Product,2024`: all its data are years, and no year stands below them.
+/// True for a row such as `Product,2024`: its only numbers are years, with no year below them.
 fn has_own_years(row: &CsvRecord, others: &[CsvRecord]) -> bool {
     let has_year = |row: &CsvRecord, at: usize| is_year(row.field(at).0.trim());
     let mut data = (0..row.width()).filter(|at| is_data(row.field(*at).0.trim())).peekable();
@@ -165,8 +165,8 @@ fn has_own_years(row: &CsvRecord, others: &[CsvRecord]) -> bool {
         && data.all(|at| has_year(row, at) && !others.iter().any(|other| has_year(other, at)))
 }
 
-/// True when a name is an address, a boolean, or a code such as `A-1001`, like most values below
-/// it.
+/// True when a supposed header field is a URL, an email address, a boolean or a code such as
+/// `A-1001`, like most values below it.
 fn is_like_values(first: &CsvRecord, others: &[CsvRecord], field: usize) -> bool {
     let is_address = |text: &str| text.contains("://") || text.contains('@') && text.contains('.');
     let is_boolean = |text: &str| is_any(text, &["true", "false"]);
@@ -187,7 +187,7 @@ struct RowSample<'a> {
     finder: &'a ColumnFinder,
     separator: u8,
     rows: Vec<CsvRecord>,
-    /// The width that has the most fields.
+    /// The row width that accounts for the most fields in the sample.
     width: usize,
 }
 
@@ -280,7 +280,7 @@ impl<'a> RowSample<'a> {
             && others.iter().all(has_index)
     }
 
-    /// True when the first row has only words, and each other row has more fields that are empty.
+    /// True when the first row has only words, and all other rows end with extra, empty fields.
     fn has_spare_fields(&self) -> bool {
         let Some((first, others)) = self.rows.split_first() else { return false };
         let is_full = first.width() > 1 && first.filled().count() == first.width();
@@ -289,7 +289,7 @@ impl<'a> RowSample<'a> {
         is_full && !first.filled().any(is_data) && !others.is_empty() && others.iter().all(is_spare)
     }
 
-    /// Returns row `at` if it has no data, and most of its words stand above nothing but data.
+    /// Returns row `at` if it looks like units: it has only words, mostly above numbers or dates.
     fn units(&self, at: usize) -> Option<CsvRecord> {
         let (row, others) = self.rows.get(at..)?.split_first()?;
         let is_unit = |field: &usize| {
@@ -312,7 +312,7 @@ impl<'a> RowSample<'a> {
         (is_like_units && !row.is_ruler()).then(|| row.clone())
     }
 
-    /// Returns a refusal if row `at` looks like the opposite of what it was taken for.
+    /// Returns a refusal if row `at` looks like data despite `has_header`, or the reverse.
     fn ambiguity(&self, at: usize, has_header: bool, options: &Options) -> Option<Remark> {
         let (first, others) = self.rows.get(at..)?.split_first()?;
         if !has_header {
@@ -321,13 +321,13 @@ impl<'a> RowSample<'a> {
             return is_like_header.then_some(remarks::NO_HEADER);
         }
 
-        // A name seldom comes again in its own column, unless the whole header does.
+        // A column name seldom recurs as a value, unless the whole header is repeated.
         let repeats_a_name = |row: &CsvRecord| {
             let pairs = first.texts().zip(row.texts()).filter(|(name, _)| !name.trim().is_empty());
             let same = pairs.filter(|(name, text)| repeats(text, name)).count();
             same > 0 && same < first.filled().count()
         };
-        // Such a word may stand in place of a number, and so may `<5`.
+        // A placeholder such as `NA`, or `<5`, can replace a number, so it proves no header.
         let is_missing = |field: usize| {
             let text = first.field(field).0.trim();
             text.is_empty() || is_placeholder(text) || is_data(text.trim_start_matches(['<', '>']))
@@ -353,7 +353,7 @@ impl<'a> RowSample<'a> {
         (is_unproven && (has_null || is_like_data && !heads_data())).then_some(remarks::HEADER)
     }
 
-    /// Counts the rows above the header. Such a row fills at most half of the columns.
+    /// Counts the title rows above the header. A title row fills at most half of the columns.
     fn titles(&self, options: &Options) -> Result<usize> {
         let usual = self.rows.iter().filter(|row| row.width() == self.width);
         let filled = usual.map(|row| row.filled().count()).max().unwrap_or(0);
@@ -388,7 +388,7 @@ impl<'a> RowSample<'a> {
             return ambiguity(later);
         }
 
-        // A header with a column too few is no title.
+        // A row with more values may be a header that lacks one column, so it is no title.
         let is_short = top[..at].iter().all(|row| row.filled().count() <= (filled / 2).max(2));
         let is_comment = top[0].field(0).0.starts_with('#');
         // Several rows with several fields may be data.

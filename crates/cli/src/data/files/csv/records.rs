@@ -1,7 +1,7 @@
 //! The records of a CSV file.
 //!
-//! `csv-core` parses the fields. It accepts any input and skips empty lines, so this file looks at
-//! the bytes that each field took: for its quotes, and for its line.
+//! `csv-core` parses the fields. It accepts any input and skips empty lines, so this file also
+//! inspects each field's raw bytes, to check its quotes and count lines.
 //!
 //! *Invariant*: a quoted field ends at its closing quote, or the file is refused.
 
@@ -53,13 +53,13 @@ impl CsvRecord {
         last.map_or(0, |last| last + 1)
     }
 
-    /// True for more NUL bytes than a value without quotes is likely to have.
+    /// True if an unquoted field has a run of NUL bytes, as a crash leaves in a file.
     pub(crate) fn has_zeros(&self) -> bool {
         const ZEROS: &str = "\0\0\0\0\0\0\0\0";
         self.text.as_bytes().contains(&0) && self.bare().any(|text| text.contains(ZEROS))
     }
 
-    /// True for the line below the header of a table in Markdown, or of a database's shell.
+    /// True for the line of dashes below the header in Markdown, or in an SQL shell's output.
     pub(super) fn is_ruler(&self) -> bool {
         let has_quotes = self.ends.iter().any(|(_, is_quoted)| *is_quoted);
         !has_quotes
@@ -122,7 +122,7 @@ pub(crate) struct CsvRecords<'a> {
     quote: Option<u8>,
     options: &'a Options,
     line: LineCounter,
-    /// The bytes of the current field, as they stand in the file.
+    /// The raw bytes of the current field, if it is quoted.
     raw: Vec<u8>,
     parsed: Box<[u8]>,
 }
@@ -154,7 +154,7 @@ impl<'a> CsvRecords<'a> {
         self.line.number()
     }
 
-    /// Goes to the beginning of a line, whatever quotes stand before it.
+    /// Skips to the beginning of `line`, ignoring quotes.
     pub(super) fn skip_to(&mut self, line: u64) -> Result<()> {
         while let Some(byte) = self.peek()? {
             let mut after = self.line;
@@ -222,7 +222,7 @@ impl<'a> CsvRecords<'a> {
         Ok(true)
     }
 
-    /// Appends a field to `text`. Returns if it had quotes, and if it is the last of its record.
+    /// Appends a field to `text`. Returns whether it was quoted, and whether it ends its record.
     fn field(&mut self, text: &mut Vec<u8>) -> Result<(bool, bool)> {
         let (line, start) = (self.line(), text.len());
         let mut first = self.peek()?;
@@ -299,7 +299,7 @@ impl<'a> CsvRecords<'a> {
 
         let mut is_open = is_quoted;
         let mut is_null = false;
-        // A program that leaves one quote single has doubled none.
+        // After one undoubled quote, `""` in this field is two quotes, not an escape.
         let mut has_stray = false;
         let is_last = loop {
             ensure!(text.len() < ROW_BYTES_MAX, "line {line} is too long: is a quote not closed?");
@@ -351,7 +351,7 @@ impl<'a> CsvRecords<'a> {
             }
         };
 
-        // The text of `\\N` must not be taken for NULL.
+        // An escaped `\\N` is reported as quoted, so that it is not read as NULL.
         let is_like_null = self.options.escapes && !is_null && text[start..] == *b"\\N";
         Ok((is_quoted || is_like_null, is_last))
     }
@@ -370,7 +370,7 @@ fn after_closing_quote(mut raw: &[u8], quote: u8) -> Option<&[u8]> {
     }
 }
 
-/// True for a quote in a field without quotes, unless it has a partner or means inches: `5" nail`.
+/// True for a quote in a field without quotes, unless it is paired or means inches: `5" nail`.
 fn has_stray_quote(field: &[u8]) -> bool {
     field.iter().filter(|byte| **byte == b'"').count() % 2 == 1
         && field.windows(2).any(|pair| pair[1] == b'"' && !pair[0].is_ascii_digit())

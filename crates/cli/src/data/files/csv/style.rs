@@ -7,7 +7,7 @@ use crate::data::files::dialects::has_only_escapes;
 use crate::data::files::field;
 use crate::data::files::remarks::{self, Example, FileFinding};
 
-/// Follows the rows of the first pass.
+/// Statistics of the rows, collected in the first pass.
 #[derive(Default)]
 pub(super) struct CsvStyle {
     /// Number of fields that follow a separator, and of those that then begin with a blank.
@@ -20,9 +20,9 @@ pub(super) struct CsvStyle {
     /// in quotes.
     has_bare_quote: bool,
     quoted: Option<Example>,
-    /// True after `\N` beyond the first field, where no export writes it.
+    /// True after `\N` in any field but the first. `quire export` writes it only in the first.
     has_null: bool,
-    /// The first backslash that begins an escape, or the first empty field beside `\N`.
+    /// `escape` is the first value with backslash escapes, and `empty` the first empty field.
     escape: Option<Example>,
     empty: Option<Example>,
     has_other_backslash: bool,
@@ -90,7 +90,7 @@ impl CsvStyle {
         let is_mostly_quoted = |(values, in_quotes, _): &&(u64, u64, _)| 2 * in_quotes > *values;
         let in_quotes =
             self.single_quotes.iter().find(is_mostly_quoted).and_then(|it| it.2.as_ref());
-        // Many programs only join their values with tabs or bars.
+        // Many programs join values with tabs or `|` and never quote, so quotes may be data.
         let may_lack_quoting = (has_tabs || layout.separator == b'|') && self.has_bare_quote;
         // With `\N` for NULL, an empty field is the empty text.
         let empty = self.empty.as_ref().filter(|_| self.has_null && has_tabs);

@@ -20,7 +20,7 @@ use crate::data::files::remarks::{self, Remarks};
 use crate::data::files::values::is_data;
 use crate::process::plural;
 
-/// Most rows at the end of a file that are taken for notes.
+/// Most rows at the end of a file that can count as footnotes.
 pub(super) const NOTES_MAX: usize = 30;
 
 pub(super) type RecordVisitor<'a> = &'a mut dyn FnMut(&CsvRecord) -> Result<()>;
@@ -32,7 +32,7 @@ pub(super) struct CsvFile {
     pub first: CsvRecord,
     /// The row after the header, or else the first row.
     pub first_data: CsvRecord,
-    /// True when quotes stand around values that no export would put in quotes.
+    /// True when the first data row quotes a value needlessly. Quotes then do not mark text.
     pub quotes_by_habit: bool,
     /// True when the header has no field above the first column, as R writes it.
     pub has_row_names: bool,
@@ -63,7 +63,7 @@ impl CsvFile {
             first = records.next_filled()?;
             first_data = first.clone();
             if layout.has_header {
-                // The first pass reports an error of this row.
+                // An error in this row is ignored here, because the first pass reports it.
                 first_data = records.next_filled().unwrap_or_default();
             }
         }
@@ -160,7 +160,6 @@ impl CsvFile {
         Ok(())
     }
 
-    /// Returns how a field is written.
     #[inline]
     pub(super) fn notation(&self, (text, is_quoted): (&str, bool)) -> Notation {
         if !is_quoted {
@@ -191,7 +190,7 @@ impl CsvFile {
         Ok(fields)
     }
 
-    /// Reads up to the first row of data, and remarks on what stands there.
+    /// Skips to the first data row, and adds remarks about the title, header and skipped lines.
     fn skip_head(&self, records: &mut CsvRecords<'_>, remarks: &mut Remarks) -> Result<()> {
         let CsvFile { layout, options, first, .. } = self;
         for title in &layout.titles {
@@ -266,7 +265,7 @@ impl CsvFile {
                 remarks.add(remarks::SKIPPED_LINE, line, &record.shown());
                 continue;
             }
-            // In a file of one column, quotes that the header lacks mark a word as a value.
+            // In a one-column file, a quoted value below an unquoted header is data, even if equal.
             let is_marked = record.field(0) == (field::NULL, false)
                 || first.width() == 1 && record.field(0).1 && !first.field(0).1;
             if header_words > 0 && !is_marked && self.has_names_of_header(&record) {
@@ -282,7 +281,7 @@ impl CsvFile {
             let is_short =
                 width < self.width_min && !options.pad && !footer.takes_for_note(self, &record);
             if is_short || width > self.width && record.used_width() > self.width {
-                // Notes stand below rows. Without any, the short lines are the data.
+                // Footnotes need data rows above them. Without any, the short lines are the data.
                 let notes =
                     self.lines_of_notes(&record, &mut records).filter(|_| footer.has_rows());
                 return Err(self.wrong_width(&record, notes));
@@ -293,7 +292,7 @@ impl CsvFile {
         footer.end_table(self, &mut remarks);
 
         self.check_not_split(&record)?;
-        // After a stray quote, the other lines that the user leaves out cannot be shown.
+        // Lists the lines of `--skip-last`. A parse error there only ends the list.
         while records.read(&mut record).unwrap_or(false) {
             if !record.is_empty() {
                 remarks.add(remarks::SKIPPED_LINE, record.line, &record.shown());
@@ -390,7 +389,7 @@ impl CsvFile {
         for _ in 0..NOTES_MAX {
             if rest.line() >= self.end_line || !rest.read(&mut next).ok()? {
                 let lines = last - record.line + 1;
-                // Short lines that outnumber the rows above them are rather the data.
+                // Short lines that outnumber the rows above them are more likely data.
                 let are_few = self.first.line + lines < record.line;
                 return (are_few || footer::is_prose(record.field(0).0)).then_some(lines);
             }
@@ -452,8 +451,8 @@ fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
     }
 }
 
-/// True when `record` has each text of `other` as often as that, at any positions. Empty fields may
-/// differ in number.
+/// True when each text of `other` occurs equally often in `record`, at any position. Empty fields
+/// may differ in number.
 fn has_all(record: &CsvRecord, other: &CsvRecord) -> bool {
     let count = |of: &CsvRecord, text: &str| of.texts().filter(|it| repeats(text, it)).count();
     other.texts().all(|text| match count(record, text) {

@@ -34,12 +34,12 @@ pub struct Writer {
     /// The first field of the row before.
     above: String,
     sums: Sums,
-    /// Number of texts that got a `'`.
+    /// Number of texts that got a leading `'` against formula injection.
     pub guarded: u64,
 }
 
 impl Writer {
-    /// Unless it is `exact`, it puts `'` before a text that a spreadsheet would run.
+    /// Unless `exact` is set, texts that a spreadsheet would run as formulas get a leading `'`.
     pub fn new(columns: &[Column], separator: u8, exact: bool) -> Writer {
         let options = Options { exact, ..Options::default() };
         Writer {
@@ -120,15 +120,15 @@ impl Writer {
         {
             text.push('0');
         }
-        // Digits alone mean bytes in a BLOB column, and perhaps a day in a date column. A `+` makes
-        // them a number.
+        // Bare digits would be read as hex in a BLOB column, and perhaps as a date in a date
+        // column. A `+` marks them as a number.
         let may_be_day = column.is_date && (text.len() == 8 || dates::may_be_day_count(text));
         if (column.kind == ColumnKind::Blob || may_be_day) && !text.starts_with('-') {
             text.insert(0, '+');
         }
     }
 
-    /// Changes a row that a reader would take for an empty one, a header, totals or a note.
+    /// Quotes or escapes a row that an import would mistake for an empty row, a header or a footer.
     fn mark_as_data(&mut self, row: &[Value]) {
         let texts = || self.fields.iter().map(|(text, _)| text.as_str());
         let is_name = |text: &str| {

@@ -64,21 +64,21 @@ fn number(text: &str) -> Option<i64> {
     text.strip_suffix(".0").or(text.strip_suffix(",0")).unwrap_or(text).parse().ok()
 }
 
-/// Returns the user's words for a column. Those that name it hide those for all columns.
+/// Returns the `--booleans` for a column. Those that name it override the general ones.
 pub(crate) fn given_for(column: &Column, all: &[Booleans]) -> Vec<Booleans> {
     let is_named = all.iter().any(|it| it.names(&column.name));
     let own = all.iter().filter(|it| it.is_for(column) && it.column.is_some() == is_named);
     own.cloned().collect()
 }
 
-/// True when `text` is a number that may stand beside the user's words. With `1/2`, a 0 that means
-/// "no answer" would pass for false.
+/// True when `text` is 0 or 1, and the user's words are not numbers. With `--booleans 1/2`, a 0 may
+/// mean "no answer", and must not be read as false.
 pub(crate) fn is_plain_bit(text: &str, given: &[Booleans]) -> bool {
     let has_codes = given.iter().any(|it| number(&it.yes).or(number(&it.no)).is_some());
     !has_codes && matches!(number(text), Some(0 | 1))
 }
 
-/// Reads one of the usual words.
+/// Parses `true` and `false`, and in a BOOLEAN column also words such as `yes` and `off`.
 #[inline]
 pub(crate) fn usual(text: &str, column: &Column) -> Option<bool> {
     let count = if column.is_boolean { TRUE_WORDS.len() } else { 1 };

@@ -1,6 +1,6 @@
 //! Dates and times as people write them, and their rewriting for SQLite's functions.
 //!
-//! A [`DateForm`] describes the day. Any usual time of day may follow it, so one form reads both
+//! A [`DateForm`] describes the day. Any usual time of day may follow it, so one format reads both
 //! `31/01/2026` and `31/01/2026 2:05 PM`.
 //!
 //! *Invariant*: no part of a date is dropped. A text with a part that has no meaning here, such as
@@ -17,14 +17,14 @@ use jiff::{SignedDuration, Timestamp};
 use crate::data::files::plan::Options;
 use quire_base::sql::lexer::is_any;
 
-/// The form for days since 1900, as spreadsheets count them.
+/// The format of spreadsheet serial dates: days since 1900.
 pub(crate) const SPREADSHEET: &str = "spreadsheet";
 
-/// The form of a time without a day.
+/// The format of a time without a date.
 pub(crate) const TIME: &str = "%H:%M";
 
-/// The forms that are detected, between bars. With points the month never comes first, so the
-/// version `1.13.2020` is no date.
+/// The detected formats, separated by `|`. With dots the month never comes first, so the version
+/// `1.13.2020` is no date.
 const DETECTED: &str = "%Y-%m-%d|%Y/%m/%d|%Y.%m.%d|%d/%m/%Y|%m/%d/%Y|%d-%m-%Y|%m-%d-%Y|%d.%m.%Y|\
                         %d/%m/%y|%m/%d/%y|%y/%m/%d|%d-%m-%y|%m-%d-%y|%y-%m-%d|%d.%m.%y|\
                         %d %B %Y|%d-%B-%Y|%d/%B/%Y|%d %B, %Y|%d %B %y|%d-%B-%y|%Y-%B-%d|\
@@ -49,11 +49,10 @@ static DETECTED_FORMS: LazyLock<Vec<DateForm>> =
 #[derive(Clone, Debug)]
 pub(crate) struct DateForm {
     pub text: String,
-    /// The spellings that it stands for, each with the offset of the zone that it names.
+    /// The strptime patterns that the format expands to, each with the offset of its named zone.
     patterns: Vec<(String, Option<Offset>)>,
 }
 
-/// What a date of the file says.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct ParsedDate {
     date: Option<Date>,
@@ -108,7 +107,7 @@ impl DateForm {
         (!is_cut).then_some(moment)
     }
 
-    /// True when the numbers of the form touch, and the text has an odd number of digits there.
+    /// True when the format has adjacent numbers, as in `%Y%m%d`, and the text lacks a digit there.
     fn lacks_digits(&self, text: &str) -> bool {
         let has_joined_numbers = ["%m%d", "%d%m", "%H%M"].iter().any(|it| self.text.contains(it));
         let mut runs = text.split(|c: char| !c.is_ascii_digit());
@@ -132,7 +131,7 @@ fn by_pattern(
     if !rest.is_empty() && moment.time.is_none() {
         let gap = ["T", ", ", " at ", " "].into_iter().find(|gap| rest.starts_with(gap))?;
         moment = clock(rest[gap.len()..].trim_start(), options)?;
-        // The file's other times may stay as they are, and must sort with this one.
+        // Keeps the `T`, so that this time sorts with the file's others, which may be unconverted.
         if options.date_format.is_empty() {
             moment.has_t = gap == "T";
         }
@@ -181,13 +180,13 @@ fn of_day_count(text: &str) -> Option<ParsedDate> {
     Some(ParsedDate { time: moment.time.filter(|_| days.fract() != 0.0), ..moment })
 }
 
-/// True for a spreadsheet's count of a day in the years 1954 to 2064.
+/// True for a spreadsheet serial date in the years 1954 to 2064.
 pub(crate) fn may_be_day_count(text: &str) -> bool {
     !text.starts_with('+')
         && text.parse().is_ok_and(|days: f64| (20_000.0..60_000.0).contains(&days))
 }
 
-/// True when a year of two digits may be some years ahead, or else almost a century ago.
+/// True when a two-digit year, read as `year`, is so far ahead that it may mean a century earlier.
 pub(crate) fn has_two_centuries(year: i16) -> bool {
     const YEARS_AHEAD_MAX: i16 = 5;
     year > this_year() + YEARS_AHEAD_MAX
@@ -208,8 +207,7 @@ impl ParsedDate {
         }
     }
 
-    /// Takes the time of day. Returns `None` if that has no meaning, or SQLite cannot read its
-    /// offset.
+    /// Extracts the time of day. Returns `None` if it is invalid, or SQLite cannot read its offset.
     fn of(parsed: &BrokenDownTime, offset: Option<Offset>) -> Option<ParsedDate> {
         let time = parsed.to_time().ok()?;
         let has_time = parsed.hour().is_some();
@@ -256,12 +254,12 @@ impl fmt::Display for ParsedDate {
     }
 }
 
-/// Returns the detected forms that read `text`.
+/// Returns the detected formats that parse `text`.
 pub(crate) fn detect<'a>(
     text: &'a str,
     options: &'a Options,
 ) -> impl Iterator<Item = &'static DateForm> {
-    // Tests that are much quicker than a parser's error.
+    // Cheap filters come first, because a failed parse is much slower.
     let is_sized = (4..=DATE_BYTES_MAX).contains(&text.len());
     let has_digits = is_sized && text.bytes().filter(u8::is_ascii_digit).nth(2).is_some();
     let separator = has_digits.then(|| text.chars().find(|c| !c.is_alphanumeric())).flatten();
@@ -282,14 +280,14 @@ pub(crate) fn detect<'a>(
     forms.filter(move |form| !is_version(form, text) && form.read(text, options).is_some())
 }
 
-/// True for `1.2.10` and `2023.7.22`. A date of such a form has its leading zeros.
+/// True for `1.2.10` and `2023.7.22`. A date in such a format would have leading zeros.
 fn is_version(form: &DateForm, text: &str) -> bool {
     let needs_zeros =
         form.text.starts_with("%y") || ["%d.%m.%y", "%Y.%m.%d"].contains(&&*form.text);
     needs_zeros && text.split(['.', '/', '-', ' ']).take(3).any(|part| part.len() < 2)
 }
 
-/// Returns the form of `20260131`, which is a date only in a column that is declared for dates.
+/// Returns the format `%Y%m%d`, if it fits `text`. It applies only to columns of a date type.
 pub(crate) fn compact(text: &str, options: &Options) -> Option<DateForm> {
     let is_recent = text.len() == 8 && (text.starts_with("19") || text.starts_with("20"));
     is_recent
@@ -297,7 +295,7 @@ pub(crate) fn compact(text: &str, options: &Options) -> Option<DateForm> {
         .filter(|form| form.read(text, options).is_some())
 }
 
-/// True for a date in any usual form. A time alone does not count, because it often names a column.
+/// True for a date in any usual format. A bare time does not count: it often names a column.
 pub(crate) fn is_date(text: &str) -> bool {
     begins_with_iso_date(text) || detect(text, &Options::default()).any(|form| form.text != TIME)
 }

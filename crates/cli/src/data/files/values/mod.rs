@@ -3,7 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `numbers` | numbers, with their marks, signs and units |
-//! | `dates` | dates and times, and the forms that are detected |
+//! | `dates` | dates and times, and the formats that are detected |
 //! | `booleans` | the words for true and false |
 
 pub mod booleans;
@@ -15,7 +15,7 @@ use quire_base::sql::lexer::is_any;
 /// What programs write for NULL. Nobody means these as a text.
 const NULL_MARKERS: [&str; 7] = ["NULL", "(null)", "(NULL)", "<null>", "[NULL]", "#N/A", "<NA>"];
 
-/// Among texts these are words: `NA` may be a country, and `Null` a name.
+/// Missing values among numbers or dates. Among texts, `NA` may be a country and `Null` a name.
 const PLACEHOLDERS: [&str; 15] =
     ["na", "n/a", "n.a.", "nan", "nat", "null", "none", "nil", "-", "--", "–", "—", "?", ".", ".."];
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use quire_client::Value;
 
-/// What may stand before or after a number. No single letter is listed, because of `12a` and `5k`.
+/// The units allowed before or after a number. No single letter is one, because of `12a` and `5k`.
 const UNITS: &[&str] = &[
     "$", "€", "£", "¥", "￥", "₹", "₽", "₩", "₺", "₪", "₫", "₴", "₦", "₱", "฿", "US$", "R$", "A$",
     "C$", "kr", "kr.", "zł", "Kč", "Ft", "Rs", "Rs.", "AUD", "BRL", "CAD", "CHF", "CNY", "CZK",
@@ -75,13 +75,13 @@ impl From<Amount> for Value {
 pub(crate) enum NumberStyle {
     /// Digits with at most a minus, a decimal mark and an exponent.
     Plain,
-    /// With groups, a unit or another sign.
+    /// With thousands separators, a unit, or an unusual sign such as parentheses.
     Formatted,
-    /// `+49`, `12E3` and `(212)` are codes, unless their column shows amounts.
+    /// `+49`, `12E3` and `(212)` are ids, unless the column has fractions, negatives or units.
     Ambiguous,
-    /// `555 123 456` is a code if all values of its column are as long.
+    /// `555 123 456` is an id if all values of its column have that length.
     Spaced,
-    /// As a number, it would lose leading zeros or last digits.
+    /// An id, such as `007`: as a number, it would lose leading zeros or precision.
     Code,
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn parse(text: &str, decimal: Decimal) -> Option<ParsedNumber<'_>> {
                 let amount = Amount::Float(text.parse().ok()?);
                 Some(ParsedNumber { amount, style: NumberStyle::Plain, unit: "", fraction })
             }
-            // As a separator of groups, the point needs three digits after it.
+            // As a thousands separator, the point needs three digits after it.
             NumberShape::Short { fraction } if fraction.len() != 3 => None,
             NumberShape::NoNumber => None,
             _ => parse_formatted(text, decimal),
@@ -149,7 +149,7 @@ impl NumberShape<'_> {
             }
             // A date or a time.
             [b'-' | b'/' | b':', b'0'..=b'9', ..] if digits > 0 => NumberShape::NoNumber,
-            // No unit has four letters, and only `Infinity` is a number.
+            // Four letters in a row are no unit, and begin no number except `Infinity`.
             [a, b, c, d, ..] if [a, b, c, d].iter().all(|it| it.is_ascii_alphabetic()) => {
                 if unsigned == "Infinity" {
                     NumberShape::Unclear
@@ -223,7 +223,7 @@ fn without_digits(text: &str) -> Option<ParsedNumber<'_>> {
     formatted(Amount::Integer(0), affixes.filter(|it| !it.unit.is_empty())?.unit)
 }
 
-/// What stands around the digits of a number.
+/// The sign and the unit around the digits of a number.
 struct Affixes<'a> {
     is_negative: bool,
     unit: &'a str,
@@ -254,7 +254,7 @@ impl<'a> Affixes<'a> {
     }
 }
 
-/// Rewrites digits with a decimal point and without groups.
+/// Rewrites digits with a decimal point and without thousands separators.
 fn ungrouped(digits: &str, mark: char) -> Option<Cow<'_, str>> {
     let (whole, rest) = digits.split_at(digits.find([mark, 'e', 'E']).unwrap_or(digits.len()));
     let is_digits = |group: &str| group.bytes().all(|byte| byte.is_ascii_digit());
@@ -281,7 +281,7 @@ fn ungrouped(digits: &str, mark: char) -> Option<Cow<'_, str>> {
     is_digits(&plain).then(|| (plain + &rest.replacen(mark, ".", 1)).into())
 }
 
-/// True when `float` cannot stand for `text`: an id or an exact amount has more digits than it
+/// True when `float` cannot represent `text`: an id or an exact amount has more digits than it
 /// holds, or the exponent is beyond its range.
 #[inline]
 fn loses_precision(text: &str, fraction: &str, float: f64) -> bool {
@@ -299,7 +299,7 @@ fn loses_precision(text: &str, fraction: &str, float: f64) -> bool {
         return true;
     }
 
-    // A program writes the shortest digits of a float, or a fixed number of them.
+    // Nothing is lost if `text` is the float's shortest form, or the float rounded to its length.
     let digits = significant(text);
     let shortest = digits.trim_end_matches('0');
     shortest.len() > f64::DIGITS as usize
