@@ -117,7 +117,7 @@ impl Import {
     async fn try_send(&self, piece: Bytes, deadline: Instant) -> Result<u32, DriverError> {
         let (id, first) = (self.id, self.sent.saturating_add(1));
         let request = |pages| Request::Import(ImportAction::Pages { id, first, pages });
-        // The empty request finds the leader, and allows large requests on its connection.
+        // The empty request finds the leader, and raises the connection's frame size limit.
         let (call, ask) = (self.client.call(CallEffect::Read, deadline), request(Bytes::new()));
         let (mut lent, answer) = self.client.inner.run(call, &Op::Plain(ask)).await?;
         let answer = match (answer, lent.get()) {

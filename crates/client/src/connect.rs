@@ -177,7 +177,7 @@ fn use_tls(_: &str, _: Option<(String, String)>, _: &mut Options) -> Result<(), 
 
 fn read(key: &str, path: &str) -> Result<String, DriverError> {
     quire_base::text::read_lines(path.as_ref()).map_err(|error| {
-        // A token that was given instead of its path must not reach a log.
+        // If the user gave a token instead of a file's path, it must not reach a log.
         let shown = if path.starts_with("qt_") { "a token, not a file" } else { path };
         invalid(format!("{key} ({shown}): {error}"))
     })

@@ -18,7 +18,7 @@ pub(super) fn are_needed_by(op: &Op) -> bool {
     counters::calls_any(op.sql().unwrap_or_default())
 }
 
-/// Numbers of the connections on which a session last wrote.
+/// Ids of the connections on which a session last wrote.
 #[derive(Debug, Default)]
 pub(super) struct LastWrites(Mutex<WriteConnections>);
 

@@ -274,7 +274,7 @@ impl Client {
             .map_err(|outcome| DriverError::at_member(address, outcome))
     }
 
-    /// Returns the address to which calls go now. The leader may know itself by another one.
+    /// Returns the address to which calls go now. The leader may advertise another one.
     #[doc(hidden)]
     pub async fn address_in_use(&self) -> Result<String, DriverError> {
         let call = self.call(CallEffect::Read, Instant::now() + self.inner.options.call_timeout);

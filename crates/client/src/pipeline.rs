@@ -1,7 +1,7 @@
 //! Sends a script's consecutive reads together, so that they share a round trip. The node runs and
 //! checks each of them as if it had come alone.
 //!
-//! *Invariant*: an answer is given out only if all earlier answers were read to their ends.
+//! *Invariant*: an answer is returned only if all earlier answers were read to their ends.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use quire_base::limits::REQUESTS_AHEAD_MAX;
 /// send an answer.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// Reads that are sent, and whose answers are still due. It holds a connection of the pool.
+/// Reads that are sent, with answers outstanding. It holds a connection of the pool.
 pub struct Pipeline {
     lent: LentConnection,
     timeout: Duration,
@@ -28,7 +28,7 @@ pub struct Pipeline {
 
 debug_fields!(Pipeline { due });
 
-/// True for a read that needs nothing of its connection, and leaves nothing there.
+/// True for a read that neither uses nor changes the state of its connection.
 fn is_plain_read(statement: &str) -> bool {
     sql::is_read_only(statement)
         && !sql::leaves_state(statement)
@@ -70,7 +70,7 @@ impl Pipeline {
         Ok(is_sent.then(|| Pipeline { lent, timeout: database.call_timeout(), due: reads.len() }))
     }
 
-    /// True when each answer was given out.
+    /// True when each answer was returned.
     pub fn is_done(&self) -> bool {
         self.due == 0
     }

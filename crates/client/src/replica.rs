@@ -49,8 +49,8 @@ pub struct Synced {
 
 impl Replica {
     /// Opens or creates a replica, without the network. Checks all pages of an existing one. If
-    /// they are damaged, the next sync starts again. The files `PATH-revision` and `PATH-pull`
-    /// belong to the replica, and no other program may open it.
+    /// they are damaged, the next sync downloads all pages. The files `PATH-revision` and
+    /// `PATH-pull` belong to the replica, and no other program may open it.
     ///
     /// # Errors
     ///

@@ -149,7 +149,7 @@ impl Database {
 }
 
 impl Session {
-    /// Returns the session's handle, unless a transaction or state pins it to one connection.
+    /// Returns the session's `Database`, unless a transaction or state pins it to one connection.
     pub(super) fn unpinned(&self) -> Option<&Database> {
         (!self.in_transaction() && !self.has_state).then_some(&self.database)
     }

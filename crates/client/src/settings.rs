@@ -24,8 +24,8 @@ pub(super) struct PoolPragmas {
 }
 
 impl PoolPragmas {
-    /// Records the PRAGMAs of a text that has succeeded. If the text controls transactions, its
-    /// connection is closed, and new settings end with the text.
+    /// Records the PRAGMAs of a text that has succeeded. If it has BEGIN or COMMIT (`controls`),
+    /// its connection is closed, and new settings end with the text.
     pub(super) fn record(&self, database: &str, text: &str, controls: bool) {
         for piece in sql::pieces(text).filter(|piece| sql::leaves_state(piece.text)) {
             let Some((name, _)) = sql::pragma_argument(piece.text) else { continue };

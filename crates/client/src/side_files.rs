@@ -1,7 +1,7 @@
 //! The files that SQLite keeps beside a database, and finds only by their names.
 //!
-//! SQLite applies a log or a journal to whichever database has that name. So a log that a crash
-//! has left puts old pages into a new file, without any error.
+//! SQLite applies a WAL or a journal to whichever database has that name. So a WAL that a crash has
+//! left puts old pages into a new file, without any error.
 
 use std::ffi::OsStr;
 use std::io;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 /// The ends of the names of all side files.
 pub const SUFFIXES: [&str; 3] = ["-wal", "-journal", SHARED_MEMORY];
 
-/// An index of the log. It holds no pages, and SQLite rebuilds it.
+/// The WAL index. It holds no pages, and SQLite rebuilds it.
 const SHARED_MEMORY: &str = "-shm";
 
 /// Returns `path` with `suffix` at the end of its name.
@@ -20,7 +20,7 @@ pub fn beside(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Checks that SQLite would read a database at `path` by itself. Call it before writing one.
+/// Checks that no leftover WAL or journal would apply to a new database at `path`.
 ///
 /// # Errors
 ///

@@ -25,8 +25,8 @@ impl SupervisorConnection {
         SupervisorConnection { client, lent: None }
     }
 
-    /// True if the last request has succeeded. Only then may the next one be large, or continue a
-    /// commit.
+    /// True if the last request has succeeded. Only then may the next one be large, or be a later
+    /// piece of a commit.
     pub fn is_open(&self) -> bool {
         self.lent.is_some()
     }

@@ -1,7 +1,7 @@
 //! The file `run-as-written` of a folder, which has the name of one SQL file on each line.
 //!
-//! The gate and `quire migrate` refuse a file that may not do what its author or its tool meant. A
-//! released file cannot be edited to settle that. Listed here, it runs as it is written.
+//! The schema gate and `quire migrate` refuse a file that may not do what its author or its tool
+//! meant. A file that some database has applied cannot be edited. Listing it here lets it run.
 //!
 //! *Invariant*: each line names a file, or is an error.
 
@@ -28,7 +28,7 @@ pub(crate) fn read_list(dir: &SourcePath, list: &str) -> Result<BTreeSet<String>
     Ok(listed)
 }
 
-/// Returns the end of a refusal, for a user who has checked that the file `name` is right.
+/// Returns the advice that ends an error: how to run the file `name` anyway.
 pub(crate) fn advice(name: &str) -> String {
     let name = name.escape_debug();
     format!(

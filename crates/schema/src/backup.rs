@@ -38,7 +38,7 @@ pub(super) async fn write(database: &dyn Database, disk: &Arc<dyn Disk>) -> Resu
     Ok(true)
 }
 
-/// Gives the written copy its name.
+/// Renames the temporary copy to [`FILE`].
 pub(super) async fn keep(disk: &Arc<dyn Disk>) -> Result<(), Error> {
     blocking(disk, |disk| disk.rename(TEMPORARY, FILE).and_then(|()| disk.sync_dir(""))).await
 }

@@ -36,7 +36,7 @@ pub trait FileSystem: Send + Sync + 'static {
     /// The directory cannot be created.
     fn open(&self, dir: &Path) -> io::Result<Arc<dyn Disk>>;
 
-    /// Returns the key that identifies an instance without a [`Registration`], with its address.
+    /// Returns the key that, with the address, identifies an instance without a [`Registration`].
     fn claim(&self, _dir: &Path) -> Claim {
         Claim::default()
     }
@@ -217,16 +217,16 @@ impl Builder {
     /// adds this node's row to `quire_nodes`. On a cluster it also writes the row's heartbeats,
     /// until the handle is closed or dropped. [`Cluster::leave`] removes the row.
     ///
-    /// Without a registration, an instance on a cluster derives one. Its row goes when the handle
-    /// is closed, or once it is offline. That does not happen if the program has added a row with
+    /// Without a registration, an instance on a cluster derives one. Its row is deleted when the
+    /// handle is closed, or once it is offline. None is derived if the program has added a row with
     /// the instance's address by itself. On a local file, all such instances share one row.
     pub fn registration(mut self, registration: Registration) -> Builder {
         self.parts.registration = Some(registration);
         self
     }
 
-    /// Says that this is the gate of a Quire node, which watches its row and its database by
-    /// itself, and gets its heartbeats from the leader.
+    /// Marks this as the gate of a Quire node. Such a node monitors its row and its database
+    /// itself, and the leader writes its heartbeats.
     #[doc(hidden)]
     pub fn of_member(mut self) -> Builder {
         self.parts.is_member = true;

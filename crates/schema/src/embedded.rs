@@ -1,4 +1,4 @@
-//! A folder of migrations that is a part of the program.
+//! A folder of migrations that is compiled into the program.
 
 use std::time::Duration;
 
@@ -67,8 +67,8 @@ impl Migrations {
     /// If a newer build has applied further files, and none of this build's is pending, nothing
     /// runs. So an old build starts during a deployment, and after a rollback.
     ///
-    /// The history is that of `quire migrate`. So use the command once for what needs its other
-    /// options, such as a baseline.
+    /// The history table is that of `quire migrate`. So for an option that only the command has,
+    /// such as a baseline, run the command once.
     ///
     /// # Errors
     ///
@@ -103,7 +103,7 @@ impl Migrations {
     }
 
     /// Returns the files as a module for the schema gate. Unlike [`Migrations::run`], the gate
-    /// takes only [its own form](Module::read), or a directory for each update as in Diesel.
+    /// accepts only [numbered files](Module::read), or a directory for each update as in Diesel.
     ///
     /// # Errors
     ///

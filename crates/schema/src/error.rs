@@ -57,7 +57,7 @@ impl From<DriverError> for DatabaseError {
         const ABORT: u64 = 4;
         let kind = match (&error, error.fate()) {
             (DriverError::NoLeader { .. }, _) => DatabaseErrorKind::NoLeader,
-            // These look like a lost transaction or a full disk, but the next try would end alike.
+            // A configured limit can look like a lost transaction or a full disk, but would recur.
             _ if phrases::names_limit(&error.to_string()) => DatabaseErrorKind::Refused,
             // A retry may succeed after a lock conflict, a full disk, an I/O error, a damaged copy
             // of the database, or an aborted statement. SQLite's other errors are final.

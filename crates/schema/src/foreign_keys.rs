@@ -23,7 +23,7 @@ use reach::{ChangedObjects, may_break};
 const OFF: &str = "PRAGMA quire_foreign_keys = OFF";
 const ON: &str = "PRAGMA quire_foreign_keys = ON";
 
-/// Tells a node that the next statement is a DROP TABLE whose ON DELETE actions are meant.
+/// Tells a node that the next statement is a DROP TABLE whose ON DELETE actions are intended.
 #[doc(hidden)]
 pub const FIRE_ACTIONS: &str = "PRAGMA quire_fire_actions";
 
@@ -55,7 +55,7 @@ pub(super) struct ForeignKeys {
     before: Option<BTreeMap<String, KeyCheck>>,
     /// What the update may change. `None` for code in Rust, which may change anything.
     changed: Option<ChangedObjects>,
-    /// The child tables that the update cannot reach, and that `before` therefore lacks.
+    /// The child tables that the update cannot affect. They are not checked, nor in `before`.
     spared: BTreeSet<String>,
     /// True while the update wants foreign keys off.
     wants_off: bool,
@@ -70,7 +70,7 @@ impl ForeignKeys {
         self.wants_off
     }
 
-    /// Limits the checks to the tables that `text` can reach. No other SQL may run.
+    /// Limits the checks to the tables that `text` can affect. No other SQL may run.
     pub(super) fn limit_to(&mut self, text: &str) {
         self.changed = Some(ChangedObjects::by(text));
     }
@@ -131,8 +131,7 @@ impl ForeignKeys {
         Ok(())
     }
 
-    /// Says what is wrong with the foreign keys now, and was not before the file. The answer
-    /// changes if a later file repairs them.
+    /// Describes the foreign keys that the file has broken, unless a later file has repaired them.
     pub(super) async fn damage(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
         let checked = match self.check(tx).await {
             Ok(mismatch) => self.check_parents(tx).await.map(|()| mismatch),
@@ -144,14 +143,14 @@ impl ForeignKeys {
         }
     }
 
-    /// True when the file ran unchecked beside references that were broken before. They are only
-    /// counted, so each one that it has repaired can hide one that it has broken.
+    /// True when the file switched foreign keys, and some references were already broken. The check
+    /// only counts them, so a repaired reference can hide a newly broken one.
     pub(super) fn may_hide_damage(&self) -> bool {
         let mut before = self.before.iter().flat_map(BTreeMap::values);
         self.was_on.is_some() && before.any(|checked| matches!(checked, KeyCheck::Orphans(1.., _)))
     }
 
-    /// Fails if the file has taken away a parent table. SQLite's check passes an empty child.
+    /// Fails if the file has removed a parent table. SQLite's check misses that for an empty child.
     async fn check_parents(&self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
         if self.touched.is_empty() {
             return Ok(());
@@ -188,7 +187,7 @@ impl ForeignKeys {
         Ok(())
     }
 
-    /// Refuses a statement that could change child rows because the server cannot switch.
+    /// Refuses a statement that could change child rows, if the server cannot switch the keys off.
     pub(super) async fn admit(&self, tx: &mut dyn Tx, text: &str) -> Result<(), DatabaseError> {
         if !self.is_stuck {
             return Ok(());
@@ -235,7 +234,7 @@ impl ForeignKeys {
             KeyCheck::Orphans(count, _) => *count,
             KeyCheck::Mismatch(_) => 0,
         };
-        // A renamed table takes its broken references to its new name.
+        // A table that is gone may have been renamed, with its already broken references.
         let gone = before.iter().filter(|(table, _)| !after.contains_key(*table));
         let renamed: u64 = gone.map(|(_, checked)| orphans(checked)).sum();
         let mut mismatch = None;
@@ -268,7 +267,7 @@ async fn rows<T: DeserializeOwned>(
     Ok(tx.query(sql, params).await?.to()?)
 }
 
-/// Lets the next DROP TABLE delete child rows. A server that refuses this does that anyway.
+/// Lets the next DROP TABLE delete child rows. A server without the PRAGMA deletes them anyway.
 pub(super) async fn allow_actions(tx: &mut dyn Tx) -> Result<(), DatabaseError> {
     match tx.execute(FIRE_ACTIONS, params![]).await {
         Err(error) if error.kind != DatabaseErrorKind::Refused => Err(error),

@@ -86,7 +86,7 @@ struct Inner {
     awaited: Mutex<Vec<nodes::NodeRow>>,
     /// True when the last check has failed while it changed the schema.
     has_update_failed: AtomicBool,
-    /// True when the last refusal was only for the levels of other nodes.
+    /// True when the gate last refused this node only because of other nodes' levels.
     fits_database: AtomicBool,
     instance: Mutex<InstanceState>,
     derived: Mutex<Option<DerivedIdentity>>,

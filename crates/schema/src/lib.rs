@@ -8,8 +8,8 @@
 //! migrates for all, once, in one transaction. A node that is too old for the database gets an
 //! error.
 //!
-//! Until the migration, nodes can go back to the old program. Updates that old programs can live
-//! with need no wait, and can be left in place: see [`Module::with_compatible`].
+//! Until the migration, nodes can go back to the old program. Backward-compatible updates need no
+//! wait, and can be left in place: see [`Module::with_compatible`].
 //!
 //! A program that needs no gate can run its migrations when it starts: see [`embed_migrations!`].
 //!

@@ -14,7 +14,7 @@ use quire_base::text;
 #[derive(Clone)]
 pub(crate) struct SourcePath {
     path: PathBuf,
-    /// The embedded folder within which `path` counts.
+    /// The embedded folder to which `path` is relative. `None` for the disk.
     embedded: Option<&'static Dir<'static>>,
 }
 

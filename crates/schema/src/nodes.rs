@@ -23,7 +23,7 @@ use quire_client::{SchemaNode, Value, params};
 /// the table `quire_config` overrides this default.
 pub const OFFLINE_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// Start of an UPDATE for which a node ends no other transaction.
+/// Start of an UPDATE that never makes a node abort another client's idle transaction.
 #[doc(hidden)]
 pub const BACKGROUND_UPDATE: &str = "UPDATE /* in the background */";
 

@@ -5,7 +5,7 @@
 //! replaces the new names by the old ones in its statements.
 //!
 //! *Invariant*: a database that keeps the old names has a trigger that discards each row for
-//! `quire_renaming`. A node of 0.17 would rename the tables once that lists all nodes.
+//! `quire_renaming`. A node of 0.17 would rename the tables once that table lists all nodes.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) async fn are_kept(tx: &mut dyn Tx) -> Result<bool, Error> {
     Ok(count(tx, sql, params![]).await? > 0)
 }
 
-/// Records that the database keeps the old names.
+/// Records that the database keeps the old names permanently.
 pub(super) async fn keep(tx: &mut dyn Tx) -> Result<(), Error> {
     let trigger = "CREATE TRIGGER quire_keep_names BEFORE INSERT ON quire_renaming \
                    BEGIN SELECT RAISE(IGNORE); END";

@@ -80,7 +80,7 @@ fn read_braces(text: &str) -> Option<(&str, &str)> {
 
 /// Like [`read_braces`], with the other forms that goose replaces.
 fn read_goose(text: &str) -> Option<(&str, &str)> {
-    // We do not guess what an escape becomes. It is its own name, so the user can say that.
+    // We do not interpret `$$` or `\$`. Each is a placeholder, to which the user can give a value.
     if text.starts_with("$$") || text.starts_with("\\$") {
         return Some((&text[..2], &text[..2]));
     }

@@ -4,7 +4,7 @@
 
 use quire_client::sql::lexer;
 
-/// Word, sign, string or quoted name.
+/// Word, punctuation, string or quoted name.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Token<'a> {
     /// Text without its quotes.
@@ -23,7 +23,7 @@ impl Token<'_> {
         Token { text: text.get(1..end).unwrap_or_default(), is_quoted: true }
     }
 
-    /// True for a keyword or sign in `any`, a list with spaces between its items.
+    /// True for a keyword or symbol in `any`, a list with spaces between its items.
     pub(super) fn is(&self, any: &str) -> bool {
         !self.is_quoted && is_listed(self.text, any)
     }

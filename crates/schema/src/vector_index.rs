@@ -117,7 +117,7 @@ impl CreateIndex<'_> {
         ))
     }
 
-    /// Asks SQLite's cached schema. A query would take the snapshot of the client's transaction.
+    /// Reads SQLite's cached schema. A query would start the snapshot of the client's transaction.
     fn column_type(&self, connection: &Connection) -> Result<String> {
         let schema = self.schema.map(unquote);
         let (table, column) = (unquote(self.table), unquote(self.column));
@@ -139,9 +139,9 @@ pub fn replacement(connection: &Connection, sql: &str) -> Result<Option<String>>
 /// The size of the vectors in a column.
 struct VectorShape {
     dimensions: u64,
-    /// Of one number.
+    /// Bits of one element.
     bits: u64,
-    /// Of the whole blob, with its padding and its last bytes.
+    /// Bytes of the whole blob, with padding and trailer.
     bytes: u64,
 }
 

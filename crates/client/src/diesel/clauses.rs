@@ -79,8 +79,8 @@ impl<Row, Tab, Id, const IS_STATIC: bool> CanInsertInSingleQuery<Quire>
     }
 }
 
-/// Rows that leave out different columns cannot share an INSERT. So each run of rows with the same
-/// columns stands between two [`CUT`] markers, and becomes a statement of its own.
+/// Rows that leave out different columns cannot share an INSERT. So each sequence of rows with the
+/// same columns stands between two [`CUT`] markers, and becomes a statement of its own.
 impl<Row, Tab, Id, const IS_STATIC: bool> QueryFragment<Quire, SqliteSyntax>
     for BatchInsert<Vec<ValuesClause<Row, Tab>>, Tab, Id, IS_STATIC>
 where

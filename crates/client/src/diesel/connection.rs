@@ -57,13 +57,13 @@ pub(super) fn wait<T>(runtime: &Handle, call: impl Future<Output = T>) -> T {
 impl QuireConnection {
     /// Makes a connection from a handle, and begins with its settings.
     ///
-    /// Set [`Options::request_ids`], so that writes go on when the leader changes.
+    /// Set [`Options::request_ids`], so that writes are retried when the leader changes.
     ///
     /// # Errors
     ///
     /// The system cannot start a thread.
     pub fn new(mut database: Database) -> ConnectionResult<QuireConnection> {
-        // PRAGMAs and `last_insert_rowid()` belong to a socket.
+        // PRAGMAs and `last_insert_rowid()` are per connection, so share no pool.
         database.client = database.client.with_own_pool();
         let runtime = database.client().inner.pool.background().own_runtime();
         let no_thread = || ConnectionError::BadConnection("cannot start a thread".to_owned());
@@ -221,7 +221,7 @@ impl LoadConnection for QuireConnection {
     }
 }
 
-/// Gives `save_changes`. As on SQLite, it returns the row as the triggers have left it.
+/// Implements `save_changes`. As on SQLite, it returns the row as the triggers have left it.
 impl<'b, Changes, Output> UpdateAndFetchResults<Changes, Output> for QuireConnection
 where
     Changes: Copy + Identifiable + IntoUpdateTarget,

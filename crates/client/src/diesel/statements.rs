@@ -9,7 +9,7 @@ use diesel::sql_types::HasSqlType;
 use super::backend::Quire;
 use crate::Value;
 
-/// Stands before each run of rows of an INSERT, and after the last. No SQL has this character.
+/// Separates an INSERT's groups of rows, and surrounds them. No SQL has this character.
 pub(super) const CUT: &str = "\0";
 
 pub(super) struct BoundSql {
@@ -17,7 +17,7 @@ pub(super) struct BoundSql {
     pub(super) values: Vec<Value>,
 }
 
-/// Returns one statement, or one for each run of rows that an INSERT has.
+/// Returns one statement, or one for each group of an INSERT's rows with the same columns.
 pub(super) fn statements(query: &impl QueryFragment<Quire>) -> QueryResult<Vec<BoundSql>> {
     let (mut builder, mut binds) = (SqlBuilder::default(), Binds::default());
     query.to_sql(&mut builder, &Quire)?;

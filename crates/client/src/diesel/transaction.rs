@@ -167,7 +167,7 @@ impl QuireConnection {
 
     fn begin_immediate(&mut self) -> Result<(), DriverError> {
         const BEGIN: &str = "BEGIN IMMEDIATE";
-        // A BEGIN with an id may be retried on another connection, which a pinned session forbids.
+        // A BEGIN with an id may be retried on another connection, so a pinned session sends none.
         if self.session.unpinned().is_none() || !self.database.client().inner.options.request_ids {
             return self.control(BEGIN);
         }

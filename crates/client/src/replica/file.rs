@@ -3,7 +3,7 @@
 //! history), and carries the lock.
 //!
 //! *Invariant*: `revision` is set only while the pages have its digest. So after a crash in the
-//! middle of a change, the replica starts again.
+//! middle of a change, the replica downloads all pages.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
@@ -18,7 +18,7 @@ use crate::DriverError;
 use crate::side_files::{beside, check_none_beside};
 use crate::wire::pull::{PulledPage, Revision};
 
-/// The right to sync. It stays with the work on the files, even if the call is cancelled.
+/// The lock of a sync. The blocking file work holds it, so it outlasts a cancelled call.
 type SyncGuard = OwnedMutexGuard<()>;
 
 pub(super) struct LocalFile {
@@ -86,7 +86,7 @@ pub(super) fn adopt(path: &Path, revision: Revision) -> io::Result<()> {
 }
 
 impl Drop for LocalFile {
-    /// Closing is not enough: a child that another thread is starting has a copy of the descriptor.
+    /// Unlocks explicitly: a child process that another thread is spawning shares the descriptor.
     fn drop(&mut self) {
         let _ = self.revision_file.unlock();
     }
@@ -149,9 +149,9 @@ impl LocalFile {
         let (is_whole, mut file) =
             (staged.indexes.len() as u64 == page_count, open_or_create(&self.path)?);
 
-        // The digest of the pages that stay. With that of the new ones, it must give the leader's.
+        // Digest of the unchanged pages. XORed with that of the new ones, it must be the leader's.
         let kept = match self.revision {
-            // The node makes up a first page for a database that has none.
+            // For an empty database the node sends a synthetic first page. Cancel its hash.
             _ if revision.version == 0 => Some(staged.digest),
             Some(known) if !is_whole => {
                 let lost = digest_of(&mut file, staged.indexes.iter().copied().chain(page_count..));
@@ -166,7 +166,7 @@ impl LocalFile {
             return Ok(DownloadResult::Forgotten(staged.turn));
         }
 
-        // An equal schema cookie may belong to another schema now, so the connection ends too.
+        // Close the connection: the schema may change while the schema cookie stays the same.
         (self.revision, self.connection) = (None, None);
         match staged.file.take().filter(|_| revision.version > 0) {
             Some(pages) if is_whole => {

@@ -340,7 +340,7 @@ impl Inner {
     ) -> Result<Box<Connection>, Outcome> {
         let leaders = self.target.leaders().filter(|_| !follower);
         let frozen = || Outcome::Broke(FROZEN.to_owned());
-        // The call may have chosen its address before it waited for a slot in the pool.
+        // The leader may have been found frozen while the call waited for a slot in the pool.
         if leaders.is_some_and(|leaders| leaders.has_left(address)) {
             return Err(frozen());
         }
@@ -384,7 +384,7 @@ impl Inner {
         let Call { database, level, deadline, .. } = call;
         let wanted = ConnectionSpec { address, database, level, follower };
         let mut lent = self.pool.lend(wanted, deadline).await.map_err(AttemptError::Fail)?;
-        // If the database was renamed after an earlier attempt, a new one would not know the id.
+        // After a rename, a retry must not create the database anew: it would lack the request id.
         let create = self.options.create && !call.once.is_some_and(RequestId::may_be_executed);
         if lent.is_empty() {
             let opened = Box::pin(self.open(address, follower, create, deadline)).await?;

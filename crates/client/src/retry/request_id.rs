@@ -117,7 +117,7 @@ impl<'a> OnceAttempt<'a> {
             {
                 AttemptError::Again(Outcome::Broke(message.to_string()))
             }
-            // The database was renamed or dropped, and the ids with it.
+            // The database was renamed or dropped, with its stored request ids.
             AttemptError::Fail(_) if number == code::CANTOPEN && self.is_in_doubt() => {
                 AttemptError::Fail(DriverError::OutcomeUnknown { cause: message.to_string() })
             }

@@ -190,8 +190,8 @@ async fn traces_hold_fingerprints_and_no_statements() {
         .with_ansi(false)
         .with_writer(move || writer.clone())
         .finish();
-    // With only one subscriber, tracing lets the first thread that meets a span decide for all
-    // threads. The thread of another test would turn the span off.
+    // With only one subscriber, tracing caches for all threads whether a span is enabled, from the
+    // first thread that meets it. The thread of another test would turn the span off.
     let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     let _guard = tracing::subscriber::set_default(subscriber);
     let fake = Fake::tcp().await;

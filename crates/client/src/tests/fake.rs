@@ -102,7 +102,7 @@ impl Dial for MemoryDial {
 }
 
 /// Returns an address that refuses connections. Its port stays taken until the process ends,
-/// because a client may search on after its test. It must not reach the server of another test.
+/// because a client may still search after its test. It must not reach the server of another test.
 pub(crate) fn reserve_port() -> SocketAddr {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
     socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
@@ -193,7 +193,7 @@ impl Fake {
         *self.shared.extension.lock() = Some(version);
     }
 
-    /// Makes the server tell that it belongs to this cluster.
+    /// Makes the server report this cluster id.
     pub(crate) fn join(&self, cluster: u64) {
         self.extend_to(crate::wire::EXTENSION_VERSION);
         *self.shared.cluster.lock() = ClusterId::new(cluster);

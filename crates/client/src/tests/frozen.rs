@@ -1,4 +1,4 @@
-//! A leader is frozen: its connections stay open, and it answers nothing. Each call must leave
+//! A leader is frozen: its connections stay open, and it answers nothing. Each call must give up on
 //! it soon after another member leads.
 //!
 //! The clock of these tests is paused, so the measured times do not depend on the machine.
@@ -118,7 +118,7 @@ async fn a_search_does_not_wait_for_a_frozen_member() {
     }
 }
 
-/// The client was given three addresses, and read the members before two of them had joined.
+/// The client was given three addresses, and listed the members before two of them had joined.
 #[tokio::test(start_paused = true)]
 async fn a_given_address_may_replace_the_only_known_member() {
     let fakes = trio();

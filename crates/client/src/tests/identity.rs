@@ -42,15 +42,15 @@ async fn a_named_leader_of_another_cluster_is_not_followed() {
     assert!(error.contains("a node of another cluster answers there"), "{error}");
     assert_untouched(&foreign);
 
-    // A server that tells no cluster is followed.
+    // A server that reports no cluster id is followed.
     let old = Fake::memory();
     follower.follow(&old.address);
     of(&[&follower]).execute(INSERT, ()).await.unwrap();
     assert_eq!(old.sql(), [INSERT]);
 }
 
-/// The address of a member has gone to another cluster. It gets no read, and no write after the
-/// loss of the only given address.
+/// A member's address now belongs to another cluster. It gets no read, and no write after the loss
+/// of the only given address.
 #[tokio::test(start_paused = true)]
 async fn a_learned_address_of_another_cluster_gets_nothing() {
     let ([leader], [foreign]) = (cluster(1), cluster(2));

@@ -15,7 +15,7 @@ use super::{BEGIN_CONCURRENT, Begin, ClosureTransaction, Transaction};
 use crate::transport::leader::Backoff;
 use crate::{Database, DriverError};
 
-/// A concurrent closure runs this often without the write slot. Later runs take it at BEGIN.
+/// A concurrent closure runs optimistically this often. Later runs take the write lock at BEGIN.
 const CONCURRENT_RUNS_MAX: u32 = 2;
 const CONCURRENT_RETRIES_MAX: u32 = 10;
 
@@ -90,7 +90,7 @@ impl Database {
         self.run_again(begin, CONCURRENT_RETRIES_MAX, work).await
     }
 
-    /// `begin` returns the statement that begins the transaction, after so many runs.
+    /// `begin` gets the number of runs so far, and returns the BEGIN statement for the next.
     async fn run_again<T, E, F>(
         &self,
         begin: impl Fn(u32) -> &'static str,

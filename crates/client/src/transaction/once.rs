@@ -60,7 +60,7 @@ impl Database {
     /// error. Those changes stay, and another call with the same id returns the same error. After
     /// [`DriverError::OutcomeUnknown`] at the deadline, call again with the same id.
     ///
-    /// If an attempt had no answer and its repeat fails, the client closes the id, so that the
+    /// If an attempt had no answer and its retry fails, the client invalidates the id, so that the
     /// first attempt cannot succeed later. Another call with that id then fails with SQLITE_MISUSE.
     pub async fn execute_once(
         &self,
@@ -132,7 +132,7 @@ impl Database {
         let mut backoff = Backoff::new(&self.client().inner.options);
         let mut in_doubt = None;
         loop {
-            // Without a quorum's confirmation, a deposed leader could deny a commit of the new one.
+            // Read linearizably: a deposed leader could miss a commit of the new one.
             let database = match in_doubt {
                 Some(_) => self.clone().read_level(ReadLevel::Linearizable),
                 None => self.clone(),

@@ -27,8 +27,8 @@ pub trait Dial: Send + Sync {
     /// Connects to an address. The caller limits the time.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>>;
 
-    /// Waits until no name server can delay a connection to `address`. So a slow lookup need not
-    /// count towards the time limit for connecting. The caller limits the time.
+    /// Waits for the first DNS lookup of `address`, so that a slow lookup does not count towards
+    /// the time limit for connecting. The caller limits the time.
     #[doc(hidden)]
     fn learn_name<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async {})
@@ -47,14 +47,14 @@ pub trait Dial: Send + Sync {
         false
     }
 
-    /// Returns true if nobody can read a connection on its way. Otherwise the client first asks
-    /// whether the node takes plain text, before it sends a token.
+    /// Returns true if connections are safe from eavesdropping. Otherwise the client first asks
+    /// whether the node accepts plain text, before it sends a token.
     fn is_encrypted(&self) -> bool {
         false
     }
 
-    /// Returns true if another program passes the connections on. It may know addresses of any
-    /// form. And it may close a new connection, because its own next step has failed.
+    /// Returns true if connections go through a proxy. It may accept addresses of any form, and may
+    /// close a new connection because its own upstream connection has failed.
     fn has_relay(&self) -> bool {
         false
     }
@@ -106,7 +106,7 @@ pub(crate) fn check(address: &str) -> Result<(), DriverError> {
     check_listen(address).map_err(DriverError::Invalid)
 }
 
-/// Like [`check`], but accepts any address if `dial` has a relay, which may know other forms.
+/// Like [`check`], but accepts any address if `dial` uses a proxy, which may know other forms.
 pub(crate) fn check_for(dial: &dyn Dial, address: &str) -> Result<(), DriverError> {
     if dial.has_relay() { Ok(()) } else { check(address) }
 }

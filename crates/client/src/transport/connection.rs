@@ -91,7 +91,7 @@ pub(crate) struct Connection {
     /// and adding a new timer would wake the runtime.
     timer: Pin<Box<Sleep>>,
     polling: Polling,
-    /// Set if calls use this connection to reach the leader. They stop waiting if it is frozen.
+    /// Set if calls use this connection to reach the leader. They stop waiting if the leader hangs.
     pub(crate) leaders: Option<Arc<Leaders>>,
     _open: OpenConnectionGuard,
 }
@@ -136,7 +136,7 @@ fn decode(frame: &Frame) -> Result<(Response, RowsEnd), WireError> {
     Ok((response, end))
 }
 
-/// Waits for the first lookup of `address`. Returns the deadline for connecting to it.
+/// Waits for the first DNS lookup of `address`. Returns the deadline for connecting to it.
 pub(crate) async fn dial_deadline(options: &Options, address: &str, deadline: Instant) -> Instant {
     match timeout_at(deadline, options.dial.learn_name(address)).await {
         Ok(()) => deadline.min(Instant::now() + options.dial_timeout),
@@ -203,7 +203,7 @@ impl Connection {
         self.identity
     }
 
-    /// Returns the stream, for an answer that is no frame of the usual size.
+    /// Returns the stream, to read an answer that is too large for a frame, such as a dump.
     pub(crate) fn into_stream(self) -> Box<dyn Stream> {
         self.stream
     }
@@ -468,8 +468,8 @@ impl Connection {
         Ok(None)
     }
 
-    /// Sends the token, unless that is done. A node that refuses plain text does not get it, and
-    /// names the cause at the next request.
+    /// Sends the token once. A node that refuses plain text does not get it, and reports that in
+    /// its answer to the next request.
     pub(crate) async fn show_token(
         &mut self,
         options: &Options,
@@ -511,7 +511,7 @@ impl Connection {
         {
             return Ok(Some(refusal));
         }
-        // No request takes a level back. So after one, a call without a level gets the strictest.
+        // No request resets a read level to the default. So once one is set, use the strictest.
         let level = level.or(self.level.map(|_| Freshness::default()));
         if let Some(level) = level
             && Some(level) != self.level

@@ -61,7 +61,7 @@ pub(crate) enum AddressSource {
 pub(crate) struct Leaders {
     options: Arc<Options>,
     given: AddressSource,
-    /// Result of the last vote. `None` until a node has answered.
+    /// The cluster that the given addresses last voted for. `None` until a node has answered.
     cluster: watch::Sender<Option<Option<ClusterId>>>,
     counters: Arc<Counters>,
     background: Arc<Background>,
@@ -297,7 +297,7 @@ impl Leaders {
             };
             let mut found = self.ask(&known, &given, without, deadline, &mut non_leaders).await;
             if let Ok(None) = found {
-                // The store's first list decides only if no member of its present one answers.
+                // The store's first list votes only if no member of its current list answers.
                 let voters = if non_leaders.is_empty() { &first[..] } else { &[] };
                 found = self.ask(&first, voters, without, deadline, &mut non_leaders).await;
             }
@@ -363,7 +363,7 @@ impl Leaders {
             let repeat_at = (repeats < REPEATS_MAX).then_some(repeat_at);
             let due = match vote.verdict() {
                 VoteVerdict::Open(until) => until.into_iter().chain(repeat_at).min(),
-                // The wait has ended since the answers were judged.
+                // The vote has timed out since the last iteration, so process the held answers now.
                 _ if !unjudged.is_empty() => Some(Instant::now()),
                 _ => repeat_at,
             };
@@ -496,7 +496,7 @@ impl Leaders {
         match answer {
             Ok(Response::Node { id, address: named }) => match named.as_str() {
                 Some("") => Probe::KnowsNone(connection),
-                // The leader may have another name for itself than this client has for it.
+                // The leader may advertise another address than the one that this client dials.
                 Some(named) if node.map_or(*named == **address, |node| node == id) => {
                     self.verify(address, connection, answered).await
                 }

@@ -216,7 +216,7 @@ impl Members {
         self.attempts.iter().find(|attempt| attempt.address == address).map(|it| &it.outcome)
     }
 
-    /// Explains that a node names a leader, but no voter answers at its listed address.
+    /// Explains that a node names a leader, but this client reaches no voter's advertised address.
     fn why_out_of_reach(&self, voters: &[(u64, String)]) -> Option<String> {
         let is_unreachable = |it: &&Outcome| it.reachability() != Reachability::Answers;
         let failure = |address: &str| self.outcome_of(address).filter(is_unreachable);

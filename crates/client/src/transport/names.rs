@@ -1,7 +1,7 @@
-//! Looks up names, so that a slow name server delays only the first connection to each.
+//! A DNS cache, so that a slow name server delays only the first connection to each name.
 //!
 //! Each connection asks the name server. If that has not answered within [`PATIENCE`], the
-//! connection takes the last answer. The lookup goes on, and serves later connections.
+//! connection uses the cached answer. The lookup continues, and serves later connections.
 //!
 //! *Invariant*: at most one lookup runs for a name, and at most [`NAMES_MAX`] names are kept.
 

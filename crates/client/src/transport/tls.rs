@@ -96,8 +96,8 @@ impl Dial for TlsDial {
     }
 }
 
-/// Ends like a plain stream if the server dies without closing TLS. Each answer carries its
-/// length, so its reader still notices if it is cut short.
+/// Reports a plain EOF if the server dies without TLS's `close_notify`. Each answer carries its
+/// length, so its reader still notices a truncation.
 struct PlainEnd<S>(S);
 
 impl<S: AsyncRead + Unpin> AsyncRead for PlainEnd<S> {

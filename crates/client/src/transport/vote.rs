@@ -1,7 +1,7 @@
-//! Decides which cluster a client means. Each given address votes for the cluster of the node that
-//! answers there. A node that reports no cluster has no vote, and passes as a member of any.
+//! Decides which cluster a client belongs to. Each address that the client was given votes for the
+//! cluster of the node there. A node that reports no cluster has no vote, and is accepted in any.
 //!
-//! *Invariant*: a majority of the given addresses waits for no other address.
+//! *Invariant*: once a majority of the given addresses agrees, the vote waits for no others.
 
 use std::cmp::Reverse;
 use std::num::NonZeroU64;
@@ -30,7 +30,7 @@ pub struct Vote {
     last: Option<ClusterId>,
     /// Number of given addresses that have neither answered nor failed.
     outstanding: usize,
-    /// Each cluster with its addresses, the strongest first.
+    /// Each cluster with its addresses, most votes first.
     clusters: Vec<(ClusterId, Vec<String>)>,
     /// Time of the first answer of any node.
     heard: Option<Instant>,

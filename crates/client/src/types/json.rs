@@ -51,7 +51,7 @@ where
     serde_json::from_slice(&text).map_err(|error| de::Error::custom(wrong(error)))
 }
 
-/// Also takes a number, because a column that is declared JSON stores the text `5` as one.
+/// Visitor of JSON text. Also takes a number: a column declared JSON stores the text `5` as one.
 struct JsonText;
 
 impl de::Visitor<'_> for JsonText {

@@ -53,8 +53,8 @@ fn wanted(text: &str) -> usize {
         .fold(0, usize::saturating_add)
 }
 
-/// A bound of [`wanted`] that needs no tokens. Each sign adds at most one parameter, unless a
-/// number follows it.
+/// An upper bound of [`wanted`], without parsing. Each sign such as `?` or `:` adds at most one
+/// parameter, unless a number follows it.
 fn wanted_max(text: &str) -> usize {
     let bytes = text.as_bytes();
     let has_number = bytes.windows(2).any(|pair| matches!(pair, [b'?', b'0'..=b'9']));

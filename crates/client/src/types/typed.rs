@@ -397,7 +397,7 @@ impl<'r> RowDe<'r> {
         RowFields { may_be_json: false, ..self.fields() }
     }
 
-    /// True when the only column is a time for `V`. Like rows, some times are read as tuples.
+    /// True when `V` visits a time, and the only column has one. Some times are read as tuples.
     #[cfg(any(feature = "chrono", feature = "time"))]
     fn is_time_for<V>(self) -> bool {
         matches!(&*self.0.values, [value] if VisitorTime::of::<V>(value).is_some())

@@ -19,7 +19,7 @@ pub const BUSY_SNAPSHOT: u64 = 517;
 /// would be unsafe here. After such a code, dqlite's Python client assumes that no transaction is
 /// open. Its `commit()` then reports success without asking the server.
 pub const TRANSACTION_ENDED: u64 = 1 | 42 << 8;
-/// SQLITE_ABORT_ROLLBACK. Our client takes it for [`TRANSACTION_ENDED`].
+/// SQLITE_ABORT_ROLLBACK. Our client treats it as [`TRANSACTION_ENDED`].
 pub const ABORT_ROLLBACK: u64 = 516;
 /// SQLITE_NOMEM: the node's memory for clients is used up.
 pub const NOMEM: u64 = 7;
@@ -53,8 +53,8 @@ pub const REQUEST_FORGOTTEN: u64 = 1101;
 /// Quire's own: a statement of a batch did not change the number of rows that the client required.
 /// The whole batch was undone.
 pub const WRONG_ROW_COUNT: u64 = 1102;
-/// Quire's own: the supervisor has lost its lease, or its pages do not continue the cluster's. It
-/// must stop its program.
+/// Quire's own: the supervisor (`quire run`) has lost its lease, or its commit is not based on the
+/// cluster's version. It must stop its program.
 pub const FENCED: u64 = 1103;
 /// Code of a node that does not lead. The request was not executed.
 pub const NOT_LEADER: u64 = 10 | 40 << 8;

@@ -1,8 +1,8 @@
 //! The message Columns: the content of one Rows message, column by column. An interpreted language
 //! decodes a whole column with one call of its runtime, where a row costs it calls for each value.
 //!
-//! *Invariant*: a Columns message has the names, the values and the marker of the message that it
-//! replaces. A value has its type in SQLite, whatever its column is declared as.
+//! *Invariant*: a Columns message has the names, the values and the end marker of the message that
+//! it replaces. A value has its SQLite storage class, whatever its column is declared as.
 
 use bytes::{BufMut as _, BytesMut};
 
@@ -68,7 +68,7 @@ impl Columns {
         }
     }
 
-    /// Appends what stands between the names and the marker.
+    /// Appends the columns, which go between the names and the end marker.
     pub(super) fn put(self, out: &mut BytesMut) {
         out.put_u64_le(len_u64(self.0.first().map_or(0, |column| column.codes.len())));
         for Column { codes, integers, floats, texts, lengths, bytes } in self.0 {

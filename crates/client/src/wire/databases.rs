@@ -90,7 +90,7 @@ pub enum ImportAction {
     Cancel(u64),
 }
 
-/// Order to make backups at regular times.
+/// A schedule of backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schedule {
     /// Name of the database, or `*` for all.

@@ -104,8 +104,8 @@ impl Handshake {
     }
 }
 
-/// Header of HTTP with the public id of a cluster. The answers to probes have it. A node of another
-/// cluster refuses a request that has it.
+/// HTTP header with the public id of a cluster, as in the responses to health probes. A node
+/// refuses a request whose header names another cluster.
 pub const CLUSTER_HEADER: &str = "quire-cluster";
 
 /// Extension version of this build: the version of Quire's own requests (types from 128 on). The

@@ -6,7 +6,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-/// One version of one database. To Turso's SDK it is any text.
+/// One version of one database. Turso's SDK treats its text as opaque.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revision {
     /// Changes when versions begin again: after a restore, an import or a recovery.
@@ -73,7 +73,7 @@ pub struct PullHeader {
     pub protocol: i32,
 }
 
-/// One page. Pages come in ascending order. The first one says that the file has a write-ahead log.
+/// One page. Pages come in ascending order. The file header selects WAL mode.
 #[derive(prost::Message)]
 pub struct PulledPage {
     /// Number of the page, from 0.

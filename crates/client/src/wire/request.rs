@@ -320,7 +320,7 @@ pub enum Request {
         /// Version that the client knows. With any other applied version, the answer comes at once.
         seen: DatabaseVersion,
     },
-    /// Names the token for all later requests. Answered by Empty, even if the token is wrong: each
+    /// Sets the token for all later requests. Answered by Empty, even if the token is wrong: each
     /// later request is checked.
     Auth {
         /// The token.

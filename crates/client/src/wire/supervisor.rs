@@ -1,5 +1,5 @@
-//! Bodies of the request Supervise and of its response. With them, `quire run` holds the lease of
-//! its databases, and commits the pages of their files.
+//! Bodies of the request Supervise and of its response. With them, `quire run` (the *supervisor*)
+//! holds the exclusive lease to write its databases, and replicates its program's changed pages.
 //!
 //! *Invariant*: each `read` returns what its `put` wrote.
 
@@ -41,7 +41,7 @@ pub enum SupervisorAction {
     Commit(CommitPiece),
     /// Ends its lease.
     Release {
-        /// A fault that operators must hear of, or empty.
+        /// An error to report to operators, or empty.
         alert: Text,
     },
 }
@@ -67,7 +67,7 @@ pub struct CommitPiece {
 /// Answer to [`SupervisorRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SupervisorResponse {
-    /// True if an operator wants the program on another machine.
+    /// True if an operator has asked to move the supervised program to another machine.
     pub must_hand_over: bool,
     /// The databases of the request, as the cluster has committed them. Empty after Release.
     pub databases: Vec<CommittedVersion>,
@@ -123,7 +123,7 @@ impl SupervisorRequest {
     ) -> Result<SupervisorRequest, WireError> {
         let supervisor = reader.u64("a supervisor")?;
         let databases = read_list(reader, |it| it.text("a database name").map(Text::from))?;
-        // Roles are on databases, so a request without one would need no role.
+        // Access is checked per database, so a request without one would bypass the check.
         if databases.is_empty() {
             return Err(WireError::Malformed("count of databases"));
         }

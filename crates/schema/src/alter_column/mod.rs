@@ -1,8 +1,8 @@
 //! Turns libSQL's ALTER COLUMN into statements of SQLite, for Hrana and for `quire migrate`. An
 //! import changes the type of a column in the same way.
 //!
-//! The table is made again under its own name, so views and other tables need no change. libSQL
-//! only edits the schema's text, which can leave rows that break the new definition.
+//! The table is rebuilt under its own name, so views and other tables need no change. libSQL only
+//! edits the schema's text, which can leave rows that break the new definition.
 //!
 //! *Invariant*: with foreign keys off, the statements keep each row and its rowid, or one fails.
 
@@ -17,7 +17,7 @@ use quire_client::sql::{self, Verb};
 /// Table that holds the rows during a rebuild.
 const COPY: &str = "main._alter_column_copy";
 
-/// Query that takes [`ColumnAlteration::table`], and gives the text for [`ColumnAlteration::statements`].
+/// Query whose parameter is [`ColumnAlteration::table`]. It returns the table's schema as JSON.
 pub const DESCRIBE: &str = "SELECT json_object('name', s.name, 'create', s.sql, \
     'has_rowid', json(iif(l.wr, 'false', 'true')), \
     'temporary', (SELECT name FROM sqlite_temp_schema WHERE tbl_name = s.name COLLATE NOCASE), \
@@ -155,7 +155,7 @@ impl<'a> ColumnAlteration<'a> {
             return Err(refused(&format!("no such column: {}", self.column)));
         };
 
-        // The type of a key's only column decides whether it is the rowid.
+        // A primary key of one column is the rowid or not, depending on its type.
         let is_whole_key = changed.pk == 1 && table.columns.iter().all(|column| column.pk <= 1);
         if is_whole_key || changed.hidden != 0 {
             return Err(needs_rebuild("a primary key or generated column"));
@@ -174,7 +174,7 @@ impl TableSchema {
         self.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))
     }
 
-    /// Returns the statements that make the table again by `create`, which has the same columns.
+    /// Returns the statements that rebuild the table with `create`, which has the same columns.
     pub fn rebuild(self, create: String) -> Result<Vec<String>, DatabaseError> {
         if self.temporary.is_some() {
             return Err(refused(
@@ -190,7 +190,7 @@ impl TableSchema {
         let mut all =
             vec![format!("CREATE TABLE {COPY} AS SELECT {} FROM {target}", values.join(", "))];
 
-        // DROP TABLE would delete the table's counter, so its row is renamed meanwhile.
+        // DROP TABLE would delete the AUTOINCREMENT counter, so its row is renamed meanwhile.
         let has_counter = tokens(&create).any(|token| is(Some(token), "AUTOINCREMENT"));
         let name = self.name.replace('\'', "''");
         let rename_counter = |old: &str, new: &str| {

@@ -23,7 +23,7 @@ pub(crate) async fn alter(
     }
     keys.restore(tx).await?;
 
-    // A mismatch is no error here: drizzle-kit drops all unique indexes around this statement.
+    // Ignore a "foreign key mismatch": drizzle-kit drops all unique indexes around this statement.
     keys.check(tx).await?;
     Ok(0)
 }

@@ -45,7 +45,7 @@ pub trait Database: Send + Sync + 'static {
 }
 
 /// Returns the id of a database, which an import or a restore changes. A local file has the id 0,
-/// and so has a database whose server cannot tell.
+/// and so has a database whose server reports no ids.
 pub(crate) async fn id_of(database: &dyn Database) -> Result<u64, Error> {
     let Some(driver) = database.replicated().map(Replicated::driver) else { return Ok(0) };
     match driver.changed(DatabaseVersion::default()).await.map_err(DatabaseError::from) {
@@ -75,7 +75,7 @@ pub trait Tx: Send {
         let _ = limit;
     }
 
-    /// Returns a statement of the gate with the names that its tables have in this database.
+    /// Translates the gate's table names in `sql`, if this database has those of Quire 0.1.
     #[doc(hidden)]
     fn gate_sql<'s>(&self, sql: &'s str) -> Cow<'s, str> {
         Cow::Borrowed(sql)

@@ -27,7 +27,7 @@ pub async fn count(tx: &mut dyn Tx, sql: &str, params: Vec<Value>) -> Result<u64
     }
 }
 
-/// Does the same as [`count`], for a query of the gate.
+/// Like [`count`], but translates the gate's table names: see [`Tx::gate_sql`].
 pub(crate) async fn count_own(
     tx: &mut dyn Tx,
     sql: &str,
@@ -37,7 +37,7 @@ pub(crate) async fn count_own(
     count(tx, &sql, params).await
 }
 
-/// Runs a statement of the gate.
+/// Runs a statement on the gate's tables: see [`Tx::gate_sql`].
 pub(crate) async fn execute(
     tx: &mut dyn Tx,
     sql: &str,

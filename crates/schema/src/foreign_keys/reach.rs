@@ -1,6 +1,6 @@
 //! Finds the child tables whose references a file cannot break, so that no check reads them.
 //!
-//! *Invariant*: a word counts as a changed table unless its position (after JOIN, say) denies it.
+//! *Invariant*: any word counts as a changed table, unless it is where SQL only reads (after JOIN).
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::statement::tokens;
 use quire_client::params;
 use quire_client::sql::{self, Verb};
 
-/// The names of all that a text may change: tables, views and indexes.
+/// The names of the tables, views and indexes that an SQL text may change.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ChangedObjects(BTreeSet<String>);
 
@@ -65,7 +65,7 @@ impl ChangedObjects {
         self.0.contains(&normalized(name))
     }
 
-    /// Returns the child tables, in lower case, that keep their rows and those of their parents.
+    /// Returns the child tables, in lower case, whose rows and parent rows the SQL cannot change.
     pub(super) async fn spared_children(
         mut self,
         tx: &mut dyn Tx,
@@ -87,8 +87,8 @@ impl ChangedObjects {
                      AND instr(lower(t.name), lower(v.name) || '_') = 1";
         let mut objects = rows::<(String, String, Option<String>)>(tx, query, params![]).await?;
 
-        // A change spreads from an index to its table, from a virtual table to those that hold its
-        // data, and through triggers and actions.
+        // A change spreads from an index to its table, from a virtual table to its shadow tables,
+        // and through triggers and foreign key actions.
         let mut known = 0;
         while known < self.0.len() {
             known = self.0.len();

@@ -1,10 +1,9 @@
-//! The registration of an instance whose program gives none.
+//! Derives a [`Registration`] (id, name, address) for an instance whose program sets none.
 //!
 //! Like a pod in Kubernetes, such an instance may never return with the same identity. So its row
-//! goes when it closes, or once it is offline.
+//! is deleted when it closes, or once it is offline.
 //!
-//! *Invariant*: two running instances never have the same id. No other kind of row is removed by
-//! its age.
+//! *Invariant*: two running instances never have the same id. Only derived rows expire.
 
 use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
@@ -20,7 +19,7 @@ use crate::error::Error;
 use crate::nodes::{self, NodeRow, OFFLINE_MIN};
 use quire_client::params;
 
-/// Tells a running instance from all others with the same address.
+/// Key that distinguishes a running instance from others with the same address.
 #[derive(Debug, Default)]
 pub struct Claim {
     key: String,
@@ -29,7 +28,7 @@ pub struct Claim {
 
 impl Claim {
     /// The instance that locks `dir` gets the same key as the last one that did. So it takes over
-    /// that row, and need not wait until it is offline. Any other instance gets a random key.
+    /// that row, and need not wait for it to expire. Any other instance gets a random key.
     pub(crate) fn of(dir: &Path) -> Claim {
         let random = || Claim { key: RandomState::new().hash_one(0).to_string(), _lock: None };
         Claim::by_lock(dir).unwrap_or_else(random)
@@ -41,7 +40,7 @@ impl Claim {
 
         let lock = File::open(dir).ok()?;
         lock.try_lock().ok()?;
-        // The key covers just what the lock does: one directory of one running kernel.
+        // The key has the lock's scope: one directory, during one boot of one machine.
         let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
         let file = lock.metadata().ok()?;
         let key = format!("{boot} {} {}", file.dev(), file.ino());
@@ -90,7 +89,7 @@ async fn all_rows(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
 
 /// Prepares the table for the row of a derived registration.
 pub(super) async fn make_room(tx: &mut dyn Tx, own: &Registration) -> Result<(), Error> {
-    // Instances without a registration have shared this row.
+    // Delete the one row that instances without a registration used to share.
     execute(tx, "DELETE FROM quire_nodes WHERE address = ?", params![UNCLUSTERED]).await?;
     // Another instance may have taken the address just now.
     let sql = "UPDATE quire_nodes SET address = address || ' (' || name || ')' \

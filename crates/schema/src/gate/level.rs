@@ -183,7 +183,7 @@ impl Level {
         merge(schema, api)
     }
 
-    /// Returns this level with the applied updates that its build lacks, but can live with.
+    /// Returns this level plus the applied updates that its build lacks, if all are compatible.
     pub(crate) fn usable_on(&self, applied: &AppliedUpdates) -> Level {
         let mut usable = self.clone();
         if let Some(detail) = &mut usable.detail {

@@ -54,7 +54,7 @@ pub(super) struct OwnNode {
     /// Directory of the patch file and the database's backup.
     pub(super) dir: PathBuf,
     pub(super) registration: Option<Registration>,
-    /// True if the program has not given that registration.
+    /// True if the registration is derived, because the program has set none.
     pub(super) is_derived: bool,
     /// Id of the database before the attempt: see [`id_of`](crate::database::id_of).
     pub(super) database_id: u64,
@@ -75,7 +75,7 @@ pub(super) struct GateResult {
     pub(super) has_migrated: bool,
     /// True when an update, the flattened schema or the patch file has run.
     has_changed: bool,
-    /// True when a copy from before that change is written.
+    /// True when a backup from before that change is written.
     has_copy: bool,
 }
 
@@ -163,7 +163,7 @@ impl GateAttempt {
         };
         let awaited = snapshot.awaited(level, &self.schema);
         if awaited.is_err() && matches!(snapshot.arrival, GateArrival::Joins) {
-            // A new node is told both levels.
+            // For a joining node, prefer the error that names both levels.
             snapshot.counted().try_for_each(|row| join::check_equal(&row.level, level))?;
         }
 
@@ -274,9 +274,9 @@ async fn stored_level(tx: &mut dyn Tx, node: &Registration) -> Result<Option<Lev
     Ok(rows::<LevelRow>(tx, &sql, params![node.id.cast_signed()]).await?.pop().map(level_of))
 }
 
-/// After this node was refused for the levels of others, lowers the level in its row to what its
-/// build has. Otherwise nodes that all run one build could refuse each other for ever, by the rows
-/// of a build that is gone. Returns false, and changes nothing, unless the build fits the database.
+/// Lowers the level in this node's row to what its build has, after the gate has refused it because
+/// of other nodes' levels. Otherwise stale rows of a rolled-back build could block all nodes for
+/// ever. Returns false, and changes nothing, unless this build can use the database.
 pub(super) async fn lower_own_row(
     tx: &mut dyn Tx,
     schema: &Schema,
@@ -296,7 +296,7 @@ pub(super) async fn lower_own_row(
     Ok(true)
 }
 
-/// Returns true for the database of one unclustered node.
+/// True if the database belongs to one node alone, whose address is [`UNCLUSTERED`].
 async fn unclustered(tx: &mut dyn Tx) -> Result<bool, Error> {
     let sql = "SELECT count(*) FROM quire_nodes WHERE address = ?";
     let found = count_own(tx, sql, params![UNCLUSTERED]).await;
@@ -399,7 +399,7 @@ async fn back_up(
         return Ok(false);
     }
     let done = backup::write(database, disk).await;
-    // The role `schema` is enough to migrate, also for the only instance of an application.
+    // The role `schema` may migrate but not dump. Then migrate without a backup.
     if done.is_err()
         && let Some(replicated) = database.replicated()
         && !replicated.may_copy().await

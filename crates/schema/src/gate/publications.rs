@@ -1,8 +1,8 @@
 //! The table `quire_publications`: who has published the schema level in a row of `quire_nodes`,
 //! and in which database.
 //!
-//! Only releases that know compatibility marks write it. An import or a restore gives the database
-//! another id, so the rows of a copy prove nothing about the nodes that run now.
+//! Only releases of Quire that support compatible updates write it. An import or a restore gives
+//! the database another id, so the copied rows prove nothing about the nodes that run now.
 //!
 //! *Invariant*: when any other program writes a node's level, or passes the gate for it, a trigger
 //! deletes that node's publication.

@@ -18,8 +18,8 @@ use crate::tables;
 ///
 /// # Errors
 ///
-/// The gate would fail in this way. But a [transient](Error::is_transient) error is the copy's, and
-/// says nothing about the updates.
+/// The gate would fail in this way. But a [transient](Error::is_transient) error comes from the
+/// copy, and says nothing about the updates.
 pub async fn rehearse(module: Module, copy: &dyn Database) -> Result<RehearsalReport, Error> {
     let done = Arc::new(Mutex::new(RehearsalReport::default()));
     let mut schema = Schema::of([standard_module()?, module])?;

@@ -4,7 +4,7 @@
 //! compatibility mark counts as if every build had it. A lower level makes the node wait. A higher
 //! or an incomparable one is an error.
 //!
-//! *Invariant*: this module does no I/O. A node passes only if the build of every row that counts
+//! *Invariant*: this module does no I/O. A node passes only if the build of every non-pending node
 //! can use the updates that the node would apply.
 
 use std::cmp::Ordering;
@@ -21,17 +21,17 @@ pub(super) struct GateSnapshot {
     pub(super) applied: AppliedUpdates,
     /// All rows, after this node has written its own.
     pub(super) rows: Vec<NodeRow>,
-    /// Rows whose nodes know compatibility marks, and have published their levels in this database.
+    /// Ids of the nodes that support compatible updates, and have published in this database.
     pub(super) published: BTreeSet<u64>,
     pub(super) arrival: GateArrival,
 }
 
-/// How this node has come to the gate.
+/// Whether this node is new, or has passed the gate before.
 pub(super) enum GateArrival {
     Unregistered,
     /// It has never passed the gate.
     Joins,
-    /// Its row had this level.
+    /// It has passed before, and its row had this level.
     Returns(Level),
 }
 
@@ -54,13 +54,13 @@ impl GateSnapshot {
         Ok(self.counted().filter(|row| order(row) == Some(Ordering::Less)).collect())
     }
 
-    /// A node that is still joining serves nobody, so nobody waits for it.
+    /// Returns the rows that are not pending. A joining node serves nobody, so nobody waits for it.
     pub(super) fn counted(&self) -> impl Iterator<Item = &NodeRow> {
         self.rows.iter().filter(|row| !row.pending)
     }
 
-    /// True when this build differs from all others only by compatible updates. A node that does
-    /// not know compatibility marks could not start again after them.
+    /// True when this build differs from all others only by compatible updates. All must be in
+    /// `published`: an older Quire could not start again after them.
     fn allow_early_migration(&self, own: &Level, schema: &Schema) -> bool {
         let after = self.applied.after(schema);
         let own = own.usable_on(&after);

@@ -1,4 +1,4 @@
-//! The client's own transaction, behind the gate.
+//! Runs a closure in a `quire_client::Transaction`, after the gate's check of the schema.
 
 use parking_lot::Mutex;
 use quire_client::{Begin, DriverError, Rows, Transaction, TransactionOptions, Value};

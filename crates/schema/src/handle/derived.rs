@@ -1,8 +1,8 @@
-//! Gives an instance its identity before it comes to the gate, and removes the rows of derived
-//! registrations whose instances are gone.
+//! Derives a registration for an instance that has none, before its first check of the gate. Also
+//! removes the derived rows of dead instances.
 //!
-//! *Invariant*: a row that could hold a migration back is removed only after its instance has had
-//! the time for two more heartbeats.
+//! *Invariant*: a row that could block a migration is removed only after its instance has had the
+//! time for two more heartbeats.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::gate::derived::{self, Claim};
 use crate::nodes::{self, OFFLINE_MIN};
 use crate::{Registration, Work};
 
-/// Longest wait of `close` for the removal of the row. Otherwise the row goes by its age.
+/// Longest wait of `close` for the removal of the row. Otherwise the row expires.
 const LEAVE_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct DerivedIdentity {
@@ -31,7 +31,7 @@ impl Cluster {
         self.inner.parts.registration.clone().or_else(derived)
     }
 
-    /// Sets the registration in `own`, and makes sure that no dead instance counts.
+    /// Sets the registration in `own`, and removes the derived rows of dead instances.
     pub(super) async fn identify(
         &self,
         own: &mut OwnNode,
@@ -83,7 +83,7 @@ impl Cluster {
             deadline.extend(OFFLINE_MIN);
         }
 
-        // A dead instance would hold back upgrades for ever. Remove those that were offline twice.
+        // A dead instance would block upgrades for ever. Remove those offline in both reads.
         let remove = |mut tx: Work| async move {
             let mut gone = derived::offline(&mut *tx, id).await?;
             gone.retain(|row| offline.iter().any(|before| before.id == row.id));
@@ -96,8 +96,8 @@ impl Cluster {
     }
 
     pub(super) async fn remove_derived_row(&self, database: &dyn Database) {
-        // The claim lasts until the row is gone, or this could delete the row of the next instance
-        // that gets the same id.
+        // Hold the directory's lock until the row is deleted. Otherwise this could delete the row
+        // of the next instance that gets the same id.
         let derived = self.inner.derived.lock().take();
         let Some(registration) = derived.as_ref().and_then(|it| it.registration.as_ref()) else {
             return;

@@ -1,8 +1,8 @@
-//! A registered instance of an application, after it has come to the gate: its heartbeats, and the
-//! checks that close its gate again.
+//! A registered instance of an application, after it has published its schema level: its
+//! heartbeats, and the checks that close its gate again.
 //!
-//! Its row keeps others from migrating under it. But an operator may remove the row, or replace the
-//! whole database. So each heartbeat and each [`Cluster::transaction`] looks at both.
+//! Its row blocks migrations that its build cannot use. But an operator may remove the row, or
+//! replace the whole database. So each heartbeat and each [`Cluster::transaction`] checks both.
 //!
 //! *Invariant*: once the gate was open, no such transaction runs on a schema that the build cannot
 //! use. Nothing here migrates.
@@ -91,12 +91,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the registration, unless the caller looks after the row by itself.
+    /// Returns the registration, unless this is a Quire node, which maintains its row itself.
     fn managed_registration(&self) -> Option<Registration> {
         self.registration().filter(|_| !self.inner.parts.is_member)
     }
 
-    /// Begins to look after the row that a check of the gate has written.
+    /// Starts the heartbeats and checks for the row that the gate has written.
     pub(super) fn manage_row(&self, own: &Arc<OwnNode>, status: Status) {
         if self.managed_registration().is_none() {
             return;
@@ -113,7 +113,7 @@ impl Cluster {
 
     /// Fails if the gate was open, and this build can no longer use the schema.
     pub(super) async fn check_still_usable(&self, tx: &mut dyn Tx) -> Result<(), Error> {
-        // On a cluster, only the next heartbeat can tell a removal from a restore that fits.
+        // On a cluster, the next heartbeat decides: a restore may have removed the row.
         let is_local = || self.database().is_ok_and(|database| database.replicated().is_none());
         if self.has_lost_row(tx).await? && is_local() {
             self.close_gate(REMOVED.to_owned());
@@ -121,7 +121,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// False until the gate has opened. An unusable schema is an error, and closes the gate.
+    /// Always false until the gate has opened. An unusable schema is an error, and closes the gate.
     async fn has_lost_row(&self, tx: &mut dyn Tx) -> Result<bool, Error> {
         let was_open = self.inner.instance.lock().opened.is_some();
         let Some(registration) = self.managed_registration().filter(|_| was_open) else {
@@ -158,7 +158,7 @@ impl Cluster {
         error
     }
 
-    /// Leaves the state alone while the application is passing the gate again.
+    /// Closes the gate, unless the application is passing it again.
     fn close_gate(&self, why: String) {
         self.inner.gate.send_if_modified(|gate| {
             let is_open = *gate == Gate::Ready;
@@ -188,7 +188,7 @@ impl Cluster {
         let has_lost_row = self.has_lost_row(&mut *tx).await;
         tx.rollback().await?;
 
-        // A derived row is removed while its instance is paused or cut off.
+        // A derived row expires if its instance is paused or partitioned.
         let lacks_row = |own: &Arc<OwnNode>| {
             own.database_id != database_id || own.is_derived && has_lost_row == Ok(true)
         };
@@ -239,8 +239,8 @@ async fn keep_beating(inner: Weak<Inner>) {
     }
 }
 
-/// Runs the write of a heartbeat. A node before 0.17 ends an idle transaction even for a background
-/// write, and no heartbeat is worth that. So it queues only while the database is seen to commit.
+/// Writes a heartbeat. To serve a waiting write, a node before 0.17 aborts an idle transaction,
+/// even for a background write. So this waits for the lock only after another writer has committed.
 async fn write_heartbeat(
     driver: &quire_client::Database,
     sql: &str,

@@ -1,9 +1,9 @@
 //! Checks a *baseline*, the last file that a database is said to contain already, against the
 //! histories in that database. The gate and `quire migrate` share these rules.
 //!
-//! *Invariant*: unless the user says to ignore the histories, the first run runs no file that one
-//! of them lists, and no file is recorded without running that they show to be missing. After the
-//! first run, a number alone keeps a file from running only if the history has gained it since.
+//! *Invariant*: unless the user ignores the histories, the first run repeats no file that they
+//! list, and the baseline covers no file that they show as unapplied. In later runs, a matching
+//! number alone blocks a file only if the other tool added it after the first run.
 
 use super::takeover::{Advice, OrderedFiles, Takeover};
 use crate::as_written;
@@ -104,8 +104,8 @@ impl Takeover {
             return start.to_run().any(|index| Some(index) <= self.last_certain());
         }
 
-        // A deployment may still use the other tool. But a project that has merged its old files
-        // uses their numbers again, and a library counts its own migrations.
+        // A deployment may still use the other tool. But squashed migrations reuse numbers, and a
+        // library numbers its own. So the name or the checksum must match.
         let mut judged = start.to_run().filter(|index| !start.as_written.contains(index));
         self.fits_files() && judged.any(|index| self.identifies(index))
     }
@@ -144,7 +144,7 @@ impl Takeover {
         let first_pending = start.pending.first().copied().unwrap_or(files.texts.len());
         let explained = || self.explain(files, first_pending, advice);
 
-        // A lower baseline would run a file that one of the tables has.
+        // With two histories, a lower baseline would repeat a file that one of them lists.
         if start.is_first_run && self.is_ambiguous() && start.baseline == self.last_applied() {
             let ends = self.show_ends(files);
             return Ok(Some(format!("the histories differ ({ends}), so the baseline decides")));
@@ -194,14 +194,14 @@ impl Takeover {
             )));
         }
         if !self.has_history() {
-            // A tool makes its table at its first look, so the files may have run by other means.
+            // Tools create the table on any command, so the files may have run by other means.
             if !self.tables.is_empty() {
                 let tables = self.tables.join(" and ");
                 let tables = tables.escape_debug();
                 warning =
                     Some(format!("{covers}, but the history in {tables} has no applied file"));
             }
-            // Another program may have made a table in a new database.
+            // The database may be new, and hold only a table of another program.
             return match start.baseline.map(|baseline| self.compare_tables(files, baseline)) {
                 Some(Err(NoTables)) => Err(Error::other(format!(
                     "{covers}, but the database has none of the tables of the covered files: to \
@@ -213,7 +213,7 @@ impl Takeover {
             };
         }
 
-        // A history that ends with an unknown version may be that of files which were merged.
+        // If no file has the history's last version, the old files may have been squashed.
         if self.fits_files() {
             return Err(Error::other(format!("{covers}, but {}", explained())));
         }

@@ -15,7 +15,7 @@ pub struct MigrationBody {
 }
 
 impl MigrationBody {
-    /// Reads a text by its comments alone.
+    /// Finds the down section by the text's comments alone, without `down-sections`.
     pub fn of(text: &str) -> Result<MigrationBody, Error> {
         MigrationBody::of_file("FILE", text, DownSection::ByComments, false)
     }
@@ -34,7 +34,7 @@ impl MigrationBody {
     }
 }
 
-/// Makes a CR outside of quotes an LF, because SQLite ends a comment only there.
+/// Replaces a CR outside of quotes by an LF, because SQLite ends a comment only at an LF.
 fn without_bare_cr(text: &str) -> String {
     let lines: Vec<String> = text.split("\r\n").map(|line| line.replace('\r', "\n")).collect();
     let all = lines.join("\r\n");

@@ -1,7 +1,7 @@
-//! Refuses a run that would differ from that of the folder's own tool.
+//! Refuses a run that would differ from what the folder's original tool, such as Flyway, would do.
 //!
-//! *Invariant*: only a marker, a journal, a history or a tool's form of names identifies a tool. A
-//! file that is applied, covered by the baseline or left out with `--skip` is not judged.
+//! *Invariant*: only a marker comment, a journal, a history or a naming scheme identifies a tool. A
+//! file that is applied, covered by the baseline or left out with `--skip` is not checked.
 
 use super::entries;
 use super::folder::{File, Folder};
@@ -45,14 +45,14 @@ fn lacking_file(folder: &Folder, done: Option<&File>) -> Option<String> {
     ))
 }
 
-/// Flyway reads all directories below its folder.
+/// Names a file in a subdirectory that we do not read, but Flyway would.
 fn unread_file(folder: &Folder, done: Option<&File>) -> Option<String> {
     let is_due = |path: &&String| {
         let number = FileNumber::of(path).filter(|_| number::is_flyway(path));
-        // Flyway would refuse two files with one version, so it does not read that directory.
+        // Flyway refuses two files with one version, so a duplicate cannot be among its files.
         let is_own = folder.files.iter().all(|file| file.number != number);
         let is_for_others = path.split('/').any(entries::is_other_dialect);
-        // Files before the folder's first one were merged into it, and put aside.
+        // Files numbered below the folder's first one were squashed into it, and archived.
         let first = folder.files.iter().find(|file| file.number.is_some());
         let is_later = number > done.or(first).and_then(|file| file.number.clone());
         (is_later && is_own || entries::is_repeatable(path)) && !is_for_others

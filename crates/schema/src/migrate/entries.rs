@@ -1,7 +1,7 @@
-//! Lists a folder of migrations, and tells each entry's kind by its name.
+//! Lists a folder of migrations, and classifies each entry by its name.
 //!
-//! *Invariant*: each entry is listed, itself or by its content. Only hidden files and editors'
-//! copies are ignored.
+//! *Invariant*: each entry is listed, or for a directory its files. Only hidden files and editors'
+//! backups are ignored.
 
 use std::collections::BTreeSet;
 
@@ -20,11 +20,11 @@ const DOWN: &str = "down undo rollback revert";
 const DOWN_DIRECTORIES: &str =
     "downs downgrade downgrades down_migrations down-migrations reverts rollbacks";
 
-/// Last words that give a direction if another file has the same name but for that word.
+/// Suffixes that mark a down file if another file has the same name but for that word.
 const PAIRED_DOWN: &str = "back backward backwards dn down downgrade reverse revert rollback undo";
 const PAIRED_UP: &str = "apply do forward forwards up upgrade";
 
-/// Pop runs a file such as `1_a.postgres.up.sql` only on that database.
+/// The tool Pop runs a file such as `1_a.postgres.up.sql` only on that database.
 const OTHER_DIALECTS: &str = "cockroach mariadb mssql mysql oracle postgres postgresql sqlserver";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,14 +37,14 @@ pub(crate) enum FileKind {
     Other,
 }
 
-/// Tells the kinds of the files of one folder.
+/// Classifies the files of one folder, by comparing their names.
 #[derive(Default)]
 pub(crate) struct FileKinds {
     /// True when a name ends with a direction, as in `1_a_up.sql`.
     has_directions: bool,
     /// True when the folder has a pair such as `1_a_up.sql` and `1_a_down.sql`.
     has_pairs: bool,
-    /// Outer numbers of the entries whose names neither begin nor end with a word such as `undo`.
+    /// [`FileNumber::outer`] of each entry whose name has no first or last word like `undo`.
     up_numbers: BTreeSet<FileNumber>,
     /// Number and words of each SQL file, without a last word such as `up`.
     up_names: BTreeSet<(Option<FileNumber>, Vec<String>)>,
@@ -178,7 +178,7 @@ fn name_without(path: &str, list: &str) -> (Option<FileNumber>, Vec<String>) {
     (FileNumber::of(path), all)
 }
 
-/// Lists a folder. A numbered directory, as Prisma and Diesel write it, stands for its content.
+/// Lists a folder. A numbered directory, as Prisma and Diesel write it, is replaced by its files.
 pub(super) fn list(dir: &SourcePath) -> Result<Vec<String>, Error> {
     let mut paths = Vec::new();
     for name in names(dir)? {

@@ -17,7 +17,7 @@ use crate::placeholders;
 use crate::schema::Update;
 use crate::sections::{DownSection, overrides};
 
-/// Which entries of a folder count, in which order, and with which values.
+/// Which entries of a folder are read, their order, and the values of placeholders.
 #[derive(Clone, Default)]
 pub struct FolderOptions {
     /// Patterns of the entries to leave out.
@@ -48,7 +48,7 @@ pub(super) struct File {
     /// `None` for a migration in another language, which a baseline can cover but we cannot run.
     pub(super) text: Option<String>,
     pub(super) down: DownSection,
-    /// Why the file must not run, in words that follow its name. An applied file is not judged.
+    /// Why the file must not run, in words that follow its name. Ignored once it is applied.
     pub(super) objection: Option<String>,
     /// True when the file is listed in `run-as-written`.
     pub(super) is_as_written: bool,
@@ -62,14 +62,14 @@ pub struct Folder {
     /// Files that run after the numbered ones, whenever they have changed.
     pub(super) repeatables: Vec<File>,
     pub(super) journal: Journal,
-    /// Files of that journal that the folder lacks.
+    /// Files that drizzle's journal lists, and the folder lacks.
     pub(super) lacking: Vec<String>,
     /// SQL files in the directories that are not read.
     pub(super) unread: Vec<String>,
     /// True when the order by date differs from that by number.
     pub(super) is_reordered: bool,
     pub(super) is_prisma: bool,
-    /// True for a part of a program.
+    /// True if the folder is compiled into the program.
     pub(crate) is_embedded: bool,
     pub down_files: Vec<String>,
     /// The other entries that do not run.
@@ -95,7 +95,7 @@ impl Folder {
             paths.into_iter().partition(|path| settings::is_settings(path));
         folder.skipped.extend(beside);
 
-        // A down file stays one when its up file is left out.
+        // Include the skipped paths, so that a down file is recognised even without its up file.
         let kinds = FileKinds::of(paths.iter().chain(&folder.skipped).map(String::as_str));
         let downs = overrides::read(dir)?;
 
@@ -218,8 +218,8 @@ impl Folder {
         }
     }
 
-    /// Refuses a pattern that leaves out nothing, because the file that it means would run. Also
-    /// refuses one that may leave out too much.
+    /// Refuses a `--skip` pattern that matches nothing, because the file that the user meant would
+    /// run. Also refuses one that may match too much.
     fn check_skipped(&self, dir: &SourcePath) -> Result<(), Error> {
         if self.options.skip.is_empty() {
             return Ok(());
@@ -296,7 +296,7 @@ impl Folder {
         Ok(paths)
     }
 
-    /// Names a migration among the SQL files of a directory that is not read.
+    /// Warns if a directory that is not read seems to hold a migration.
     fn warn_of_unread(&mut self, directory: &str, files: &[String]) {
         let kinds = FileKinds::of(files.iter().map(String::as_str));
         let is_migration = |path: &&String| match kinds.kind(path) {
@@ -313,7 +313,7 @@ impl Folder {
         }
     }
 
-    /// Lists the entries that are no SQL to run. One with a number of its own is a migration.
+    /// Records down files and non-SQL files. One with an unused number counts as a migration.
     fn add_others(
         &mut self,
         dir: &SourcePath,

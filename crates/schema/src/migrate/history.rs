@@ -1,6 +1,6 @@
 //! The table `quire_migrations`, described in docs/format.md, and its comparison with a folder.
 //!
-//! *Invariant*: a row stands for one file: that with its name, or else its number and text.
+//! *Invariant*: a row matches one file: by name, or else by number and text.
 
 use std::collections::BTreeMap;
 
@@ -174,7 +174,7 @@ pub(super) async fn repair(tx: &mut dyn Tx, folder: &Folder) -> Result<Vec<Strin
     Ok(repaired)
 }
 
-/// The digest of a repeatable file covers its values, so a new value runs the file again.
+/// A repeatable file's digest covers its placeholders' values, so a new value runs it again.
 fn digest_of(folder: &Folder, file: &File) -> String {
     match &file.text {
         Some(text) if file.number.is_none() => digest::of_tidy(&folder.fill(file, text)),
@@ -199,21 +199,21 @@ impl FolderComparison {
 
         let mut missing = Vec::new();
         for row in by_name.into_values() {
-            // The number alone may be that of another branch's file, or of the down file.
+            // A renamed file must match in text: another branch or a down file may reuse a number.
             let is_renamed = |(file, own): (&File, &Option<AppliedFile>)| {
                 let is_free = own.is_none() && file.down != DownSection::ByName;
                 is_free && file.number == row.number && row.has_text_of(folder, file)
             };
             match folder.files.iter().zip(&rows).position(is_renamed) {
                 Some(index) => rows[index] = Some(row),
-                // Neither a repeatable file nor one in another language makes our databases differ.
+                // Ignore a missing file that is repeatable or in another language.
                 None if row.number.is_none() || row.digest.is_empty() => {}
                 None => missing.push(row),
             }
         }
 
         let last_applied = rows[..folder.files.len()].iter().rposition(Option::is_some);
-        // A file that is last by its plain number is in order for most tools, whatever its date.
+        // Most tools order by plain number, so the highest number is in order, whatever its date.
         let highest = rows.iter().flatten().filter_map(|row| row.number.clone()).max();
         let is_late = |index, file: &File| Some(index) < last_applied && file.number <= highest;
         let entry = |(index, (file, row)): (usize, (&File, Option<AppliedFile>))| FileStatus {

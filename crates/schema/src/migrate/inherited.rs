@@ -1,8 +1,8 @@
 //! The table `quire_inherited`, described in docs/format.md: the versions that the history of
 //! another tool held when Quire first saw it.
 //!
-//! A project that has merged its old files uses their numbers again. So a number in such a history
-//! stands for a pending file only if the history has gained it since.
+//! A project that has squashed its migrations reuses their numbers. So a number in such a history
+//! refers to a pending file only if it was added after Quire's first run.
 //!
 //! *Invariant*: the row of a history is written once, unless the user says to ignore the histories.
 
@@ -49,7 +49,7 @@ impl Inheritance {
         Ok(inherited)
     }
 
-    /// Returns the positions of the files that `history` has gained. `indexes` gives each row's
+    /// Returns the positions of the files added to `history` since then. `indexes` has each row's
     /// file.
     pub(super) fn compare(
         &mut self,
@@ -64,7 +64,7 @@ impl Inheritance {
         let stored = self.stored.get(&history.table);
         let is_gained = |row: &Row| match stored {
             Some(stored) => !stored.contains(&row.version),
-            // A history that goes beyond our files is that of files which were merged.
+            // If no file has the history's last version, its rows are about squashed files.
             None => indexes.last() != Some(&None) && row.applied_at.is_none_or(|at| at >= since),
         };
         let highest = stored.into_iter().flatten().filter_map(|it| FileNumber::of(it)).max();
@@ -73,7 +73,7 @@ impl Inheritance {
         for (row, index) in history.rows.iter().zip(indexes).filter(|(row, _)| is_gained(row)) {
             match row.outcome {
                 RowOutcome::Applied => gained.extend(*index),
-                // The one row of such a history stands for all lower numbers.
+                // A history of one row, the current version, implies all lower numbers.
                 RowOutcome::AppliedUpTo | RowOutcome::Failed if history.rows.len() == 1 => {
                     let last = FileNumber::of(&row.version);
                     gained.extend((0..files.texts.len()).filter(|index| {

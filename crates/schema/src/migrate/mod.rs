@@ -270,7 +270,7 @@ impl Migration<'_> {
     }
 
     /// Refuses a placeholder without a value, unless it may be meant as text. Returns a warning
-    /// of a value that is not used.
+    /// about a value that is not used.
     fn check_placeholders(&self, file: &File, sql: &str) -> Result<Option<String>, Error> {
         let values = &self.folder.options.placeholders;
         if file.is_as_written {
@@ -286,8 +286,8 @@ impl Migration<'_> {
             }));
         }
 
-        // A user who gives values has files with placeholders, and may have misspelled a name. In a
-        // file of Flyway, each is one.
+        // A missing value is an error even in a string if the user gives any (a name may be
+        // misspelled), or if the file is Flyway's, where each `${NAME}` is a placeholder.
         let expects_values =
             !values.is_empty() || file.number.is_none() || number::is_flyway(&file.name);
 
@@ -308,7 +308,7 @@ impl Migration<'_> {
         Ok(None)
     }
 
-    /// Adds the option that may get past a failed statement.
+    /// Adds to the error of a statement the option that may avoid it.
     fn advise(&self, error: Error, lacks_history: bool, has_broken_keys: bool) -> Error {
         let Error::Statement { file, cause, .. } = &error else { return error };
         if error.fate() != Fate::Reject {

@@ -1,6 +1,6 @@
 //! The number at the start of a file's name, and the date that it may stand for.
 //!
-//! *Invariant*: the history stores names, so names that had different numbers always will.
+//! *Invariant*: the history stores names, so two names whose numbers differ must always differ.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -122,7 +122,7 @@ pub(super) fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
 }
 
-/// Moment that a number stands for, in a form that is the same for all widths.
+/// Date and time in a file's number, normalized so that all formats compare.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Date {
     /// YYYYMMDD.

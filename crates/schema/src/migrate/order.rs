@@ -16,7 +16,7 @@ use crate::statement::is_listed;
 
 const JOURNAL: &str = "meta/_journal.json";
 
-/// Words of a name that may be the down file of another file with its number.
+/// Words that suggest a down file, if another file has the same number.
 const UNDOING: &str = "down downgrade revert rollback unapply undo uninstall";
 
 /// Words in which a name may differ from its down file, or from its form for another database.
@@ -27,7 +27,7 @@ const VARYING: &str = "add create drop remove mysql postgres postgresql sqlite s
 pub(crate) struct Journal {
     /// Position of each file.
     positions: BTreeMap<String, usize>,
-    /// Files for each time of creation, by which drizzle's history knows them.
+    /// Files by time of creation, which is their key in drizzle's history.
     files: BTreeMap<i64, Vec<String>>,
 }
 
@@ -107,7 +107,7 @@ pub(super) fn lacking(folder: &Folder) -> Vec<String> {
     folder.journal.files().filter(is_lacking).map(str::to_owned).collect()
 }
 
-/// Refuses a pending file that may be no migration of its own, but belongs to one with its number.
+/// Refuses a pending file that may be the down file or a variant of another with its number.
 pub(super) fn check_shared_numbers(folder: &Folder, pending: &[&File]) -> Result<(), Error> {
     for file in pending {
         let Some(ambiguity) = number_clash(folder, file) else { continue };
@@ -153,7 +153,7 @@ fn number_clash(folder: &Folder, file: &File) -> Option<String> {
     None
 }
 
-/// Sorts the files that have a key, within the positions that they have. Returns true if one moved.
+/// Sorts the files that have a key, and leaves the others in place. Returns true if one moved.
 fn sort_some<K: Ord>(files: &mut Vec<File>, key: impl Fn(&File) -> Option<K>) -> bool {
     let keyed = files.iter().enumerate().filter_map(|(index, file)| Some((key(file)?, index)));
     let mut keyed: Vec<(K, usize)> = keyed.collect();

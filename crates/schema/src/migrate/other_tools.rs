@@ -43,7 +43,7 @@ pub(super) enum HistoryKey {
     Version,
     /// By a checksum, and by the time in drizzle's journal.
     Drizzle,
-    /// By a name, in a table that may also be the application's own.
+    /// By a name. The table may be no history at all, but the application's own.
     Guess,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct ToolHistory {
     pub(super) table: String,
     pub(super) key: HistoryKey,
     pub(super) proof: Evidence,
-    /// Rows that are in force, from the oldest version to the newest.
+    /// Rows that are not rolled back, from the oldest version to the newest.
     pub(super) rows: Vec<Row>,
 }
 
@@ -83,7 +83,7 @@ struct HistoryLayout {
     query: &'static str,
 }
 
-/// The first shape that fits a table counts.
+/// The first layout that matches a table is used.
 const SHAPES: [HistoryLayout; 17] = [
     HistoryLayout {
         tool: "quire migrate",
@@ -106,7 +106,7 @@ const SHAPES: [HistoryLayout; 17] = [
         query: "SELECT version, iif(dirty IN (0, 'false', 'f'), 'up to', 'failed'), '' FROM {} \
                 ORDER BY version",
     },
-    // A later row of the type UNDO takes a version back, and BASELINE stands for all up to its
+    // A later row of the type UNDO reverts a version, and BASELINE covers all files up to its
     // version. A repeatable file has no version.
     HistoryLayout {
         tool: "Flyway",
@@ -208,7 +208,7 @@ const SHAPES: [HistoryLayout; 17] = [
         proof: Evidence::Nothing,
         query: "SELECT version, 'applied', '' FROM {} ORDER BY CAST(version AS INTEGER), version",
     },
-    // These may be large tables of the application, with any values. So only their start is read.
+    // These may be large tables of the application, with any values. So only some rows are read.
     HistoryLayout {
         tool: "another tool",
         name: TablePattern::Contains("migrat"),

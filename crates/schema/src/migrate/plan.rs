@@ -1,6 +1,6 @@
 //! Decides which files a run records, and which it runs, before any of them runs.
 //!
-//! *Invariant*: a file that a database has applied is only compared, and never judged again.
+//! *Invariant*: an applied file is only compared with its history row. No other check refuses it.
 
 use super::Migration;
 use super::baseline::PlannedRun;
@@ -151,8 +151,8 @@ impl<'a> OtherTools<'a> {
         Ok(OtherTools { folder, files, takeover, pending })
     }
 
-    /// A baseline stays in a script. It must not cover a file that a branch has brought since, with
-    /// a lower or a used number, unless the other tool has applied that very file.
+    /// `--baseline` may stay in a deploy script. It must not cover a file that was merged later,
+    /// with a lower or a used number, unless the other tool has applied that very file.
     fn leave_out_latecomers(&mut self, comparison: &FolderComparison) {
         let files = &self.folder.files;
         self.pending.retain(|&index| {

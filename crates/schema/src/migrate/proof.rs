@@ -1,4 +1,4 @@
-//! Tells whether a row of a history is about our file, or about another one with the same number.
+//! Checks whether a row in another tool's history is about our file, or only has the same number.
 
 use sha2::{Digest, Sha256, Sha384};
 
@@ -41,7 +41,7 @@ impl Evidence {
         match self {
             Evidence::Nothing | Evidence::Name => has_name,
             Evidence::Prisma => has_name || has_checksum::<Sha256>(text, &row.checksum),
-            // Its rows have no number. They find their file by the journal or by the checksum.
+            // Their rows have no number, and are matched by drizzle's journal or the checksum.
             Evidence::Drizzle | Evidence::Liquibase => true,
             Evidence::Flyway | Evidence::Sqlx | Evidence::Quire => {
                 !row.checksum.is_empty() && !self.refutes(row, path, text)
@@ -71,7 +71,7 @@ impl Evidence {
             words.next().filter(|word| word.eq_ignore_ascii_case("changeset"))?;
             Some(words.next()?.replace('"', ""))
         };
-        // A quoted name may go on after a space.
+        // A quoted name may contain a space.
         let has_run = |name: &str| {
             let mut ran = row.checksum.lines();
             ran.any(|it| it.split(' ').next() == Some(name))

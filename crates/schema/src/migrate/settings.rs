@@ -1,7 +1,7 @@
 //! Reads the settings that Flyway keeps beside a file, as in `V2__reset.sql.conf`.
 //!
 //! *Invariant*: a setting that could change whether or how the file runs is never ignored, even if
-//! `--skip` names the settings.
+//! `--skip` matches the `.conf` file.
 
 use crate::as_written;
 use crate::error::Error;

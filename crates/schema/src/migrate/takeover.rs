@@ -1,6 +1,6 @@
-//! Compares the histories of other tools with our files, before the files run a second time.
+//! Compares the histories of other tools with our files, so that no file runs a second time.
 //!
-//! *Invariant*: a baseline is named only if exactly the files up to it are applied.
+//! *Invariant*: a baseline is suggested only if exactly the files up to it are applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::database::Tx;
 use crate::error::Error;
 use crate::statement::is_listed;
 
-/// An application's first event creates these, perhaps before its first migration.
+/// Tables of `quire-events`. An application may create them before its first migration.
 const EVENT_TABLES: &str = "ev_log ev_event ev_tag ev_lease ev_checkpoint ev_projection ev_key \
     ev_request ev_instance ev_queue ev_schema";
 
@@ -31,7 +31,7 @@ pub(crate) struct OrderedFiles<'a> {
 pub(crate) struct Advice<'a> {
     /// Returns the option that makes the file at this position the baseline.
     pub(crate) baseline: &'a (dyn Fn(usize) -> String + Sync),
-    /// Says how to go on whatever the histories say.
+    /// Names the option that ignores the histories.
     pub(crate) ignore_history: &'a str,
 }
 
@@ -63,12 +63,12 @@ pub(crate) struct Takeover {
     duplicates: BTreeMap<usize, String>,
     /// A version that has failed, with the position of its file.
     failed: Option<(String, Option<usize>)>,
-    /// The newest version of a history, if no file has it. Or else its version 0.
+    /// The newest version of a history, if no file has it. Or else a version 0 that the files lack.
     unknown: Option<String>,
     /// Flyway's checksum of each applied repeatable file.
     repeated: BTreeMap<String, String>,
     pub(crate) inherited: Inheritance,
-    /// Positions of the files whose numbers a history has gained since Quire's first run.
+    /// Positions of the files whose numbers another tool has recorded since Quire's first run.
     pub(super) gained: BTreeSet<usize>,
 }
 
@@ -103,7 +103,7 @@ impl Takeover {
             return;
         }
         self.tables.push(history.table.clone());
-        // Any other history has names or checksums, which tell its files from ours.
+        // Other histories have names or checksums, so they cannot be mistaken for our files'.
         if history.key == HistoryKey::Version && history.proof == Evidence::Nothing {
             self.gained.extend(self.inherited.compare(history, &indexes, files));
         }
@@ -133,7 +133,7 @@ impl Takeover {
                 (RowOutcome::Repeated, _) => {
                     self.repeated.insert(row.version.clone(), row.checksum.clone());
                 }
-                // Flyway's own baseline, for one, need not be the version of a file.
+                // Flyway's baseline, for example, need not be the version of a file.
                 (RowOutcome::AppliedUpTo, None) => match files.versions.below(&row.version) {
                     Some(indexes) => applied.extend(indexes),
                     None => unknown = Some(row.version.clone()),
@@ -166,7 +166,7 @@ impl Takeover {
 
         self.unknown = self.unknown.take().or(unknown).or_else(|| files.lacking_zero(history));
         if history.key == HistoryKey::Drizzle {
-            // drizzle never applies a file outside its journal, so such a file is no hole.
+            // drizzle never applies a file outside its journal, so such a file is no gap.
             let earlier = 0..applied.last().copied().unwrap_or(0);
             applied
                 .extend(earlier.filter(|index| files.journal.omits(files.versions.path(*index))));
@@ -188,7 +188,7 @@ impl Takeover {
         self.applied_by_table.windows(2).any(|two| two[0].1 != two[1].1)
     }
 
-    /// Says for each table with which file it ends.
+    /// Formats the last applied file of each history table, for a message.
     pub(super) fn show_ends(&self, files: &OrderedFiles<'_>) -> String {
         let show = |(table, applied): &(String, BTreeSet<usize>)| {
             let last = applied.last().map_or("no file", |index| files.versions.path(*index));
@@ -236,7 +236,7 @@ impl Takeover {
         self.failed.as_ref().is_some_and(|(_, failed)| *failed == Some(index))
     }
 
-    /// True for the files before a dirty version, where the history is only that one row.
+    /// True for the files before a failed ("dirty") version, in a history of only that one row.
     pub(super) fn precedes_failed(&self, index: usize) -> bool {
         self.applied.is_empty() && Some(index) <= self.last_certain()
     }
@@ -360,7 +360,7 @@ impl OrderedFiles<'_> {
         }
     }
 
-    /// Returns the files with the checksum of a row that has lost its file, and that row's version.
+    /// Returns each file whose checksum is in a row that matches no file, with that row's version.
     fn duplicates(&self, history: &ToolHistory, indexes: &[Option<usize>]) -> Vec<(usize, String)> {
         let mut lost = BTreeMap::new();
         for (row, index) in history.rows.iter().zip(indexes) {
@@ -395,7 +395,7 @@ impl OrderedFiles<'_> {
         by_hash
     }
 
-    /// A merge may give an applied migration a later time. It keeps its words and its checksum.
+    /// A merge may change a migration's timestamp, but not the rest of its name or its checksum.
     fn prisma_index(&self, row: &Row, by_hash: &BTreeMap<String, Vec<usize>>) -> Option<usize> {
         let has_words =
             |index: &usize| !Evidence::Name.refutes(row, self.versions.path(*index), "");

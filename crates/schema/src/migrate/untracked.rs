@@ -1,4 +1,4 @@
-//! Judges the first run on a database that has tables, but no history. Nothing says which of the
+//! Checks the first run on a database that has tables, but no history. Nothing says which of the
 //! files have made those tables, so each may run for the second time.
 //!
 //! *Invariant*: no file drops a table that has rows already. None changes those rows, unless the
@@ -33,7 +33,7 @@ pub(crate) async fn check(
 
     let pieces = files.iter().flat_map(|file| sql::pieces(file.sql));
     let changes = Vec::from_iter(pieces.filter_map(|piece| column_change(piece.text)));
-    // A change would fail the second time, unless another one makes way for it.
+    // Adding or dropping a column fails if repeated, unless another statement does the opposite.
     let fails_again = |change: ColumnChange<'_>| {
         let is_opposite = |other: &ColumnChange<'_>| {
             other.table.eq_ignore_ascii_case(change.table) && other.adds != change.adds

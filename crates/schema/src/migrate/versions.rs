@@ -1,6 +1,6 @@
 //! Finds the file that a version means: one in another tool's history, or the one of `--baseline`.
 //!
-//! *Invariant*: a name counts before a number, and our reading of a number before a tool's.
+//! *Invariant*: a version is matched by name, then by number as we read it, then as other tools do.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ impl<'a> VersionIndex<'a> {
         let mut by_number = BTreeMap::new();
         let mut by_alias = BTreeMap::new();
         for (index, path) in paths.iter().copied().enumerate() {
-            // What several files share, such as their directory, means the last of them.
+            // A name that several files share, such as their directory, selects the last of them.
             by_name.insert(path, index);
             by_name.insert(path.strip_suffix(".sql").unwrap_or(path), index);
             let is_flyway = number::is_flyway(path);
@@ -75,8 +75,8 @@ impl<'a> VersionIndex<'a> {
         }
     }
 
-    /// Returns another file than `found` that a typed version may mean: one within a directory
-    /// that has this name or these very digits, or one with these words under another number.
+    /// Returns a file other than `found` that the user may mean by `typed`: one within a directory
+    /// that has this name or the same digits, or one with the same words under another number.
     pub(super) fn other_match(&self, typed: &str, found: usize) -> Option<&'a str> {
         if self.find_name(typed).is_some() {
             return None;

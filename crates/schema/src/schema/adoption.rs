@@ -1,6 +1,6 @@
-//! The gate on a database that was there before it, and that another tool may have migrated.
+//! Starts using the gate on an existing database, which another tool may have migrated.
 //!
-//! *Invariant*: missing updates are judged by the same rules as the files of `quire migrate`.
+//! *Invariant*: missing updates are checked by the same rules as the files of `quire migrate`.
 
 use super::files::IGNORE_HISTORY;
 use super::{Module, OWN_MODULE, Schema, Update, bookkeeping};
@@ -17,14 +17,14 @@ use quire_client::params;
 /// Name of the module of `quire-events`, which no other tool has applied.
 const EVENTS_MODULE: &str = "events";
 
-/// Says for which modules the baseline counts.
+/// Says to which modules the [baseline](Module::with_baseline) applies.
 #[derive(Clone, Copy)]
 pub(super) enum BaselineScope<'a> {
     /// The database is empty, and gets all updates.
     Unused,
-    /// It counts for a module without a recorded update.
+    /// It applies to each module without a recorded update.
     AtFirst,
-    /// It also counts for this module: the database already contains its next updates.
+    /// It also applies to this module: the database already contains its next updates.
     AlsoLater(&'a str),
 }
 

@@ -1,4 +1,4 @@
-//! The updates that a database has, and which builds can live with them.
+//! The updates that a database has, and which builds of the program can use it.
 //!
 //! An author may call an update *compatible*: builds that lack it still work. The transaction that
 //! applies such an update stores a *compatibility mark* beside its digest. A build *fits* a
@@ -15,7 +15,7 @@ use crate::database::query::{has_table, rows};
 use crate::error::Error;
 use quire_client::params;
 
-/// Follows the module's name in the row of a compatibility mark, in `quire_schema_digests`.
+/// Suffix of the module's name in the row of a compatibility mark, in `quire_schema_digests`.
 pub(super) const MARK: &str = ":compatible";
 
 /// Number of updates in each module.

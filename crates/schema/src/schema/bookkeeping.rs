@@ -87,7 +87,7 @@ type DigestRow = (String, u64, String);
 
 /// Fails when an applied update was edited. Returns the digests that are not stored yet.
 ///
-/// Nodes of Quire 0.14 compare the exact digest, so that of the tidy text needs a second row.
+/// Nodes of Quire 0.14 compare the exact digest, so [`digest::of_tidy`] needs a second row.
 pub(super) async fn check_digests(
     tx: &mut dyn Tx,
     modules: &[Module],
@@ -113,7 +113,7 @@ pub(super) async fn check_digests(
                     return Err(Error::UpdateEdited { module: name, update });
                 }
             }
-            // If a CR hides SQL in a comment, the tidy text has another effect.
+            // Normalizing line ends changes the effect if a CR hides SQL in a comment.
             if !has_tidy && tidy != exact && sql::check_script(text).is_ok() {
                 missing.push((tidy_name.clone(), version, tidy));
             }
@@ -126,8 +126,8 @@ fn exact_digest(text: &str) -> String {
     digest::of(text.trim_end().replace("\r\n", "\n").as_bytes())
 }
 
-/// Returns the compatibility marks for the updates that a database with `applied` lacks. A function
-/// has an empty digest.
+/// Returns the compatibility marks for the updates that a database with `applied` lacks. An update
+/// in Rust has an empty digest.
 pub(super) fn new_marks(applied: &AppliedUpdates, modules: &[Module]) -> Vec<DigestRow> {
     let mut marks = Vec::new();
     for module in modules {

@@ -6,7 +6,7 @@ pub(crate) fn of(bytes: &[u8]) -> String {
     format!("{:032x}", xxh3_128(bytes))
 }
 
-/// Returns a digest that stays when an editor changes line ends, or blanks at the end of a line.
+/// Returns a digest that ignores the kind of line ends, and trailing whitespace on each line.
 pub(crate) fn of_tidy(text: &str) -> String {
     of(quire_base::text::tidy(text).trim_end().as_bytes())
 }

@@ -1,7 +1,7 @@
 //! Updates as SQL files in a directory, or as a directory each, as Diesel and Prisma have them.
 //!
 //! A *stray* file looks like an update, but is not applied because of its name. Applying it would
-//! raise the level above that of earlier releases, which read the same directory.
+//! raise the schema level above that of earlier releases, which read the same directory.
 //!
 //! *Invariant*: each entry that looks like an update is read, refused, or named as stray.
 
@@ -18,7 +18,7 @@ use crate::{Extensions, as_written};
 
 const FILES_MAX: usize = 9999;
 
-/// Extensions of the copies that editors and merge tools leave.
+/// Extensions of the backups that editors and merge tools leave.
 const LEFTOVERS: &str = "bak orig rej swo swp tmp";
 
 /// Returns the number in `NNNN_WORDS.sql`.
@@ -110,7 +110,7 @@ impl Module {
     /// A folder of Diesel or Prisma has a directory for each update. It is read as by
     /// `quire migrate`, and an update has a name such as `2026-11-02-101500_ledger/up.sql`.
     ///
-    /// Four optional files stand for calls: `compatible` for [`Module::with_compatible`],
+    /// Four optional files replace method calls: `compatible` for [`Module::with_compatible`],
     /// `down-sections` for [`Module::with_down_section`], `run-as-written` for
     /// [`Module::running_as_written`], and `ignore-history` for [`Module::ignoring_history`].
     ///
@@ -170,7 +170,7 @@ impl Module {
     }
 }
 
-/// File in `schema.dir` that names the updates that old builds can live with, one on each line.
+/// File in `schema.dir` that names the backward-compatible updates, one on each line.
 const COMPATIBLE: &str = "compatible";
 
 /// File in `schema.dir` that lets all updates run on a database with another tool's history.
@@ -207,7 +207,7 @@ pub fn stray_extensions(dir: &Path) -> Vec<String> {
     let is_stray = |name: &String| {
         let lower = name.trim().to_ascii_lowercase();
         let (stem, end) = lower.split_once('.').unwrap_or((&lower, ""));
-        // Next to the real file, other endings are an editor's copies or notes.
+        // If the real file exists, other extensions mark an editor's backups or notes.
         name != EXTENSIONS
             && [EXTENSIONS, "extension"].contains(&stem)
             && (!is_read || end == "txt")

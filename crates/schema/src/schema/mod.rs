@@ -119,7 +119,7 @@ pub struct Schema {
     pub(crate) finish: Option<Finish>,
     patch: Option<PatchFile>,
     is_strict: bool,
-    /// Set in a rehearsal.
+    /// Set only in a rehearsal, a trial run on a copy of the database.
     pub(crate) rehearsed: Option<Arc<Mutex<RehearsalReport>>>,
 }
 

@@ -31,7 +31,7 @@ pub(super) struct Patch {
     file: PatchFile,
     text: String,
     digest: String,
-    /// Recognises a copy on another node that was saved in another way.
+    /// Digest that ignores line ends and trailing whitespace, which may differ on another node.
     tidy_digest: String,
 }
 

@@ -114,7 +114,7 @@ impl<'a> Rebuilds<'a> {
                             || self.has(at.., Use::RenameTo, first))
                 })
         };
-        // An earlier file has made the copy.
+        // The copy may also come from an earlier file.
         let is_filled = |&(at, how, _): &(usize, Use, &str)| {
             at > number && how == Use::Read && self.has(at..=at, Use::Insert, table)
         };

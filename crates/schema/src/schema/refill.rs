@@ -16,7 +16,7 @@ pub(super) struct Refill {
     pub(super) child: String,
     /// Number of the statement after which the rows must be back.
     pub(super) due: usize,
-    /// The objection if they are not.
+    /// The error text if they are not.
     pub(super) cause: String,
     copy: String,
     duplicates_before: i64,
@@ -60,13 +60,13 @@ impl Refill {
         let is_back: Vec<i64> = tx.query(&query, params![]).await?.to()?;
 
         tx.execute(&format!("DROP TABLE {copy}"), params![]).await?;
-        // A node of 0.17 keeps the rows if it knows the name of the parent's copy.
+        // A node of 0.17 may have skipped the ON DELETE action, so also check for duplicates.
         Ok(is_back == [1] && count_duplicates(tx, &self.child).await? <= self.duplicates_before)
     }
 }
 
-/// A child table whose rows a rebuild has kept, and into which the file inserts afterwards. The
-/// file may have saved those rows in a way that its text does not show.
+/// A child table that a rebuild did not empty, and into which the file inserts afterwards. The file
+/// may have saved its rows in a way that we do not detect, and would then duplicate them.
 pub(super) struct SparedChild {
     pub(super) child: String,
     /// Number of the last statement that inserts into it.

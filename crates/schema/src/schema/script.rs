@@ -68,14 +68,14 @@ pub(crate) struct Script<'a> {
     is_strict: bool,
     /// True for a file of `quire migrate`, which was written for another tool.
     is_migration: bool,
-    /// Parts of such a file that were skipped, or that need a look.
+    /// Warnings about such a file, such as of skipped parts.
     warnings: Vec<String>,
     /// True for an update or a migration, which cannot be edited once a database has applied it.
     is_released: bool,
-    /// True when such a file runs in spite of objections.
+    /// True when the file is listed in `run-as-written`, so it runs in spite of objections.
     is_as_written: bool,
     refills: Vec<Refill>,
-    /// Number of the tables that `refills` has had.
+    /// Number of temporary copies made for `refills` so far.
     copies: usize,
     spared: Vec<SparedChild>,
     keys: ForeignKeys,
@@ -205,7 +205,7 @@ impl<'a> Script<'a> {
         let keys = |piece: sql::Piece<'_>| {
             Pragma::parse_exact(piece.text).filter(|it| it.is("foreign_keys"))?.boolean()
         };
-        // After an ON, a closing OFF only restores SQLite's default.
+        // A final OFF is suspect, except after an ON: then it only restores SQLite's default.
         if !self.keys.wants_off()
             && sql::pieces(text).last().and_then(keys) == Some(false)
             && sql::pieces(text).all(|piece| keys(piece) != Some(true))
@@ -298,8 +298,8 @@ impl<'a> Script<'a> {
         self.run_statement(text, nulls).await.map(drop)
     }
 
-    /// Handles a statement that other tools accept and an update must not have. Returns false for
-    /// any other statement.
+    /// Handles a statement that other migration tools accept, but the gate refuses. Returns false
+    /// for any other statement.
     async fn run_tools_statement(
         &mut self,
         text: &str,
@@ -323,7 +323,7 @@ impl<'a> Script<'a> {
             };
         }
 
-        // The tools ignore rows. They write a SELECT into a new file, for example.
+        // Other tools discard rows, and some put a SELECT into each new file.
         let only_reads = match pragma {
             Some(pragma) => {
                 let is_handled =

@@ -1,4 +1,4 @@
-//! Ends the temporary tables, views and triggers of a file with that file.
+//! Drops the temporary tables, views and triggers that a file has created, when the file ends.
 //!
 //! *Invariant*: what a file does is the same whether or not it runs together with earlier files.
 
@@ -24,8 +24,8 @@ impl TempObjects {
         TempObjects::list(tx).await.map(Some)
     }
 
-    /// Lists the objects in an order in which they can be dropped: virtual tables before the tables
-    /// that hold their data, and children before the parents that were created earlier.
+    /// Lists the objects in an order in which they can be dropped: virtual tables before their
+    /// shadow tables, and children before the parents that were created earlier.
     async fn list(tx: &mut dyn Tx) -> Result<TempObjects, DatabaseError> {
         let query = "SELECT type, name FROM sqlite_temp_master \
                      WHERE type <> 'index' AND name NOT GLOB 'sqlite_*' \

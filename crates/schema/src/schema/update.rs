@@ -49,7 +49,7 @@ impl Update {
     /// Creates an update from another tool's file, which may have its own BEGIN and COMMIT.
     pub(crate) fn of_migration(name: &str, text: &str, down: DownSection) -> Update {
         let mut sections = Sections::of(name, text, down);
-        // The engine refuses bounds that do not pair, if the update is still to run.
+        // An unpaired BEGIN or COMMIT stays, and the engine refuses it if the update runs.
         if let Ok(bounds) = transaction_bounds(&sections.up) {
             sections.up = blank(&sections.up, &bounds);
         }
@@ -92,7 +92,7 @@ impl Update {
         &self.name
     }
 
-    /// True when old builds can live with the update: see [`Module::with_compatible`].
+    /// True when old builds still work after the update: see [`Module::with_compatible`].
     pub fn is_compatible(&self) -> bool {
         self.is_compatible
     }
@@ -153,9 +153,9 @@ pub struct Module {
     updates: Vec<Update>,
     pub(super) baseline: u64,
     pub(super) ignores_history: bool,
-    /// A file of its directory that is meant as a further update, but has no such name.
+    /// A file in its directory that looks like the next update, but whose name has the wrong form.
     pub(super) misnamed: Option<String>,
-    /// What the file `extensions` of its directory says. Only a node's gate asks for that.
+    /// Content of the file `extensions` in its directory. Only a Quire node's gate uses it.
     pub(super) extensions: Result<Extensions, Error>,
 }
 

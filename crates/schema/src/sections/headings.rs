@@ -23,7 +23,7 @@ struct Heading<'a> {
     words: Vec<String>,
     /// True before the first statement.
     is_leading: bool,
-    /// False when the comment follows a statement on its line, goes on with a sentence, or is a
+    /// False when the comment follows a statement on its line, continues a sentence, or is a
     /// statement that was commented out.
     stands_alone: bool,
 }
@@ -162,7 +162,7 @@ impl<'a> Headings<'a> {
         let heading = self.above_sql(|heading| {
             let is_undone = || !heading.is_leading && undoing::follows(self.text, heading.start);
             if !heading.stands_alone {
-                // Tools that read by lines obey `-- down` below a remark too.
+                // Tools that read line by line obey `-- down` even below another comment.
                 let is_down = heading.says(DOWN) || heading.says(OTHER_DOWN);
                 return has_opening && is_down && is_undone();
             }
@@ -182,7 +182,7 @@ impl<'a> Headings<'a> {
     }
 }
 
-/// Returns the words that count in a heading: `Down Migration` is `down`.
+/// Returns the significant words of a heading: `Down Migration` is `down`.
 fn words(comment: &str) -> Vec<String> {
     let mut words = all_words(comment);
     words.retain(|word| !is_listed(word, "migration section script"));

@@ -92,7 +92,7 @@ pub(super) struct MarkerScan {
     pub(super) misspelled: Option<usize>,
     /// The first block comment with a down marker in it. Tools that read by lines obey that marker.
     enclosed_down: Option<usize>,
-    /// The first breakpoint with more in its line. That is SQL to drizzle, and a comment to SQLite.
+    /// The first `--> statement-breakpoint` followed by text, which drizzle runs and SQLite skips.
     crowded_breakpoint: Option<usize>,
 }
 
@@ -117,7 +117,7 @@ impl MarkerScan {
         Some(above.find(|piece| sql::Verb::of(piece.text) != sql::Verb::Pragma)?.start)
     }
 
-    /// Returns an up heading in a marked down section, or an up marker in a plain one.
+    /// Finds an up heading after a tool's down marker, or an up marker after a plain `-- Down`.
     pub(super) fn up_in_down_section(&self, text: &str) -> Option<usize> {
         let heading_in =
             |down: &Range<usize>| Some(down.start + Headings::of(&text[down.clone()]).bare_up()?);

@@ -40,7 +40,7 @@ pub(crate) enum DownSection {
 /// Reason to think that the down section is not where it was found, if it was found at all.
 #[derive(Clone, Debug)]
 pub(crate) struct SectionAmbiguity {
-    /// The cause, and the way to settle it.
+    /// The cause, and how to resolve it.
     pub(crate) text: String,
     /// False if the cause is a line of the file `down-sections`, which can be corrected.
     is_in_file: bool,
@@ -70,7 +70,7 @@ impl Sections {
         }
     }
 
-    /// Fails if the sections are ambiguous. Listing the file in `run-as-written` settles that.
+    /// Fails if the sections are ambiguous. Listing the file in `run-as-written` overrides that.
     pub(crate) fn check(&self, is_as_written: bool) -> Result<(), Error> {
         match self.ambiguity.as_ref().filter(|ambiguity| !(is_as_written && ambiguity.is_in_file)) {
             Some(ambiguity) => Err(DatabaseError::refused(&ambiguity.text).into()),
@@ -217,7 +217,7 @@ pub(crate) fn blank(text: &str, ranges: &[Range<usize>]) -> String {
     kept + rest
 }
 
-/// True when the line at `cut` goes on with a statement. A comment there may be a heading after a
+/// True when the line at `cut` continues a statement. A comment there may be a heading after a
 /// statement that lacks its semicolon.
 fn splits_statement(text: &str, cut: usize) -> bool {
     !is_comment(text[cut..].trim_start())

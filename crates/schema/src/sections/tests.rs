@@ -17,7 +17,7 @@ fn statements(sections: &Sections) -> Vec<&str> {
         .collect()
 }
 
-/// No tool's down section runs, even if its marker has a slip.
+/// No tool's down section runs, even if its marker has a typo.
 #[test]
 fn the_marker_of_each_tool_skips_its_section() {
     for text in [
@@ -54,7 +54,7 @@ fn the_marker_of_each_tool_skips_its_section() {
     }
 }
 
-/// Prose means nothing, whatever its words.
+/// A comment in prose is no heading, whatever its words.
 #[test]
 fn an_ordinary_comment_skips_nothing() {
     for text in [
@@ -133,7 +133,7 @@ fn a_hidden_marker_is_in_doubt() {
     }
 }
 
-/// An up section is not skipped with the down section above it, even if that one is named by line.
+/// An up section is not skipped with the down section above it, even with `DownSection::FromLine`.
 #[test]
 fn a_down_section_hides_no_up_section() {
     for text in [

@@ -1,7 +1,7 @@
 //! Tells whether the end of a file removes what the file has added.
 //!
-//! *Invariant*: the answer never skips SQL. It only confirms that a heading such as `-- Down` may
-//! begin a down section.
+//! *Invariant*: the result never causes SQL to be skipped. It only confirms that a heading such as
+//! `-- Down` may begin a down section.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ pub(super) fn follows(text: &str, start: usize) -> bool {
         for (how, table) in statement::tables(piece.text) {
             let table = table.to_ascii_lowercase();
             match how {
-                // A table that the file reads is a helper, which an up section drops too.
+                // A table that the file reads may be scratch, which an up section drops too.
                 Use::Read => {
                     created.remove(&table);
                     helpers.insert(table);

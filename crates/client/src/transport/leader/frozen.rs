@@ -3,12 +3,12 @@
 //!
 //! A call that has heard nothing for half of [`Options::probe_timeout`](crate::Options) starts a
 //! *check*, which sends a Leader request to the unresponsive node. The connection is kept for the
-//! next check, so an idle watch opens no further ones. Without an answer, the check searches for a
+//! next check, so a long poll opens no further ones. Without an answer, the check searches for a
 //! leader among the other members.
 //!
-//! *Invariant*: a call leaves a node only if that node does not answer on a new connection, and
-//! another node says that it leads. At most one check runs per client. A client that knows only one
-//! member makes none.
+//! *Invariant*: a call gives up on a node only if that node does not answer on a new connection,
+//! and another node says that it leads. At most one check runs per client. A client that knows only
+//! one member runs no check.
 
 use std::future::pending;
 use std::pin::pin;
@@ -24,13 +24,13 @@ use crate::Outcome;
 use crate::transport::connection::Connection;
 use crate::wire::Request;
 
-/// Cause in the error of a call that has left a frozen leader.
+/// Cause in the error of a call that has given up on a frozen leader.
 pub(crate) const FROZEN: &str = "no answer, and another member leads now";
 
-/// Its result is false if its task was dropped unfinished.
+/// A check of the leader. Its result is false if its task was dropped unfinished.
 type Check = Shared<BoxFuture<'static, bool>>;
 
-/// A node, and the end of its check.
+/// A node's address, and the time at which its check ended.
 type CheckedNode = Option<(Arc<str>, Instant)>;
 
 #[derive(Default)]
@@ -101,7 +101,7 @@ impl Leaders {
                     heard = at;
                     continue;
                 }
-                // The list of members may be older than the joining of a given address.
+                // Include the given addresses, which may have joined since the members were listed.
                 let known = state.members.candidates().concat();
                 if known.iter().all(|it| **it == **suspect) || self.closed.load(Ordering::Acquire) {
                     heard = Instant::now();
@@ -149,7 +149,7 @@ impl Leaders {
         };
         let new_leader = async {
             sleep(limit / 4).await;
-            // From afar, TCP, TLS and the token alone can take longer than `limit`.
+            // With high latency, TCP, TLS and the token alone can take longer than `limit`.
             self.search(Some(suspect), deadline + self.options.dial_timeout).await
         };
         match select(pin!(alive), pin!(new_leader)).await {

@@ -114,8 +114,8 @@ impl Leaders {
         }
     }
 
-    /// True when `servers` lead from this machine to `leader`, which has answered at `address`.
-    /// Otherwise they must not replace the stored addresses.
+    /// True when an address in `servers` reaches `leader` from this machine, as `address` does.
+    /// Otherwise `servers` must not replace the stored addresses.
     pub(super) async fn reaches_leader(
         &self,
         servers: &[Server],

@@ -1,7 +1,7 @@
 //! Times in the forms that SQLite and its drivers store (features `chrono` and `time`).
 //!
-//! *Invariant*: a value that is no time in one of these forms reaches its type unchanged, which
-//! then reads or refuses it.
+//! *Invariant*: a value that is no time in one of these forms is passed unchanged to the target
+//! type, which reads or refuses it.
 
 #[cfg(feature = "chrono")]
 pub(crate) mod of_chrono;
@@ -29,7 +29,7 @@ pub(super) enum VisitorTime {
 }
 
 impl VisitorTime {
-    /// Returns `None` if `V` reads no time, or if `value` is none.
+    /// Returns `None` unless `V` is the visitor of a time type, and `value` is a time.
     pub(super) fn of<V>(value: &Value) -> Option<VisitorTime> {
         #[cfg(feature = "chrono")]
         if let Some(time) = of_chrono::for_visitor::<V>(value) {

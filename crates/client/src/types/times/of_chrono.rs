@@ -47,7 +47,7 @@ impl<Z: TimeZone> From<SqliteTime<DateTime<Z>>> for Value {
 /// Dates and times of day need nothing here: their own parsers take SQLite's forms.
 pub(super) fn for_visitor<V>(value: &Value) -> Option<VisitorTime> {
     if is_visitor_of::<V, _>(NaiveDateTime::deserialize) {
-        // Without its offset, the time of another zone would be another time.
+        // A naive time drops the offset, so accept only UTC.
         let time = date_time(value).filter(|time| time.offset().local_minus_utc() == 0);
         let time = time.filter(|_| text(value).is_some())?;
         return Some(VisitorTime::Text(format!("{:?}", time.naive_utc())));

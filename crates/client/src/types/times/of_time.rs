@@ -84,7 +84,7 @@ pub(super) fn for_visitor<V>(value: &Value) -> Option<VisitorTime> {
         let time = in_utc(date_time(value)?)?;
         [date_fields(time.date()), clock_fields(time.time())].concat()
     } else if is_visitor_of::<V, _>(PrimitiveDateTime::deserialize) {
-        // Without its offset, the time of another zone would be another time.
+        // A `PrimitiveDateTime` drops the offset, so accept only UTC.
         let time = parse(text(value)?).filter(|time| time.offset().is_utc())?;
         [date_fields(time.date()), clock_fields(time.time())].concat()
     } else if is_visitor_of::<V, _>(Date::deserialize) {

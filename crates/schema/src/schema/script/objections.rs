@@ -18,7 +18,7 @@ use quire_base::sql::counters::Counter;
 use quire_client::Value;
 use quire_client::sql::{self, Control, Verb, lexer};
 
-/// The cure for a rebuild that would lose rows.
+/// Advice for a rebuild that would lose child rows.
 const KEEP_ROWS: &str =
     "to keep them, switch foreign keys off first with PRAGMA foreign_keys = OFF";
 
@@ -46,7 +46,7 @@ impl Script<'_> {
 
     /// Objects to the parts of a file that its tool would have evaluated before SQLite sees them.
     pub(super) fn check_text(&mut self, text: &str) -> Result<(), DatabaseError> {
-        // `quire migrate` has filled them, and a value may look like a placeholder.
+        // `quire migrate` has filled the placeholders, and a value may look like one.
         if !self.is_migration
             && let Some(found) =
                 placeholders::find(text).iter().find(|it| it.need == ValueNeed::Always)
@@ -120,7 +120,7 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// Objects to a checkpoint of Atlas, unless it begins a database. Atlas runs it only then.
+    /// Objects to an Atlas checkpoint (a file with the whole schema), except in a new database.
     pub(super) async fn check_checkpoint(&mut self, text: &str) -> Result<(), Error> {
         if line_comments(text).any(|comment| comment.contains("atlas:checkpoint"))
             && tables::of_application(self.tx).await?.iter().any(|it| it != "quire_migrations")
@@ -132,7 +132,7 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// Objects to a parameter, which SQLite would take as NULL. Returns those values.
+    /// Objects to a parameter, which SQLite would take as NULL. Returns the NULLs to bind.
     pub(super) fn check_parameters(
         &mut self,
         statement: &str,
@@ -193,12 +193,12 @@ impl Script<'_> {
                  directly or through another table: {cure}"
             );
             if has_rows && !is_rebuild && !self.is_as_written {
-                // None of its rows may refer to the table.
+                // Perhaps no child row refers to the table, so object only if rows change.
                 self.expect_rows(&child, number, cause).await?;
             } else if has_rows || self.is_strict && !self.is_migration {
                 self.object(cause)?;
             } else {
-                // An old file must be able to create a new database, where it has nothing to lose.
+                // No row is lost, and a released file must still run on a new database.
                 self.warn(format!("{cause} (here {child} was empty)"));
             }
         }
@@ -218,8 +218,8 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// Records the rows that stay, because the statement `number` drops `table` without the ON
-    /// DELETE actions. The rest of the file may expect those rows to be gone.
+    /// Records the child rows that stay, because the statement `number` drops `table` without the
+    /// ON DELETE actions. The rest of the file may expect those rows to be gone.
     pub(super) async fn record_spared(
         &mut self,
         table: &str,
@@ -299,7 +299,7 @@ impl Script<'_> {
     }
 }
 
-/// True if a comment has words with which a statement that writes begins.
+/// True if a comment contains the first words of a statement that writes.
 fn may_be_sql(comment: &str) -> bool {
     let words: Vec<&str> = comment.split(tables::ends_name).filter(|it| !it.is_empty()).collect();
     let has = |firsts: &str, seconds: &str, distance: usize| {
@@ -336,7 +336,7 @@ fn foreign_rollback(text: &str) -> Option<usize> {
     None
 }
 
-/// Finds a call of a counter that no earlier statement of the file has set. Returns its line, too.
+/// Finds a call such as `changes()` whose value the file has not set. Returns its line too.
 fn inherited_counter(text: &str) -> Option<(&'static str, usize)> {
     Counter::ALL.into_iter().find_map(|counter| {
         for piece in sql::pieces(text) {
@@ -345,7 +345,7 @@ fn inherited_counter(text: &str) -> Option<(&'static str, usize)> {
             if verb.counts_changes() && counter.is_called_by(piece.text) {
                 return Some((counter.function(), piece.line));
             }
-            // Released files may rely on any WITH passing for a write.
+            // Any WITH counts as a write, because released files may rely on that.
             if verb == Verb::With || counter.is_set_by(piece.text) {
                 break;
             }
