@@ -17,7 +17,7 @@ import { Sql } from "./sql.mjs";
 
 /**
  * @typedef {object} Result
- * @property {string} statement Its start.
+ * @property {string} statement The start of its SQL.
  * @property {string[]} columns
  * @property {Value[][]} rows
  * @property {number} rows_left_out
@@ -28,7 +28,7 @@ import { Sql } from "./sql.mjs";
 /** @typedef {{ sql: Sql, expect_changes?: number, expect_total_changes?: number }} Statement */
 /** @typedef {{ row_limit?: number, value_limit?: number, dry_run?: boolean, key?: string, args?: object }} Options */
 
-/** A write is sent this often before the user is asked. */
+/** Attempts to send a write, before the user is asked. */
 const ATTEMPTS_MAX = 4;
 const ATTEMPT_MS = 40_000;
 
@@ -54,14 +54,14 @@ export class Problem extends Error {
 }
 
 /**
- * Returns the empty text unless a node has sent the error.
+ * Returns the code of a node's error, and "" for any other error.
  * @param {unknown} error
  */
 export const codeOf = (error) => (error instanceof Problem ? error.code : "");
 
 /**
- * A browser repeats a request by itself if its connection closes, and shows only the second answer. So
- * each write needs a key, and the error of a node that was too busy to look that key up proves nothing.
+ * A browser retries a request by itself if its connection closes, and shows only the second answer. So
+ * each write needs an idempotency key, and a 429 or 5xx does not prove that the first attempt failed.
  * @param {unknown} error
  */
 export const mayHaveRun = (error) => !(error instanceof Problem) || error.status >= 500 || error.status === 429;
@@ -101,7 +101,7 @@ export function digitsOf(context) {
 }
 
 /**
- * A number in an array is a value of a row. Any other is a count, or an id that may have 64 bits.
+ * Keeps the exact digits of row values (numbers in arrays), and of ids that need more than 53 bits.
  * @type {Reviver}
  */
 function keepDigits(_, value, context) {
@@ -176,7 +176,7 @@ export class Write {
 
   /**
    * @param {string} database
-   * @param {string} position From an earlier answer. The write fails if the database was replaced since.
+   * @param {string} position An earlier `Quire-Position`. The write fails if the database was replaced since.
    * @param {Statement[]} statements
    */
   constructor(database, position, statements) {

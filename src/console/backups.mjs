@@ -4,7 +4,7 @@ import { call, json, pathOf } from "./api.mjs";
 import { action, bar, download, element, heading, note, span, table, warning } from "./dom.mjs";
 import { duration, figure, notShown } from "./values.mjs";
 
-/** A cluster of tenants has thousands. Those with trouble come first. */
+/** A cluster with a database per tenant has thousands. Those with trouble come first. */
 const ARCHIVES_SHOWN = 100;
 
 /**

@@ -14,7 +14,7 @@ const IS_RECORDED = sql`SELECT count(*) FROM sqlite_schema WHERE name = '_quire_
 /** @typedef {Record<string, any> | null | undefined} Columns */
 
 /**
- * The size of an omitted value has kept its digits too.
+ * `keepAllDigits` has also wrapped the size of an omitted value. This makes it a number again.
  * @type {(value: any) => Value | undefined}
  */
 const toValue = (value) => (value?.omitted ? { omitted: Number(value.omitted.number) } : value);

@@ -3,7 +3,7 @@
 /** @typedef {Node | string} Child */
 /** @typedef {Record<string, string> | URLSearchParams} UrlParams The fragment of a console URL. */
 
-/** Time for which a success is announced. A failure stays until it is closed. */
+/** Time for which a success message is shown. A failure stays until it is closed. */
 const ANNOUNCED_MS = 8000;
 
 /** Matches where style.css has room for the list of tables. */
@@ -150,7 +150,7 @@ export function table(columns, rows, className = "") {
 }
 
 /**
- * Makes the list of tables that stands beside a page. On a phone, the list is folded.
+ * Makes the sidebar with the list of tables. On a phone, the list is collapsed.
  * @param {{ name: string, item: HTMLElement }[]} tables
  */
 export function tableList(tables) {
@@ -193,7 +193,7 @@ export function announce(text, kind, ...more) {
   if (kind === "good") setTimeout(() => message.remove(), ANNOUNCED_MS);
 }
 
-/** Removes an announced success, which could be taken for that of the next action. */
+/** Removes a success message, which could be mistaken for the result of the next action. */
 export const forgetSuccess = () => document.querySelector("footer .good")?.remove();
 
 /**

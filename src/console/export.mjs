@@ -48,7 +48,7 @@ function needsGuard(text) {
  */
 function csvField(value, isExact) {
   if (value === null) return "";
-  // Without its point, an import would take 1e21 for a code, and keep it as a text.
+  // Without a decimal point, `quire import` would read 1e21 as text, like a product code.
   if (typeof value !== "string") return literal(value).replace(/^(-?\d+)e/, "$1.0e");
   const guard = !isExact && needsGuard(value) ? "'" : "";
   return `"${guard}${value.replaceAll('"', '""')}"`;
@@ -56,10 +56,10 @@ function csvField(value, isExact) {
 
 /** @type {(result: Result, isExact: boolean) => string[]} */
 const toCsv = ({ columns, rows }, isExact) => [
-  // With quotes around plain names, an import would not take those of a value for the sign of a text.
+  // If the header quoted plain names, an import would no longer take quotes as the sign of a text.
   `${columns.map((name) => (/^\w+$/.test(name) ? name : csvField(name, isExact))).join(",")}\r\n`,
   ...rows.map((row) => {
-    // A reader would skip an empty line.
+    // A row of NULLs could be an empty line, which a CSV reader would skip.
     const mark = row.every((value) => value === null) ? "\\N" : "";
     return `${mark}${row.map((value) => csvField(value, isExact)).join(",")}\r\n`;
   }),

@@ -5,7 +5,7 @@
 const CONSTANTS = ["null", "true", "false"];
 const [LAST_NUMBER, RAW_TEXT, ARRAY, OBJECT] = [6, 10, 11, 12];
 
-/** A size from this number on says how many bytes the real size has. */
+/** Sizes from 12 to 15 mean that the real size follows, in 1, 2, 4 or 8 bytes. */
 const LONG_SIZE = 12;
 
 /** @param {Uint8Array} bytes */

@@ -167,14 +167,14 @@ async function build(header, main, signal) {
     }
     await PAGES.get(page)?.({ main, signal, caller, database, params });
   } catch (error) {
-    // The menu is missing if the token may do nothing at all.
+    // Without a menu, the 403 came from `/caller`: the token has no rights at all.
     const status = error instanceof Problem ? error.status : 0;
     if (status === 401 || (status === 403 && header.childElementCount === 1)) signIn(main, failure(error));
     else main.append(failure(error));
   }
 }
 
-/** Saves the focus and what is scrolled. The returned function gives both to the elements with the same ids. */
+/** Saves the focus and the scroll positions. The returned function restores them, by the elements' ids. */
 function saveFocusAndScroll() {
   const focused = document.activeElement?.id ?? "";
   const listTop = document.getElementById("tables")?.scrollTop;
@@ -197,7 +197,7 @@ async function show() {
   for (const dialog of [...document.querySelectorAll("dialog")].reverse()) dialog.close();
   const restoreFocusAndScroll = saveFocusAndScroll();
 
-  // The old page may belong to another database. Only a copy stays, which takes no input and no late errors.
+  // The old page may belong to another database. So only an inert clone stays while the new one loads.
   const [oldHeader, oldMain] = document.body.children;
   const picture = Object.assign(oldMain.cloneNode(true), { inert: true, ariaHidden: "true" });
   oldMain.replaceWith(picture);

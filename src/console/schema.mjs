@@ -23,7 +23,7 @@ import { joined, quoted, sql } from "./sql.mjs";
  * @property {string} creation Its CREATE statement.
  * @property {string} definition That statement, with its indexes and triggers.
  * @property {Column[]} columns For a view or a virtual table, only after `readColumns`.
- * @property {KeyPart[]} key Tells rows apart, in their stored order. Empty if nothing does.
+ * @property {KeyPart[]} key Identifies a row, and gives the stored order. Empty if there is none.
  * @property {{ name: string, definition: string }[]} triggers
  * @property {ForeignKey[]} foreignKeys Those by which it refers to other tables.
  * @property {boolean} isOfEvents True for the tables of event logs, whose rows depend on each other.
@@ -122,10 +122,10 @@ export async function readSchema(page) {
 export const keysTo = ({ foreignKeys }, table, columns) =>
   foreignKeys.filter(({ parent, to }) => parent === table && (!columns || to.some((name) => columns.includes(name))));
 
-/** Ends of the names of columns that say what their row is. */
+/** Suffixes of the names of columns that describe their row to a person. */
 const LABEL_ENDINGS = ["name", "title", "label", "email"];
 
-/** Sets of columns that name a row, the best first. A person's title is a job that others have too. */
+/** Sets of columns that make a row's label, the best first. "title" is late: it may be a job title. */
 const LABELS = [
   ["name"],
   ["fullname"],
@@ -155,7 +155,7 @@ function labelColumns({ parent, to }) {
 }
 
 /**
- * Returns the columns by which a user knows the parent: its label, and such as first_name or LastName.
+ * Returns the parent's columns that a search looks in, such as first_name or LastName.
  * @param {ForeignKey} key
  */
 export function namingColumns({ parent, to }) {
@@ -176,7 +176,7 @@ export function labelOf(key) {
 }
 
 /**
- * Completes a view or a virtual table.
+ * Reads the columns of a view or a virtual table, which `readSchema` leaves out.
  * @param {Page} page
  * @param {Table} table
  */

@@ -1,6 +1,6 @@
-// Builds SQL. In sql`...`, whatever stands in ${} is a value, unless it is SQL from this file.
+// Builds SQL. In sql`...`, each ${} is a value, unless it is an `Sql` object.
 //
-// Invariant: no name and no value becomes syntax, and a shortened value becomes no SQL at all.
+// Invariant: no name or value can inject SQL, and a value that the node has shortened is refused.
 
 /** @import { Value } from "./values.mjs" */
 

@@ -3,10 +3,10 @@
 
 import { pause, token } from "./api.mjs";
 
-/** Wait for another tab's answer. A later one is taken too. */
+/** Time to wait for another tab's answer. A later answer is still accepted. */
 const ANSWER_MS = 250;
 
-/** Behind a proxy, another prefix may be another cluster. */
+/** Named by the URL, because behind a proxy another path prefix may be another cluster. */
 const channel = new BroadcastChannel(import.meta.url);
 
 /** Also forgets the history of SQL, which may be another user's. */

@@ -33,7 +33,7 @@ pub enum Error {
     /// Another save came first.
     #[error("the checkpoint is not at the expected position")]
     Moved,
-    /// The fence refused the save.
+    /// The lease's fencing token is outdated.
     #[error("the lease has another owner")]
     Fenced,
     /// The database failed, or a name or the state is too long.
@@ -54,7 +54,7 @@ impl Checkpoint {
         Progress::from_row(db.read_one(self.select()).await?)
     }
 
-    /// Moves the checkpoint, if it is at the position `from` and the fence holds.
+    /// Moves the checkpoint, if it is at `from` and the lease of `fence` is still held.
     pub async fn save(
         &self,
         db: &dyn Database,
@@ -87,7 +87,7 @@ impl Checkpoint {
     }
 
     /// Returns the statements of a save. In one batch with other writes, they make those writes
-    /// happen exactly once. The last statement is unmet if the checkpoint has moved.
+    /// happen exactly once. The last one fails with [`DbError::Unmet`] if the checkpoint has moved.
     pub fn statements(
         &self,
         dialect: Dialect,
@@ -100,8 +100,8 @@ impl Checkpoint {
             .and(limits::check_size("the checkpoint's state", state_bytes, PAYLOAD_BYTES_MAX))
             .map_err(DbError::Refused)?;
         let mut statements = Vec::from_iter((from == 0).then(|| self.create(dialect)));
-        // A save over HTTP stores its whole `Position`, with the hash of the event, in `failed`.
-        // That text is outdated once the number changes.
+        // A save over HTTP stores its whole `Position`, with the event's hash, in the column
+        // `failed`. That text is stale once the number changes.
         let unmark = if from == to.position { "" } else { ", failed = NULL" };
         let update = format!(
             "UPDATE ev_checkpoint SET position = ?4, state = ?5{unmark} \

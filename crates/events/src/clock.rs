@@ -1,6 +1,6 @@
 //! Time for leases. A test passes a [`ManualClock`], and so decides when a lease expires.
 //!
-//! *Invariant*: no clock makes a write safe. A wrong clock only moves a lease too early or late.
+//! *Invariant*: safety never depends on a clock. A wrong one only shifts when a lease expires.
 
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

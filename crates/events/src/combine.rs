@@ -1,8 +1,7 @@
-//! Writes that wait at the same time share one commit. A write that comes alone does not wait.
+//! Group commit: concurrent writes share one transaction. A single write is not delayed.
 //!
-//! *Invariant*: each write is still kept whole or not at all, and gets its own result. If the
-//! database refuses a group, each of its writes gets its own transaction. So no write fails because
-//! of another.
+//! *Invariant*: each write stays atomic, and gets its own result. If the database refuses a group,
+//! each of its writes is retried in its own transaction. So no write fails because of another.
 
 use std::iter::zip;
 
@@ -12,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::db::DbError;
 use crate::limits::PAGE_BYTES_MAX;
 
-/// Most writes in the queue. Further callers wait before it.
+/// Capacity of the queue. Further callers wait for room.
 const QUEUED_MAX: usize = 1024;
 
 /// A log or a data store, which can commit several writes in one transaction.
@@ -56,9 +55,9 @@ impl<T: GroupCommitter> Combiner<T> {
         tokio::spawn(async move {
             let mut waiting = Vec::new();
             while queue.recv_many(&mut waiting, QUEUED_MAX).await > 0 {
-                // A caller that has given up before its turn wants no write.
+                // Skips the writes whose callers were cancelled while they waited.
                 waiting.retain(|(_, answer): &WaitingWrite<T>| !answer.is_closed());
-                // The groups run together. Otherwise their time limits would add up in an outage.
+                // The groups run concurrently. Otherwise their timeouts would add up in an outage.
                 let mut groups = Vec::new();
                 while !waiting.is_empty() {
                     let (writes, answers) = waiting.drain(..group_size::<T>(&waiting)).unzip();
@@ -90,7 +89,7 @@ fn group_size<T: GroupCommitter>(waiting: &[WaitingWrite<T>]) -> usize {
     waiting.iter().take_while(fits).count().max(1)
 }
 
-/// Commits a group, and answers its callers. An answer to a caller that has given up is dropped.
+/// Commits a group, and sends each caller its result.
 async fn commit_group<T: GroupCommitter>(
     target: &T,
     writes: Vec<Vec<T::Item>>,

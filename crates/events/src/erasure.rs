@@ -30,7 +30,7 @@ const LAYOUT: u8 = 1;
 #[cfg(feature = "erasure")]
 const NONCE_BYTES: usize = 12;
 
-/// Subjects of one read or write. An erasure has two statements, and a batch has a limit.
+/// Most subjects of one read or write. Each takes two statements, and a batch's length is limited.
 const SUBJECTS_MAX: usize = 1000;
 const _: () = assert!(2 * SUBJECTS_MAX <= limits::BATCH_STATEMENTS_MAX);
 
@@ -38,7 +38,7 @@ const _: () = assert!(2 * SUBJECTS_MAX <= limits::BATCH_STATEMENTS_MAX);
 /// place.
 const ERASED: [u8; 32] = [0; 32];
 
-/// Reason why a payload was not sealed or opened.
+/// Reason why a payload was not encrypted or decrypted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// New data was given for an erased subject.
@@ -102,7 +102,7 @@ pub async fn read_all(db: &dyn Database, subjects: &mut Vec<String>) -> Result<(
     }
 }
 
-/// Erases subjects after a restore. Returns false, and does nothing, if `db` has no table for keys.
+/// Erases subjects again after a restore. Returns false if `db` has no table for keys.
 #[doc(hidden)]
 pub async fn repeat(db: &dyn Database, subjects: &[String]) -> Result<bool, Error> {
     let has_table = has_table(db).await?;

@@ -1,4 +1,4 @@
-//! A lease gives a name one owner at a time. Its [`Fence`] protects the owner's writes.
+//! A lease gives a name one owner at a time. Its fencing token, a [`Fence`], guards its writes.
 //!
 //! The owner renews the lease after half of its time to live. If no renewal has succeeded after
 //! three quarters, the owner counts the lease as lost. After the whole time, another may take it.
@@ -24,7 +24,7 @@ use crate::limits::{self, NAME_BYTES_MAX};
 /// Longest time to live. It keeps all sums of times in range.
 pub(crate) const TTL_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// Most writes of one [`Lease::acquire`].
+/// Most attempts of one [`Lease::acquire`].
 const TAKES_MAX: u32 = 3;
 
 /// Settings of a lease.
@@ -51,12 +51,12 @@ impl Default for LeaseOptions {
     }
 }
 
-/// Proof of one ownership of a lease.
+/// A fencing token: proof of one ownership of a lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fence {
     lease: String,
     number: u64,
-    /// A restore and a wrong clock can make a number come again. These random bytes never do.
+    /// After a restore with a wrong clock, a number can repeat. These random bytes never do.
     owner: [u8; 16],
 }
 
@@ -79,8 +79,8 @@ impl Fence {
             .expect(1)
     }
 
-    /// Returns a statement that renews the lease. It is unmet only if the fence has changed: a
-    /// lease that has expired, and that no one has taken, still belongs to its owner.
+    /// Returns a statement that renews the lease. It fails only if the token has changed: a lease
+    /// that has expired, and that no one has taken, still belongs to its owner.
     pub(crate) fn renewal(
         &self,
         dialect: Dialect,
@@ -102,7 +102,7 @@ impl Fence {
     }
 }
 
-/// A fence as a token, `NUMBER.OWNER.NAME`, which the routes for HTTP take too.
+/// The text is `NUMBER.OWNER.NAME`, which the HTTP routes accept too.
 impl fmt::Display for Fence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:032x}.{}", self.number, u128::from_be_bytes(self.owner), self.lease)
@@ -150,12 +150,12 @@ pub enum Loss {
     /// The lease was not renewed in time, or has another owner.
     #[error("the lease has expired")]
     Expired,
-    /// Each renewal failed until the time was over. Holds the last error.
+    /// All renewals failed until the deadline. Holds the last error.
     #[error("the lease could not be renewed: {0}")]
     RenewalFailed(DbError),
 }
 
-/// An ownership. A task renews it. After a drop without [`Lease::release`], the lease expires.
+/// A held lease, which a task renews. After a drop without [`Lease::release`], it expires.
 pub struct Lease {
     held: Arc<Ownership>,
     renewals: AbortHandle,
@@ -211,13 +211,13 @@ impl Lease {
         Ok(Some(Lease { held, renewals }))
     }
 
-    /// Returns the fence for the owner's writes.
+    /// Returns the fencing token for the owner's writes.
     pub fn fence(&self) -> &Fence {
         &self.held.fence
     }
 
-    /// Returns the reason if the lease is lost. It is up to date right after a pause of the
-    /// process.
+    /// Returns the reason if the lease is lost. It checks the clock, so it is right even just after
+    /// the process was paused.
     pub fn loss(&self) -> Option<Loss> {
         self.held.loss()
     }
@@ -229,12 +229,12 @@ impl Lease {
         self.loss().unwrap_or(Loss::Expired)
     }
 
-    /// Records that a write was refused at the fence. Returns the reason of the loss.
+    /// Records that a write has failed its fencing check. Returns the reason of the loss.
     pub fn mark_fenced(&self) -> Loss {
         self.held.lose(Loss::Expired)
     }
 
-    /// Keeps the lease through outages, for an owner that checks the fence in every effect.
+    /// Keeps the lease through outages. The owner must then check the token in every write.
     pub(crate) fn outlast_outages(&self) {
         self.held.outlasts_outages.store(true, Ordering::Relaxed);
     }
@@ -290,7 +290,7 @@ pub(crate) async fn take(
 pub struct LeaseInfo {
     /// Its name.
     pub name: String,
-    /// Number of its fence.
+    /// Number of its fencing token.
     pub fence: u64,
     /// Time until it expires without a renewal, by the database's clock.
     pub expires_in: Duration,
@@ -333,7 +333,7 @@ impl Drop for Lease {
 }
 
 impl Ownership {
-    /// Returns the time at which the owner stops, on the monotonic clock.
+    /// Returns the time at which the owner counts the lease as lost, on the monotonic clock.
     fn deadline(&self) -> Duration {
         self.renewed.lock().at + self.ttl * 3 / 4
     }

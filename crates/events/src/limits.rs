@@ -35,13 +35,13 @@ pub const FILTER_TYPES_MAX: usize = 1000;
 /// Filters of one read of a feed.
 pub const FILTERS_MAX: usize = 16;
 
-/// Parked events of a consumer. A further failure stops it.
+/// Failed events that a consumer may set aside (*park*). A further failure stops it.
 pub const PARKED_MAX: u64 = 1000;
 
 /// Time after which a consumer commits the events that it has handled.
 pub(crate) const BATCH_TIME_MAX: Duration = Duration::from_millis(50);
 
-/// Events of a reader's first page. A server sends all of them, also if they are very large.
+/// Events of a reader's first page. Few, because a server sends all of them, however large.
 pub(crate) const FIRST_PAGE_EVENTS: usize = 64;
 
 /// Events that a cursor reads at once.

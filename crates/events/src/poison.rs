@@ -1,8 +1,8 @@
 //! *Poison events* are those that a consumer cannot decode or handle. Each is recorded with its
 //! reason, as a row of `ev_checkpoint`. docs/format.md has the columns.
 //!
-//! *Invariant*: a parked event's row is written in the commit that moves the checkpoint past it,
-//! and deleted in the commit of its effects. So these happen once.
+//! *Invariant*: the row of a *parked* (set aside) event is written in the commit that moves the
+//! checkpoint past it, and deleted in the commit of its effects. So these happen once.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ const COLUMNS: &str = "position, scanned_to, failed, state";
 pub enum State {
     /// The consumer, or one aggregate of it, waits at the event.
     Stopped,
-    /// The consumer has gone on without the event. An operator can retry or skip it.
+    /// The consumer has set the event aside, and continued. An operator can retry or skip it.
     Parked,
     /// An operator has decided that the consumer never gets the event, also in a rebuild.
     Skipped,
@@ -49,7 +49,7 @@ impl fmt::Display for State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Poison {
-    /// Generation of the projection. 1 for a reactor.
+    /// Generation of the projection, which each reset or rebuild raises. 1 for a reactor.
     pub generation: u64,
     /// Id of the aggregate that waits for the event, or empty.
     pub part: String,
@@ -70,7 +70,7 @@ pub struct Poison {
 pub(crate) struct Poisons {
     /// Name of the consumer.
     pub(crate) consumer: String,
-    /// Name of the generation. A projection's checkpoints have the same.
+    /// Name of this generation's checkpoints. Equals `consumer` if that has no generations.
     pub(crate) copy: String,
     pub(crate) generation: u64,
 }
@@ -102,7 +102,7 @@ impl Poisons {
         format!("poison:{state}:{of}")
     }
 
-    /// Returns the key of an event's row. A part has only one stopped event.
+    /// Returns the key of an event's row. A stream or an aggregate is stopped by at most one event.
     pub(crate) fn row(&self, poison: &Poison) -> Checkpoint {
         let Poison { state, part, position, .. } = poison;
         let part = if *state == State::Stopped { part.clone() } else { position.to_string() };
@@ -113,7 +113,7 @@ impl Poisons {
         self.row(poison).delete()
     }
 
-    /// Returns the statements that record an event. `is_due`: it will be tried again by itself.
+    /// Returns the statements that record an event. With `is_due`, its retry needs no operator.
     pub(crate) fn save(&self, poison: &Poison, is_due: bool) -> Vec<Statement> {
         let insert = format!(
             "INSERT INTO ev_checkpoint(name, part, {COLUMNS}, locked) \
@@ -198,7 +198,7 @@ impl Poisons {
     }
 }
 
-/// Condition for the row `p` of a stopped event: the checkpoints `?2` have not gone past it.
+/// Condition that the row `p` of a stopped event still applies: no checkpoint `?2` is past it.
 #[cfg(feature = "projections")]
 pub(crate) const IS_NOT_PASSED: &str = "NOT EXISTS (SELECT 1 FROM ev_checkpoint c \
     WHERE c.name = ?2 AND c.part = p.part AND c.scanned_to >= p.position)";
@@ -220,7 +220,7 @@ fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn
     std::iter::successors(Some(error), |error| (*error).source())
 }
 
-/// Returns the error of a database or a payload that `error` shows as its own.
+/// Returns the database or payload error that `error` wraps transparently, which `source` skips.
 fn unwrap<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     #[cfg(feature = "conductor")]
     match error.downcast_ref() {

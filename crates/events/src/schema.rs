@@ -1,5 +1,5 @@
-//! The crate's tables. Their names begin with `ev_`. An application with Quire's schema gate adds
-//! `module()` to its updates. Any other application calls [`create_schema`] at its start.
+//! The crate's tables, named `ev_…`. An application that migrates with `quire_schema` (the *schema
+//! gate*) adds `module()` to its updates. Any other calls [`create_schema`] at its start.
 //!
 //! Updates are numbered, and only add. The last statement of each records its number in
 //! `ev_schema`, with the oldest version of the crate's schema that can still use the tables.
@@ -148,7 +148,7 @@ pub async fn drop_schema(db: &dyn Database) -> Result<(), DbError> {
     change(db, statements).await
 }
 
-/// Checks that the gate is open, and that this build can use the tables.
+/// Checks that the schema gate, if there is one, is ready, and that this build can use the tables.
 pub async fn check(db: &dyn Database) -> Result<(), DbError> {
     match db.status() {
         Status::Ready => {}

@@ -1,14 +1,14 @@
-//! The output barrier: decides when the program's paused calls go on.
+//! The output barrier: decides when the program's paused system calls resume.
 //!
-//! - Output goes on at once if all files are synced. Otherwise it waits for a later sync.
+//! - Output resumes at once if the cluster has all commits. Otherwise it waits until they are sent.
 //! - `ftruncate` ends a complete checkpoint, after which SQLite may overwrite its WAL. It waits
 //!   only for a capture. If it waited for the cluster, other writers would let the WAL grow without
 //!   end.
 //!
-//! Each of the two kinds of calls has a thread. Each listener has another one, which never waits
-//! for those two. The queues hold at most one call for each thread of the program.
+//! Output and truncations have a thread each. Each seccomp listener has another one, which never
+//! waits for those two. The queues hold at most one call for each thread of the program.
 //!
-//! *Invariant*: output goes on only while the lease lasts.
+//! *Invariant*: output resumes only while the lease is valid.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::kernel::{PausedCall, SeccompListener};
 use crate::lease::{ProgramLease, Supervisor};
 use crate::sync::SyncedFile;
 
-/// A commit that no output follows is sent after this time.
+/// A commit is sent after this time at the latest, even if no output waits for it.
 const SYNC_EVERY: Duration = Duration::from_millis(20);
 
 pub(crate) struct Barrier {
@@ -35,7 +35,7 @@ pub(crate) struct Barrier {
     truncations: Sender<PausedCall>,
 }
 
-/// One who waits for a sync.
+/// What waits for the next sync with the cluster.
 enum SyncWaiter {
     Output(PausedCall),
     Supervisor(oneshot::Sender<()>),
@@ -71,7 +71,7 @@ impl Barrier {
         Ok(())
     }
 
-    /// Answers the calls of a filter, until no process has that filter any more.
+    /// Handles the system calls that a seccomp filter pauses, until no process has that filter.
     pub(crate) fn answer(&self, listener: SeccompListener) -> std::io::Result<()> {
         let listener = Arc::new(listener);
         // After the end of the lease nobody reads the queues, so the calls stay paused.

@@ -1,14 +1,14 @@
-//! A program's file and its neighbours, between two runs of the program.
+//! A program's database file and the files beside it, between two runs of the program.
 //!
 //! | name | content |
 //! |---|---|
-//! | `FILE` | the program's database, or a note while the supervisor waits |
+//! | `FILE` | the program's database, or a placeholder text while the supervisor waits |
 //! | `FILE-standby` | the copy of a waiting supervisor |
 //! | `FILE-supervised` | the [`SupervisedState`], the supervisor's lock, and the owner and mode for `FILE` |
 //! | `FILE-old` | the last file that was in the way, as after a crash |
-//! | `FILE-differs` | the last file in which the guard has found a difference |
+//! | `FILE-differs` | the last file that was changed without SQLite: see `guard` |
 //!
-//! *Invariant*: a file is removed only if the cluster's database has had its pages.
+//! *Invariant*: a file is removed only if a version of the cluster's database had the same pages.
 
 use std::fmt;
 use std::fs::{self, File, Metadata, OpenOptions, Permissions};
@@ -53,12 +53,12 @@ pub enum SupervisedState {
     Waiting,
     /// A file that may have commits which were never acknowledged.
     Running {
-        /// The `history` of its [`Revision`], which names a version with its digest.
+        /// The [`Revision::history`] of the file: an id that changes with a restore or an import.
         history: u64,
-        /// Names the socket for joined commands.
+        /// Names the socket for the commands of `quire run --join`.
         socket: u64,
     },
-    /// A file with these pages, unless somebody has changed it since.
+    /// The program has ended cleanly at this revision. Somebody may have changed the file since.
     Ended(Revision),
 }
 
@@ -154,7 +154,7 @@ impl ProgramFiles {
             .is_ok_and(|file| file.len() != PLACEHOLDER.len() as u64 || !is_placeholder())
     }
 
-    /// Begins the standby's copy with the file of a clean end, which saves its download.
+    /// After a clean exit, starts the standby's copy from the program's file, to save a download.
     pub(crate) fn seed_standby(&self) -> Result<()> {
         if let SupervisedState::Ended(revision) = SupervisedState::of(&self.path)?
             && self.has_database()
@@ -174,8 +174,8 @@ impl ProgramFiles {
         seeded: Option<Revision>,
         now: Revision,
     ) -> Result<()> {
-        // A restore gives the database another history, and its rows then replace the file's. But
-        // an empty database with another history is not the one that this file belonged to.
+        // A restore gives the database another history id, and its rows then replace the file's.
+        // But an empty database with another id is not the one that this file belonged to.
         let is_known = |history| history == now.history || now.version > 0;
         match SupervisedState::of(&self.path)? {
             _ if !self.has_database() => {}
@@ -216,7 +216,7 @@ impl ProgramFiles {
         Ok(())
     }
 
-    /// Lets SQLite make the file whole, and remove its WAL or journal.
+    /// Lets SQLite checkpoint the WAL or roll back the journal, and remove it.
     fn apply_side_files(&self) -> Result<()> {
         let connection = rusqlite::Connection::open(&self.path)?;
         Ok(connection.pragma_query(None, "schema_version", |_| Ok(()))?)

@@ -1,5 +1,5 @@
 //! The last line of defence: compares all pages of one snapshot with what was captured up to that
-//! snapshot. It finds each byte that has reached the file without its WAL.
+//! snapshot. It finds any change of the file that has bypassed the WAL.
 //!
 //! *Invariant*: output does not wait while the pages are read.
 
@@ -13,8 +13,7 @@ use crate::barrier::Barrier;
 
 const PAUSE_MIN: Duration = Duration::from_secs(30);
 
-/// A pause lasts this many times as long as the comparison, during which the WAL cannot begin
-/// again.
+/// A pause lasts this many times as long as the comparison, which keeps the WAL from restarting.
 const PAUSE_FACTOR: u32 = 200;
 
 /// Fails if a file differs.
@@ -27,7 +26,7 @@ pub(crate) async fn compare(barrier: &Arc<Barrier>) -> Result<()> {
     Ok(())
 }
 
-/// Compares now and then, until that fails.
+/// Compares periodically, until that fails.
 pub(crate) async fn watch(barrier: &Arc<Barrier>) -> Error {
     let mut pause = PAUSE_MIN;
     loop {

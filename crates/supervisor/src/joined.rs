@@ -145,7 +145,7 @@ async fn send_listener(file: &Path, listener: &SeccompListener) -> io::Result<Un
         control.push(SendAncillaryMessage::ScmRights(&descriptors));
         Ok(net::sendmsg(&stream, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?)
     };
-    // A refusal closes the socket, so the answer says more than a failure here.
+    // A refusal closes the socket, so the send may fail. The answer read below gives the reason.
     let _ = stream.async_io(Interest::WRITABLE, send).await;
     match timeout(2 * GRACE, stream.read_u8()).await?? {
         ADMITTED => Ok(stream),
@@ -200,7 +200,7 @@ pub async fn join(
     }
     process::kill_descendants()?;
 
-    // Like any output, this passes only after a sync.
+    // This dummy write is paused like any output, until the cluster has the command's commits.
     let nowhere = File::create("/dev/null")?;
     let is_synced = filtered.run(move || rustix::io::write(nowhere, &[0])).await?.is_ok();
     let why = match (code, is_synced) {

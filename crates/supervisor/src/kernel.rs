@@ -1,4 +1,4 @@
-//! The seccomp filter that pauses a program's output, and the calls that let it go on. See
+//! The seccomp filter that pauses a program's output, and the calls that resume it. See
 //! `seccomp_unotify(2)`.
 //!
 //! *Invariant*: a paused call has had no effect. Once its listener is closed, it fails with
@@ -33,7 +33,7 @@ const OUTPUT: [libc::c_long; 12] = [
     libc::SYS_shutdown,
 ];
 
-/// With this flag of a listener, each side wakes the other on its own core. Linux 6.6 has it.
+/// With this listener flag, the program and the supervisor wake each other on the same CPU (6.6+).
 const SYNC_WAKE_UP: libc::c_ulong = 1;
 
 /// Receives the paused calls of one filter.
@@ -56,7 +56,7 @@ fn compile(calls: &[libc::c_long], action: SeccompAction) -> io::Result<BpfProgr
 
 /// Puts the calling thread under the filter for good, and with it each process that it starts.
 pub(crate) fn install_filter() -> io::Result<SeccompListener> {
-    // A handler of a signal writes to a pipe, so it must run on another thread.
+    // A signal handler writes to a pipe, which the filter would pause. So it must run elsewhere.
     SigSet::all().thread_block()?;
 
     // io_uring would send without a system call to pause. Programs fall back to the usual calls.
@@ -132,8 +132,8 @@ impl PausedCall {
     }
 }
 
-/// Gives the command all signals, also if the thread that starts it has blocked them. The kernel
-/// kills the command when that thread ends.
+/// Unblocks all signals for the command, even if the thread that starts it has blocked them. The
+/// kernel kills the command when that thread ends.
 pub(crate) fn tie_to_this_thread(command: &mut Command) -> &mut Command {
     let tie = || {
         SigSet::empty().thread_set_mask()?;

@@ -1,7 +1,7 @@
 //! The lease: the right to run the program. The supervisor counts it from when it *sent* a request,
 //! and the leader from when it answered. So it ends here first.
 //!
-//! *Invariant*: a lease that has ended here stays ended, and no output passes any more.
+//! *Invariant*: a lease that has ended here stays ended, and all further output stays paused.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +21,7 @@ use quire_client::{Client, DriverError, SupervisorConnection};
 /// Time limit of a request about the lease. It leaves room for a second one before the lease ends.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// This is also how long a handover may go unnoticed.
+/// This is also how long a request to hand the program to another machine may go unnoticed.
 const RENEW_EVERY: Duration = Duration::from_millis(500);
 
 /// The part of the lease that is not used here, because two clocks may run at different rates.
@@ -63,7 +63,7 @@ impl Supervisor {
     }
 }
 
-/// True for a refusal that a later attempt would get too.
+/// True for an error that a retry would get too.
 pub(crate) fn is_permanent(error: &DriverError) -> bool {
     use code::{AUTH, CANTOPEN, ERROR, FENCED, PARSE};
     matches!(error, DriverError::Sqlite { code: AUTH | CANTOPEN | ERROR | FENCED | PARSE, .. })
@@ -115,7 +115,7 @@ impl ProgramLease {
         millis(now()) < self.until_ms.load(Ordering::SeqCst)
     }
 
-    /// Holds all output from now on.
+    /// Ends the lease, so that all further output stays paused.
     pub(crate) fn end(&self, why: impl std::fmt::Display) {
         self.until_ms.store(0, Ordering::SeqCst);
         self.ended.send_modify(|first| _ = first.get_or_insert(ProgramStopped(format!("{why:#}"))));

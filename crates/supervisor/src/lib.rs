@@ -14,7 +14,7 @@
 //!    | write(socket) -- paused ->| barrier: is that header the sent one?    |
 //!    |                           | capture: the new frames of the WAL       |
 //!    |                           | sync: their pages, as one commit ------->|
-//!    |<---------- goes on -------|<-------------------- a quorum has them --|
+//!    |<---------- resumes -------|<-------------------- a quorum has them --|
 //! ```
 //!
 //! | module | content |
@@ -24,9 +24,9 @@
 //! | `lease` | the right to run the program, and the reason why it has ended |
 //! | [`capture`] | finds the pages that the file's commits have changed |
 //! | `sync` | sends those pages |
-//! | `barrier` | lets paused calls go on |
+//! | `barrier` | resumes paused calls |
 //! | `guard` | compares the whole file with what was captured |
-//! | `files` | the file and its neighbours, between two runs |
+//! | `files` | the file and those beside it, between two runs |
 //! | `standby` | keeps a copy, and waits for the lease |
 //! | `joined` | further commands under the same barrier |
 //! | `unopened` | notices a program that uses another file |
@@ -60,11 +60,11 @@ pub struct RunSettings {
     /// Name of this machine, for operators.
     pub machine: String,
     pub files: Vec<(DatabaseName, PathBuf)>,
-    /// A line for the shell, which runs before the program.
+    /// The shell command of `--before`, which runs before the program.
     pub before: Option<OsString>,
     /// The program and its arguments.
     pub command: Vec<OsString>,
 }
 
-/// Tells the user one line.
+/// Prints one line for the user.
 pub type PrintLine = fn(&str);

@@ -1,12 +1,12 @@
 //! The life of a supervisor. It takes the lease at most once, and then ends with its program.
 //!
-//! 1. Keep copies, and wait for the lease.
+//! 1. Keep a copy of each database, and wait for the lease.
 //! 2. Put the copies in place, as the program's files.
-//! 3. Run the command that comes before. Nothing of it is sent unless it succeeds.
+//! 3. Run the command of `--before`. Its commits are sent only if it succeeds.
 //! 4. Sync, and run the program under the barrier.
-//! 5. End all its processes, sync, compare, and release the lease.
+//! 5. End all its processes, sync, verify the files (`guard`), and release the lease.
 //!
-//! *Invariant*: the lease is released only when no output can pass any more.
+//! *Invariant*: the lease is released only when no output can be resumed any more.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ use crate::sync::{InstalledFile, SyncedFile};
 use crate::unopened::UnopenedFiles;
 use crate::{PrintLine, ProgramStopped, RunSettings, SignalForwarder, guard};
 
-/// Time that the program has to end at a handover.
+/// Time that the program has to end when it is handed over to another machine.
 const HANDOVER_GRACE: Duration = Duration::from_secs(10);
 
 /// The exit code of a shell for a command that cannot be started.
@@ -47,7 +47,7 @@ struct LeaseHolder {
 }
 
 enum ProgramEnd {
-    /// With the exit code of the program, or of the command before it.
+    /// With the exit code of the program, or of the command of `--before`.
     Exited(u8),
     HandedOver,
     /// The program uses another file.
@@ -199,7 +199,7 @@ impl LeaseHolder {
         code
     }
 
-    /// Moves a file in which the guard has found a difference to `FILE-differs`. Returns the alert.
+    /// Moves a file that was changed without SQLite to `FILE-differs`. Returns the alert's text.
     fn keep_differing(&self, files: &ProgramFiles) -> Result<String> {
         let kept = files.set_aside("-differs")?.unwrap_or_default();
         Ok(format!(

@@ -57,7 +57,7 @@ impl FilteredThread {
     }
 }
 
-/// The signals that a supervisor passes on, and the ends of its children.
+/// Receives the signals that a supervisor forwards, and `SIGCHLD`.
 pub struct SignalForwarder {
     passed_on: SelectAll<BoxStream<'static, Signal>>,
     children: unix::Signal,
@@ -137,7 +137,7 @@ fn exit_code(status: WaitStatus) -> u8 {
     status.exit_status().or_else(by_signal).and_then(|code| code.try_into().ok()).unwrap_or(1)
 }
 
-/// A terminal sends Ctrl-C to the command too, and a second one would hurry its end.
+/// A terminal sends Ctrl-C to the command too. Forwarded, it would count as a second Ctrl-C.
 fn is_from_terminal(signal: Signal) -> bool {
     let is_in_foreground = || rustix::termios::tcgetpgrp(io::stdin()) == Ok(getpgrp());
     [Signal::INT, Signal::QUIT].contains(&signal) && is_in_foreground()

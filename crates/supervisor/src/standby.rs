@@ -1,7 +1,7 @@
 //! A supervisor without the lease: it keeps a copy of each database, and asks for the lease.
 //!
-//! *Invariant*: it asks only with a copy, and while no process has a file open. So it does not keep
-//! the lease from a machine that could start the program sooner.
+//! *Invariant*: it asks only when it has all copies, and no process has one of the files open. So
+//! it does not take the lease from a machine that could start the program sooner.
 
 use std::time::Duration;
 
@@ -27,13 +27,13 @@ pub(crate) struct WaitingSupervisor<'a> {
     supervisor: &'a Supervisor,
     files: &'a [ProgramFiles],
     say: PrintLine,
-    /// The start of the last reason that was told. Its rest may change with each attempt.
+    /// The last printed reason for waiting, up to its colon. The rest may change with each attempt.
     told: String,
 }
 
 /// The lease, with the copies that may become the program's files.
 pub(crate) struct GrantedLease {
-    /// When it was asked for.
+    /// When the request for the lease was sent, by [`lease::now`].
     pub asked: Duration,
     pub answer: SupervisorResponse,
     pub copies: Vec<Replica>,

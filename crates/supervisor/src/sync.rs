@@ -1,6 +1,6 @@
 //! A *sync* sends all that a file has committed to the cluster, as one commit.
 //!
-//! *Invariant*: the header that counts as sent is one whose pages a quorum has.
+//! *Invariant*: a WAL index header is recorded as sent only once a quorum has its pages.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ use crate::capture::wal::WalIndexHeader;
 use crate::capture::{Capture, FileHashes, PageBatch, WalFile};
 use crate::lease::{Supervisor, is_permanent};
 
-/// Time limit of a piece. The last one gets more for each byte of the commit.
+/// Timeout for one chunk of a commit's pages. The last gets more, by the size of the commit.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(15);
 const COMMITTED_BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
@@ -30,7 +30,7 @@ pub(crate) struct InstalledFile {
     pub name: DatabaseName,
     pub path: PathBuf,
     pub committed: CommittedVersion,
-    /// The `history` of its [`Revision`], which names a version with its digest.
+    /// The [`Revision::history`] of the file: an id that changes with a restore or an import.
     pub history: u64,
     pub hashes: FileHashes,
 }
@@ -41,7 +41,7 @@ pub(crate) struct SyncedFile {
     history: u64,
     pub file: WalFile,
     pub capture: Mutex<Capture>,
-    /// The header of the last ended sync, and the cluster's version after it.
+    /// The WAL index header at the last completed sync, and the cluster's version after it.
     sent: Mutex<(Option<WalIndexHeader>, CommittedVersion)>,
     differs: AtomicBool,
 }
@@ -134,7 +134,7 @@ impl SyncedFile {
         Ok(())
     }
 
-    /// Sends the batch once. Returns the cluster's version, if that is the result of the batch.
+    /// One attempt to send the batch. Returns the cluster's version, if the batch has produced it.
     async fn send(
         &self,
         batch: &mut PageBatch,
@@ -154,7 +154,7 @@ impl SyncedFile {
             Ok(now.filter(|now| (now.at.version, now.digest) == (base.version + 1, digest)))
         };
 
-        // An empty piece finds the leader, and learns if an earlier attempt has succeeded.
+        // An empty piece finds the leader, and shows whether an earlier attempt has committed.
         if !is_open && let Some(committed) = send(empty.clone()).await? {
             return Ok(Some(committed));
         }

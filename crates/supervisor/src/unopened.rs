@@ -1,5 +1,5 @@
-//! Notices a program that does not use the files which were named, as after a typing error. Nothing
-//! of it would be kept.
+//! Notices a program that does not open the files given to `quire run`, as after a typo. None of
+//! its data would be replicated.
 
 use std::fs;
 use std::os::fd::OwnedFd;
@@ -17,13 +17,13 @@ use crate::{PrintLine, process};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// Some programs open their file only for their first request, so after this many looks it is still
-/// only a warning.
+/// Checks before a warning. It is no error, because some programs open their file only for their
+/// first request.
 const LOOKS: u32 = 120;
 
 pub(crate) struct UnopenedFiles {
-    /// Each file, with a watch on its index. SQLite opens that once in each process, and this
-    /// process has done so before.
+    /// Each file, with an inotify watch on its `-shm`. SQLite opens that once in each process, and
+    /// this process has done so already.
     watched: Vec<(PathBuf, OwnedFd)>,
     named: Vec<PathBuf>,
 }

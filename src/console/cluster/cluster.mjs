@@ -25,10 +25,10 @@ import { figure, size } from "../values.mjs";
 /** Time without contact after which a member counts as lost. */
 const UNREACHABLE_SECONDS = 2;
 
-/** The members are asked for their versions and disks in each of this many rounds. */
+/** Rounds of polling between two requests for the members' versions and free disk space. */
 const REPORTS_EVERY = 5;
 
-/** A frozen node never answers. Its last answer must not stay on the page. */
+/** Timeout of a round. A frozen node never answers, and stale data must not stay on the page. */
 const ROUND_MAX_MS = 8000;
 
 const DATABASES_LISTED = 20;
@@ -134,7 +134,7 @@ async function overview({ main, signal }) {
       }
 
       state.replaceChildren(heading(headline(view)), ...view.warnings.map(warning));
-      // The frame stays, and with it the focus and the position to which a phone has scrolled.
+      // The scroll container is kept, and with it the focus and the scroll position.
       list.replaceChildren(...members(view, reports).children);
     } catch (error) {
       if (error instanceof Problem && error.status === 401) throw error;

@@ -1,18 +1,18 @@
-// The rate and the latency of the leader's statements, from the differences of its metrics. The tab
-// keeps the last minutes, and goes on measuring while the user is on other pages.
+// The rate and the latency of the leader's statements, from the differences of its metrics. The
+// browser tab keeps the last minutes, and keeps sampling while the user is on other pages.
 
 import { call, json } from "../api.mjs";
 
 export const KEPT_MS = 5 * 60_000;
 export const KINDS = ["read", "write"];
 
-/** Over a longer time, an average would hide too much. */
+/** Longest time between two samples that are compared. A longer average would hide too much. */
 export const GAP_MS = 30_000;
 
 const BUCKET = /^quire_statement_duration_seconds_bucket\{(.*)\} (\S+)$/gm;
 
 /** @typedef {Map<number, number>} Buckets The number of statements up to each duration. */
-/** @typedef {{ at: number, rates: number[], latencies: number[] }} Sample The lists follow `KINDS`. */
+/** @typedef {{ at: number, rates: number[], latencies: number[] }} Sample Indexed like `KINDS`. */
 
 /** @type {{ term: number, at: number, counts: Buckets[] } | undefined} */
 let last;
@@ -75,7 +75,7 @@ function add(term, metrics) {
 }
 
 /**
- * Adds a sample, and returns the leader's view of the cluster. Without a leader, this node's view must do.
+ * Adds a sample, and returns the leader's view of the cluster, or else this node's.
  * @param {AbortSignal} signal
  * @returns {Promise<import("./cluster.mjs").Cluster>}
  */

@@ -12,14 +12,14 @@ import { quoted, sql, toJson, where } from "../sql.mjs";
 import { isShortened } from "../values.mjs";
 
 /**
- * Returns the columns that can name a row, the best first. A hidden rowid can pass to another row, so it
- * serves only where the primary key is missing, NULL or too long.
+ * Returns the sets of columns that can identify a row, the best first. A hidden rowid can be reused for
+ * another row, so it serves only where the primary key is missing, NULL or too long.
  * @param {Table} table
  */
 const keysOf = (table) => [primaryKey(table), table.key.map(({ name }) => name)].filter((names) => names.length > 0);
 
 /**
- * Returns the value of the parameter `row`, or null if nothing tells this row from the others.
+ * Returns the value of the parameter `row`, or null if no key identifies this row.
  * @param {Table} table
  * @param {Row} row
  */

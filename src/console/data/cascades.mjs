@@ -23,7 +23,7 @@ const QUERIES_MAX = 200;
  */
 function countChildren(page, row, path) {
   const joins = path.map(({ child, from, to }, at) => {
-    // The parent stands first, because a foreign key compares by the parent's collation.
+    // The parent is the left operand, because a foreign key compares by the parent's collation.
     const pairs = from.map((name, part) => sql`${quoted(`t${at}`, to[part])} = ${quoted(`t${at + 1}`, name)}`);
     return sql`JOIN ${quoted(child.name)} AS ${quoted(`t${at + 1}`)} ON ${joined(pairs, " AND ")}`;
   });

@@ -10,7 +10,7 @@ import { joined, quoted, sql, where } from "../sql.mjs";
 import { isShortened } from "../values.mjs";
 
 /** @typedef {Map<string, Value>} Values */
-/** @typedef {{ values: Values, hashes?: Map<string, string> }} Expected `hashes` stand for the large values. */
+/** @typedef {{ values: Values, hashes?: Map<string, string> }} Expected `hashes` replace the large values. */
 
 /**
  * @param {Table} table
@@ -26,7 +26,7 @@ export function hasKey(table, values, alias = sql``) {
 }
 
 /**
- * A word in a name or a comment counts too. That only makes a statement stricter than it has to be.
+ * Searches the CREATE statement. A match in a name or a comment only makes our SQL stricter.
  * @type {(table: Table, word: string) => boolean}
  */
 const mentions = (table, word) => table.creation.toUpperCase().includes(word);
@@ -43,7 +43,7 @@ function whereUnchanged(table, { values, hashes }) {
     const isInKey = table.key.some((it) => it.name === name);
     if (value === undefined || isGenerated || (isInKey && !hasCollations)) continue;
 
-    // If the column is renamed meanwhile, SQLite reads its lone name as a text, which this value equals.
+    // If the column was renamed, SQLite reads its unqualified "name" as a string, which would match.
     const column = value === name ? quoted(table.name, name) : quoted(name);
     const hash = hashes?.get(name);
     if (hash) conditions.push(sql`sha256(${column}) = ${hash}`);

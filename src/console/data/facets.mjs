@@ -1,8 +1,8 @@
 // The counts of the page Data: the rows of each table, the rows that match, and *facets*, which are
 // the most frequent values of a column.
 //
-// Invariant: no count is asked for before the rows have arrived, and none reads more than a fixed number
-// of matching rows unless the user asks.
+// Invariant: counts are requested only after the rows have arrived. None reads more than a fixed number
+// of matching rows, unless the user asks for that.
 
 /** @import { Page } from "../api.mjs" */
 /** @import { TablePage } from "./data.mjs" */
@@ -87,7 +87,7 @@ export async function addLinkCounts(page, links) {
  * @param {Value[]} row The value, its count, and its label.
  */
 function valueLink(params, name, [value, rows, label]) {
-  // Two parents may have the same label, so the key stays.
+  // Two parent rows of a foreign key may have the same label, so the key is shown too.
   const naming = typeof label === "string" ? [shown(value), " · ", shown(label)] : [shown(value)];
   const text = element("span", {}, ...naming, " ", span(numberOf(rows).toLocaleString(), "faint"));
   if (isShortened(value)) return element("span", { className: "chip" }, text);

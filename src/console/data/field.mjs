@@ -77,7 +77,7 @@ export function field(column, value, isEditable) {
     const hasText = ["text", "number", "blob"].includes(type.value);
     if (!hasText) input.value = "";
     input.placeholder = hasText ? "" : type.value === "NULL" ? "NULL" : (start.hint ?? "");
-    // A slip of a finger must not replace a value that the user cannot see.
+    // A stray keystroke must not replace a value that the user cannot see.
     input.readOnly = !isEditable || type.value === "keep";
     whole.classList.toggle("changed", isChanged());
   };

@@ -11,7 +11,7 @@ import { isShortened } from "../values.mjs";
 /** @typedef {[column: string, operator: string, value: Value]} Filter */
 /** @typedef {{ table: Table, params: URLSearchParams }} RowSelection The rows of a table that a URL selects. */
 
-/** The operator of a link. Its value has a type, whereas the others have what the user has typed. */
+/** The operator in links' filters. It has an SQL value, whereas others have the user's text. */
 const EXACT = "is";
 
 /** @type {(name: string, value: Value) => string} */

@@ -9,7 +9,7 @@ import { holdsText, namingColumns } from "../schema.mjs";
 import { integer, joined, quoted, sql } from "../sql.mjs";
 import { readNumber } from "../values.mjs";
 
-/** What a user may mean as a number, such as 1,5 or $3. */
+/** Text that looks like a number, but may not parse as one, such as 1,5 or $3. */
 const ODD_NUMBER = /^\s*[-+\p{Sc}]*\d[\d.,\s\p{Sc}%]*$/u;
 
 const DAY = /^\d{4}-\d\d-\d\d$/;
@@ -38,8 +38,8 @@ function contains(column, text, anchor = "") {
  * @typedef {(column: Sql, value: Value, text: string) => Sql} Operator
  */
 
-// In SQLite, each text is above each number, so '2021-05-01' >= 2025. The next two compare a text with the typed
-// text instead. `+` keeps the column's type from making that a number, and the terms without it can use an index.
+// In SQLite, any text is greater than any number, so '2021-05-01' >= 2025. `below` and `above` compare stored
+// texts with the typed text instead. `+` removes the column's affinity; the other terms can use an index.
 
 /** @type {(sign: Sql) => Operator} */
 const below = (sign) => (column, value, text) =>
@@ -54,7 +54,7 @@ const above = (sign) => (column, value, text) =>
     : sql`(${column} ${sign} ${value} AND (+${column} < '' OR +${column} ${sign} ${text}))`;
 
 /**
- * Returns a text that sorts after each time of a day, in which a blank or a T follows the date.
+ * Returns a text that sorts after all timestamps of a day, as "U" is above " " and "T".
  * @param {string} day
  */
 const endOf = (day) => `${day}U`;
@@ -83,7 +83,7 @@ const OPERATORS = {
   "is not NULL": (column) => sql`${column} IS NOT NULL`,
 };
 
-/** The operators that take a day, each with the one that compares texts in the same way. */
+/** The operators that take a day, each with the one that it uses for dates stored as text. */
 const OF_DAYS = new Map([
   ["on day", "="],
   ["from day", "≥"],

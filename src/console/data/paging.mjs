@@ -1,5 +1,5 @@
-// Reads one page of a table. A page begins after the last row of the page before it, so SQLite
-// seeks in the table or an index, and never counts off the earlier rows. Only a view needs OFFSET.
+// Reads one page of a table, by keyset pagination: it begins after the last row of the page before.
+// So SQLite seeks in the table or an index. Only a view needs OFFSET.
 
 /** @import { TablePage } from "./data.mjs" */
 /** @import { Table } from "../schema.mjs" */
@@ -130,7 +130,7 @@ export async function readPage(page, extras) {
   const queries = ranges.map(
     (it) => sql`${selectRows(table, extras)}${where([...conditions, ...it])}${orderBy(order)} ${limit}`,
   );
-  // The list of sizes is a value too, and must stay whole.
+  // The JSON array of sizes from `selectRows` is a value too, and must not be shortened.
   const { results } = await run(page, queries, { value_limit: Math.max(VALUE_BYTES_MAX, 12 * table.columns.length) });
   const found = results.flatMap((result) => result.rows);
   const hasMore = found.length > PAGE_ROWS;

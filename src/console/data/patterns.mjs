@@ -4,7 +4,7 @@
 /** The node refuses a longer pattern. */
 const PATTERN_BYTES_MAX = 4096;
 
-/** Accents as characters of their own, which follow their letter. macOS writes names of files so. */
+/** Combining accents, which follow their letter. macOS writes file names in this form. */
 const ACCENTS = "[\u0300-\u036f]";
 const ACCENTS_OF_A_LETTER = new RegExp(`(?<=\\p{L})${ACCENTS}+`, "gu");
 
@@ -68,7 +68,7 @@ function anyVariant(spelling) {
  */
 export function patternOf(text, anchor) {
   const spellings = plain(text).match(/ss|ae|oe|./gsu) ?? [];
-  // `plain` also joins characters of other scripts, so the text as it was typed needs its own branch.
+  // `plain` also normalizes other scripts, so the text as it was typed needs its own alternative.
   const inAnyForm = `(?i)${anchor}(?:${escaped(text)}|${spellings.map(anyVariant).join("")})`;
   const inAnyCase = `(?i)${anchor}${escaped(text)}`;
   const encoder = new TextEncoder();

@@ -79,7 +79,7 @@ export function commitButton(
   /** @type {(() => HTMLElement) | undefined} */
   let commitLink;
 
-  // Behind the dialog stand the old rows and the filled form, which would tempt the user to write again.
+  // After an unknown outcome, the stale rows and the filled form would tempt the user to write again.
   const onClose = () => {
     if (!isUnsettled) return;
     announce("It is unknown whether your change was saved. Look at the data before you repeat it.", "bad");
@@ -89,7 +89,7 @@ export function commitButton(
     forgetSuccess();
     isUnsettled = true;
     output.closest("dialog")?.addEventListener("close", onClose);
-    // A repeat may find that the first attempt has committed.
+    // Prepared only once, because a retry may find that the first attempt has committed.
     commitLink ??= await prepareCommitLink({ database, caller }, table);
     try {
       await write.send();
@@ -120,7 +120,7 @@ export function commitButton(
  */
 
 /**
- * Runs the edit and rolls it back. So SQLite itself tells the stored values, and the number of rows.
+ * Runs the edit and rolls it back, to learn from SQLite the stored values and the number of rows.
  * @param {TablePage} page
  * @param {Edit} edit
  * @param {string[]} names
@@ -144,7 +144,7 @@ async function rehearse(page, { statement }, names) {
 async function effects(page, edit, words) {
   const { position, statement, before, changed } = edit;
   const names = [...(changed?.keys() ?? [])];
-  // The rehearsal comes first. A child row that appears after it makes the commit fail.
+  // The dry run comes first. A child row that appears after it makes the commit fail.
   const rehearsed = await rehearse(page, edit, names).catch((error) => failure(refusal(error, ROW_HAS_CHANGED)));
 
   const schema = await readSchema(page);
@@ -171,7 +171,7 @@ async function effects(page, edit, words) {
   const statements = [{ sql: statement, expect_changes: 1, expect_total_changes: rehearsed.total_changes }];
   const commit = { position, statements, mismatch: ROW_HAS_CHANGED, table: table.name, ...words };
   if (others > 0 && table.triggers.length > 0) commit.success += " Its triggers may have changed it again.";
-  // The warnings stand first, so that no long value pushes them out of sight.
+  // The warnings come first, so that no long value pushes them out of sight.
   return [
     ...warnings,
     total,

@@ -41,7 +41,7 @@ async function readRow(page, listed) {
   if (historyOf(position) !== historyOf(schema.position))
     throw new Error("The database was replaced. Reload the page.");
 
-  // A hidden rowid can pass to another row. Without a primary key, only the values tell.
+  // A hidden rowid can be reused. Without a primary key, only equal values identify the row.
   const row = results[0].rows.map((cells) => toRow(table, cells)).at(0);
   const identity = primaryKey(table).length > 0 ? primaryKey(table) : [...listed.values.keys()];
   /** @param {string} name */
@@ -116,7 +116,7 @@ export function openRow(page, listed) {
 
   const closing = new AbortController();
   opened.addEventListener("close", () => closing.abort());
-  // A saved edit builds the page again before the dialog reports its end. The row must not open then.
+  // A saved edit reloads the page before the dialog's close event. The URL must lose the row by then.
   page.signal.addEventListener("abort", () => closing.abort(), { signal: closing.signal });
 
   const address = addressOf(table, listed);

@@ -7,7 +7,7 @@ import { quoted } from "../sql.mjs";
 
 const OFFERS_MAX = 8;
 
-/** The words that a name cannot be without quotes, and other common ones. The most used come first. */
+/** Reserved words, which need quotes as names, and other keywords. The most used come first. */
 const KEYWORDS =
   `SELECT FROM WHERE ORDER GROUP BY LIMIT JOIN LEFT INSERT INTO VALUES UPDATE SET DELETE CREATE TABLE INDEX AND OR
   NOT NULL DISTINCT HAVING RETURNING DESC ADD ALL ALTER AS AUTOINCREMENT BETWEEN CASE CAST CHECK COLLATE COLUMN COMMIT CONSTRAINT
@@ -35,7 +35,7 @@ function offersAt(tables, text, caret) {
   const [, qualifier, word = ""] = before.match(/(?:(\w+)\.)?([\p{L}\d_]*)$/u) ?? [];
   if (!word && !qualifier) return { word, offers: [] };
 
-  // A qualifier is a table, or the word after one.
+  // A qualifier is a table's name, or its alias: the word after that name.
   const words = text
     .toLowerCase()
     .split(/[^\p{L}\d_]+/u)

@@ -145,7 +145,7 @@ async function runOnce(page, { text, args }) {
   try {
     return await run(page, text, { ...LIMITS, args, key: randomKey() });
   } catch (error) {
-    // The node takes no key for a VACUUM. A second one does no harm.
+    // The node refuses an idempotency key for VACUUM. Running that twice does no harm.
     const isVacuum = codeOf(error) === "KEY_INVALID" && /\bVACUUM\b/i.test(text);
     if (!isVacuum) throw error;
     return run(page, text, { ...LIMITS, args });
@@ -222,7 +222,7 @@ async function share(database, text, parameters) {
 
 /** @type {typeof execute} */
 async function explain(page, signal, { text, args }) {
-  // The node refuses an item with several statements. In a script, the later ones would run.
+  // As a list item, several statements are refused. As a script, the later ones would run.
   const { rows } = await runOne({ ...page, signal }, new Sql([`EXPLAIN QUERY PLAN ${text}`], args)).catch((error) => {
     throw codeOf(error) === "SQL_MANY_STATEMENTS" ? new Error("Select one statement to explain.") : error;
   });
@@ -323,7 +323,7 @@ export async function editor(page) {
     if (event.key === "Enter" && event.target instanceof HTMLInputElement && !event.repeat) start(execute);
   };
 
-  // A quick write has ended before the second click of a double click.
+  // Ignores the second click of a double click, which would repeat a quick write.
   const runButton = element("button", { className: "primary" }, "Run");
   runButton.onclick = ({ detail: clicks }) => {
     if (clicks <= 1) start(execute);

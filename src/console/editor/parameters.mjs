@@ -8,7 +8,7 @@ const FIELDS_MAX = 50;
 
 const [AS_TYPED, TEXT, NULL] = ["number or text", "text", "NULL"];
 
-/** In a link, the value of `:id` has the key `:id`, and its type this key with the name after it. */
+/** In a link, the value of `:id` is the URL parameter `:id`, and its type is `type:id`. */
 const TYPE_KEY = "type";
 
 /**

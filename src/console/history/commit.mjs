@@ -114,8 +114,8 @@ function staleTables(schema, commit, steps) {
 }
 
 /**
- * Tries the undo. If only rows of triggers stand in its way, such as the sum of a day that the commit
- * has begun, it leaves their tables to the triggers.
+ * Dry-runs the undo. If only rows that triggers maintain block it, such as a daily total that the
+ * commit has created, tries again and lets the triggers update those tables.
  * @param {Page} page
  * @param {Undo} undo
  */
@@ -177,7 +177,7 @@ async function reviewUndo(page, commit, { undo, steps, blocked }) {
  */
 function askToUndo(page, schema, commit) {
   const undo = planUndo(schema, commit);
-  // If the triggers of two tables write to each other, someone has still made the first change.
+  // If two tables' triggers write to each other, all would be left to triggers. Undo it directly.
   if (undoing(undo).length === 0) {
     undo.logs.clear();
     undo.mirrored.clear();
@@ -185,7 +185,7 @@ function askToUndo(page, schema, commit) {
 
   const container = element("div");
   const show = () => {
-    // An earlier review may still be at work, and must not fill the new one.
+    // An earlier dry run may still be running, and must not write into the new output.
     const output = element("div", { className: "stack" });
     container.replaceChildren(output);
     fill(output, async () => {
@@ -231,7 +231,7 @@ export async function commit(page) {
   const { database, params, signal } = page;
   const version = params.get("commit") ?? "";
   if (!/^[1-9]\d*$/.test(version)) throw new Error(`There is no version ${version}.`);
-  // The schema comes first, so that its position is not of a database that has replaced the commit's.
+  // The schema's position is read first, so the undo fails if the database is replaced meanwhile.
   const schema = await readSchema(page);
   /** @type {Listing} */
   const listing = await json(`${pathOf(database)}/commits/${version}`, { signal });

@@ -41,7 +41,7 @@ const commitLink = (database, version) =>
 
 /** @param {Commit} commit */
 function changesOf({ sql, tables }) {
-  // The tables behind a search index say nothing beside the rows that they index.
+  // Shadow tables, as of a search index, are left out if ordinary tables have changed too.
   const hasOwn = tables?.some((it) => !it.is_shadow);
   const listed = (tables ?? []).filter((it) => (it.is_compared || !sql) && !(it.is_shadow && hasOwn));
   const lines = listed.map((it) => bar(it.name, ...countsOf(it)));

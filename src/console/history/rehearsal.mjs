@@ -1,4 +1,4 @@
-// Tries an undo without committing it, to find the rows that stand in its way and what triggers would write.
+// Dry-runs an undo, to find the rows that block it, and what triggers would write.
 
 /** @import { Page, Statement } from "../api.mjs" */
 /** @import { Schema, Table } from "../schema.mjs" */
@@ -21,14 +21,14 @@ import { counted, difference, isSame, notShown, shown } from "../values.mjs";
 
 const ROWS_SHOWN = 20;
 
-/** An error ends a rehearsal, so each row that SQLite refuses costs one. */
+/** Most dry runs. An error ends one, so each row that SQLite refuses needs another. */
 const REHEARSALS_MAX = 25;
 
 const NO_EFFECTS = "No trigger writes, and no other row changes.";
 const NO_SHARE = "It is a counter, and nothing tells which part of its change belongs to the rows that stay.";
 
 /**
- * Tells the steps that would go through from those that would not.
+ * Splits the steps into those that would succeed and those that are blocked.
  * @param {Page} page
  * @param {Undo} undo
  */
@@ -96,7 +96,7 @@ function rowLink(database, { table, expected }) {
 }
 
 /**
- * Says why a row stands in the way.
+ * Says why a row cannot be undone.
  * @param {Page} page
  * @param {Schema} schema
  * @param {Blocked} step
@@ -139,7 +139,7 @@ export async function showBlocked(page, schema, blocked) {
 
 /**
  * Returns the statements that log what triggers write to a table, and the query for that log. They make
- * temporary triggers, which end with the rehearsal.
+ * temporary triggers, which the dry run rolls back.
  * @param {Table} table
  * @param {Write[]} writes
  * @param {number} number
@@ -151,7 +151,7 @@ function watching(table, writes, number) {
   /** @type {(side: string | null) => Sql[]} */
   const valuesOf = (side) => names.map((name) => (side ? sql`${quoted(side, name)}` : sql`NULL`));
 
-  // The undo's own update changes a column that no trigger sets.
+  // Logs only the triggers' updates. One by the undo itself changes a column that no trigger sets.
   const isSet = (/** @type {string} */ name) => writes.some((it) => it.columns.includes(name));
   const same = (/** @type {string} */ name) => sql`${quoted("old", name)} IS ${quoted("new", name)}`;
   const isByTrigger = joined(
@@ -197,7 +197,7 @@ export async function showTriggers(page, undo, steps) {
   const parts = logs.flatMap(({ table, names }, at) => {
     const found = results[results.length - logs.length + at].rows;
     if (found.length === 0) return [];
-    // Of updated rows, the key and the changed columns say all.
+    // If all rows are updates, only the key and the changed columns are shown.
     const isTelling = (/** @type {number} */ column) =>
       namesOfKey(table).includes(names[column]) ||
       found.some(([, kind, ...values]) => kind !== "updated" || !isSame(values[column], values[names.length + column]));

@@ -1,6 +1,6 @@
-// Keeps triggers from writing during an undo, because it takes back their rows itself.
+// Keeps triggers from writing during an undo, because the undo reverts their rows itself.
 //
-// Invariant: a shield is a temporary trigger, and ends within the undo's transaction.
+// Invariant: each *shield*, a temporary trigger with RAISE(IGNORE), is dropped before the commit.
 
 /** @import { Sql } from "../sql.mjs" */
 /** @import { Change, Write } from "./triggers.mjs" */
@@ -9,7 +9,7 @@
 import { integer, quoted, sql } from "../sql.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
 
-/** This table names the kind of write that the undo itself is making. */
+/** A temporary table with the *turn*: the verb and table that the undo itself is writing. */
 const TURN = quoted("quire turn");
 
 const EVENTS = { INSERT: sql`INSERT`, UPDATE: sql`UPDATE`, DELETE: sql`DELETE` };
@@ -22,8 +22,8 @@ const needsNoShield = ({ table, verb }, { logs, mirrored }) =>
   table.type !== "table" || mirrored.has(table) || (verb === "INSERT" && logs.has(table));
 
 /**
- * Returns what triggers may still write. A shield cannot tell the undo's update of a table from that of the
- * table's own trigger, and so updated_at gets a new time.
+ * Returns what triggers may still write. A shield cannot distinguish the undo's update of a table from one
+ * by the table's own trigger, so a column such as updated_at gets a new time.
  * @param {Undo} undo
  * @param {Step[]} steps
  */
@@ -45,7 +45,7 @@ export function withShields(undo, steps) {
   if (shields.length === 0) return [defer, ...steps.map((step) => ({ sql: step.sql, step }))];
 
   const nameOf = (/** @type {number} */ number) => quoted(`quire shield ${number}`);
-  // A trigger can have no parameters, so a turn is known by the number of its shield.
+  // A trigger can have no bound parameters, so a turn is stored as the number of its shield.
   const numberOf = (/** @type {Change} */ change) => integer(shields.findIndex((it) => turnOf(it) === turnOf(change)));
   const setUp = [
     sql`CREATE TEMP TABLE ${TURN} AS SELECT -1 AS shield`,

@@ -9,8 +9,8 @@ import { tokens } from "../sql.mjs";
 /** @typedef {{ table: Table, verb: Verb, columns?: string[] }} Change An update sets `columns`, or else any. */
 
 /**
- * How a trigger sets a column. A counter adds to its own value, and a derived one reads other stored values.
- * Any other is a stamp, such as a time or the id of the last order.
+ * How a trigger sets a column. A "counter" adds to its own value, and a "derived" column reads other stored
+ * values. Any other is a "stamp", such as a time or the id of the last order.
  * @typedef {"counter" | "derived" | "stamp"} Setting
  */
 
@@ -112,7 +112,7 @@ function statementsOn(definition, { verb, columns }) {
     if (!columns.some((name) => watched.includes(folded(name)))) return [];
   }
 
-  // A column may be named "begin", but no statement follows that.
+  // A column may be named "begin". The keyword is the one that a statement follows.
   const begin = upper.findIndex((it, at) => it === "BEGIN" && [...VERBS, "REPLACE", "SELECT"].includes(upper[at + 1]));
   /** @type {string[][]} */
   const statements = [[]];

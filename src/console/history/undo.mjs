@@ -1,10 +1,10 @@
-// Makes the transaction that takes back the rows of one commit.
+// Makes the transaction that reverts the rows of one commit.
 //
-// The rows that triggers wrote are among them. So triggers must not work during the undo (shields.mjs): some
-// would count twice, and others work in one direction only. They still feed logs and virtual tables,
-// and look after what only they can take back.
+// That includes the rows that triggers wrote. So triggers are suppressed (shields.mjs): some would count
+// twice, and others have no inverse. They still write to audit logs and virtual tables, and update the
+// values that only they can compute.
 //
-// Invariant: each statement changes one row, and overwrites no later change. No foreign key acts.
+// Invariant: each statement changes one row, overwrites no later change, and causes no cascade.
 
 /** @import { Commit, RowChange, TableChange } from "./commit.mjs" */
 /** @import { Values } from "../data/edits.mjs" */
@@ -22,7 +22,7 @@ import { isSame } from "../values.mjs";
 
 /**
  * One statement of an undo. `expected` has the key of its row, and the values that the row must still have.
- * Of its `counters`, it takes back the commit's difference, whatever they are now.
+ * From its `counters`, it subtracts what the commit has added, whatever their values are now.
  * @typedef {Change & { sql: Sql, expected: Values, counters?: string[] }} Step
  */
 
@@ -31,8 +31,8 @@ import { isSame } from "../values.mjs";
  * @typedef {object} Undo
  * @property {Schema} schema
  * @property {Part[]} parts The children come first.
- * @property {Set<Table>} logs They keep the rows of the mistake, and get those of the undo.
- * @property {Set<Table>} mirrored What triggers wrote there is taken back by their counterparts.
+ * @property {Set<Table>} logs Audit tables. They keep the commit's rows, and get those of the undo.
+ * @property {Set<Table>} mirrored Tables that are reverted by the inverse of the triggers that wrote them.
  * @property {boolean} isByColumn If a column has changed again, the other columns of its row are still undone.
  */
 
@@ -44,7 +44,7 @@ import { isSame } from "../values.mjs";
  * @property {Verb[]} verbs How the triggers of other tables may have written it in the commit.
  * @property {Map<string, Setting>} settings The columns that they may have set.
  * @property {Set<string>} kept The counters that the user leaves as they are.
- * @property {boolean} hasMirror True if the undo fires counterparts of those triggers.
+ * @property {boolean} hasMirror True if the undo fires triggers that revert what those wrote.
  */
 
 /** @param {Commit} commit */
@@ -116,7 +116,7 @@ export function planUndo(schema, commit) {
   const isLog = (table) => {
     const { inserted = 0, updated = 0, deleted = 0 } = changeOf(table) ?? {};
     const isOnlyAddedTo = [...done, ...undone].every((it) => it.table !== table || it.verb === "INSERT");
-    // The default settings of a new user must go with that user.
+    // Rows that a trigger adds for a new parent, such as a user's settings, are no audit log.
     const hasNewParent = schema.foreignKeys.some((it) => it.child === table && changeOf(it.parent)?.inserted);
     const isByTrigger = inserted === 0 || (writesTo(done, table, "INSERT").length > 0 && !hasNewParent);
     return isOnlyAddedTo && isByTrigger && updated + deleted === 0;
@@ -128,7 +128,7 @@ export function planUndo(schema, commit) {
     const settings = new Map(forth.flatMap((it) => [...it.settings]));
     const isSetBack = (/** @type {string} */ name) =>
       settings.get(name) === "stamp" || back.some((it) => it.columns.includes(name));
-    // A parent that comes back has counted its children already.
+    // A reinserted row already has its old totals, so triggers must not add its children again.
     const getsRowsBack = change.deleted > 0 && !verbs.includes("DELETE");
     const hasMirror = settings.size > 0 && back.length > 0 && [...settings.keys()].every(isSetBack) && !getsRowsBack;
     return { table, change, verbs, settings, hasMirror, kept: new Set() };
@@ -176,7 +176,7 @@ function childrenFirst(schema) {
  * @param {Value} old
  */
 function rowidFor(schema, table, values, old) {
-  // Without a primary key, only the old rowid makes a second undo fail. A virtual table may know rows by it.
+  // The old rowid is needed to make a second undo fail without a primary key, and for virtual tables.
   const key = primaryKey(table);
   const isUnique = key.length > 0 && key.every((name) => values.get(name) !== null);
   if (!isUnique || schema.tables.some((it) => it.type === "virtual")) return old;
@@ -184,7 +184,7 @@ function rowidFor(schema, table, values, old) {
 }
 
 /**
- * Returns further conditions, which keep a statement from a row whose children a foreign key would change.
+ * Returns further conditions, so that a statement skips a row whose change would cascade to children.
  * @param {Schema} schema
  * @param {Table} table
  * @param {string[] | null} columns Those that change, or null if the row is deleted.
@@ -210,8 +210,8 @@ function updating({ schema, isByColumn }, part) {
   const { table, settings, change } = part;
   const identity = [...table.key.map((it) => it.name), ...primaryKey(table)];
 
-  // A column such as updated_at changes with each later write, which must not stand in the way. It only
-  // counts if the commit has changed nothing else.
+  // A column such as updated_at changes with each later write, which must not block the undo. It is
+  // compared only if the commit has changed nothing else.
   const ownWrites = writesTo(writesAfter(schema, [{ table, verb: "UPDATE" }]), table, "UPDATE");
   const own = ownWrites.flatMap((it) => it.columns);
   const isVersion = (/** @type {string} */ name) => ownWrites.some((it) => it.settings.get(name) === "counter");
@@ -221,7 +221,7 @@ function updating({ schema, isByColumn }, part) {
 
   /** @type {(changed: string[], old: Values, now: Values) => Step} */
   return (all, old, now) => {
-    // The table's own trigger raises a version number. Set back, it would come twice.
+    // A version column that the table's trigger raises is not set back, or a number would repeat.
     const changed = all.every((name) => own.includes(name)) ? all : all.filter((name) => !isVersion(name));
     const counters = changed.filter(
       (name) =>
@@ -274,7 +274,7 @@ function stepsOf(undo, part) {
     if (changed.length > 0) {
       steps.UPDATE.push(updateOf(changed, old, now));
     } else if (!row.before && !undo.logs.has(table) && !isLeft("INSERT")) {
-      // The children go first, and their triggers may then set columns of this row.
+      // The children are deleted first, and their triggers may then set columns of this row.
       for (const name of leftColumns) now.delete(name);
       const statement = sql`${deletion(table, { values: now })}${withoutChildren(undo.schema, table, null)}`;
       // In a table that refers to itself, the later row is usually the child.
@@ -288,7 +288,7 @@ function stepsOf(undo, part) {
     }
   }
 
-  // A row with only stamps comes last. The table's own trigger may have taken it back by then.
+  // An update that compares nothing is last: the table's own trigger may have reverted it by then.
   const comparesNothing = (/** @type {Step} */ { columns = [], expected }) =>
     Number(!columns.some((name) => expected.has(name)));
   steps.UPDATE.sort((one, other) => comparesNothing(one) - comparesNothing(other));
@@ -301,7 +301,7 @@ function stepsOf(undo, part) {
  */
 export function undoing(undo) {
   const all = undo.parts.map((it) => stepsOf(undo, it));
-  // Updates let go of the rows that are then deleted, and deletions free the unique values of the old rows.
+  // Updates remove references to the rows that are then deleted. Deletions free unique values for inserts.
   return [
     ...all.flatMap((it) => it.UPDATE),
     ...all.flatMap((it) => it.DELETE),

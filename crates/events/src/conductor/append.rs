@@ -23,7 +23,7 @@ const ATTEMPTS_MAX: u32 = 64;
 
 impl Conductor {
     /// Appends an event of a registered type, and returns its version. Reactors get it in the next
-    /// sync. Fails with [`Error::OutOfSync`] if another instance has appended meanwhile.
+    /// [`Conductor::sync`]. Fails with [`Error::OutOfSync`] if another instance has appended first.
     pub async fn append<T: Any>(&self, event: &T) -> Result<u64, Error> {
         self.append_encoded(self.codec.encode(event)?).await
     }
@@ -42,7 +42,7 @@ impl Conductor {
 
     /// Like [`Conductor::append`], for an event that the caller has encoded, with its own time.
     pub async fn append_encoded(&self, mut event: Event) -> Result<u64, Error> {
-        // Processors must see the time that later readers will.
+        // Rounds to the stored microseconds, so that processors see the same time as later readers.
         event.time = from_micros(to_micros(event.time));
         let _processing = self.processing.lock().await;
         let appended = self.db.tx_rw(|tx| Box::pin(self.try_append(tx, event.clone()))).await;
@@ -91,7 +91,7 @@ impl Conductor {
         let mut commits = Vec::new();
         for (mut applied, processor) in join_all(first).await.into_iter().zip(&self.stateful) {
             if matches!(applied, Err(ApplyError::OutOfSync)) {
-                // An open transaction may have the pool's only connection.
+                // Once `tx` has begun, read through it: it may hold the pool's only connection.
                 let goal = SyncGoal { version: assumed, stop: None };
                 match tx.is_unused() {
                     true => catch_up(&self.codec, processor, &mut &self.db.0, goal).await?,

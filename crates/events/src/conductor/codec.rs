@@ -87,8 +87,7 @@ impl Codec {
         self.decode_for(None, event)
     }
 
-    /// Decodes an event for a plug-in that names its types. An event of another type has no
-    /// content.
+    /// Decodes an event for a plug-in that reads only `types`. Other payloads are not decoded.
     pub(super) fn decode_for(
         &self,
         types: Option<&[&str]>,

@@ -24,7 +24,7 @@ impl Db {
         Db::open_named(db, "system").await
     }
 
-    /// Opens the log of one of several systems in a database.
+    /// Like [`Db::open`], with another name. So a database can hold several conductors' logs.
     pub async fn open_named(db: Arc<dyn Database>, name: &str) -> Result<Db, Error> {
         Ok(Db(Tables { log: LogTable::open(&*db, "conductor", name).await?, db }))
     }
@@ -34,7 +34,7 @@ impl Db {
         SqlFeed::of(self.0.db.clone(), self.0.log.clone())
     }
 
-    /// Runs `work` on one state of the database. After a lost connection, `work` runs again.
+    /// Runs `work` on one snapshot of the database. After a lost connection, `work` runs again.
     pub async fn tx_read_only<'a, T, E: From<Error>>(
         &'a self,
         mut work: impl for<'t> FnMut(&'t mut TxReadOnly<'a>) -> BoxFuture<'t, Result<T, E>>,

@@ -3,13 +3,13 @@
 use crate::db::DbError;
 use crate::{BoxError, log, payload};
 
-/// An error of the conductor. An append has kept nothing, except after an unknown outcome.
+/// An error of the conductor. A failed append has written nothing, unless its outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The log has another version than the append assumed.
     #[error("version mismatch")]
     VersionMismatch,
-    /// Another event was appended while the processors judged this one.
+    /// Another event was appended while the processors validated this one.
     #[error("projection is out of sync")]
     OutOfSync,
     /// A processor has refused the event.
@@ -21,7 +21,7 @@ pub enum Error {
     /// The reactor with this id failed. The next sync gives it the same event again.
     #[error("synchronizing reactor {0}: {1}")]
     Reactor(i32, #[source] BoxError),
-    /// The projection with this id was never initialised.
+    /// The projection with this id has no stored position. A reactor counts as a projection.
     #[error("projection {0} has no version: call init_projection_version")]
     UnknownProjection(i32),
     /// Two reactors have this id.

@@ -1,4 +1,4 @@
-//! Runs a sync at the start, and then after each notification or poll.
+//! Calls [`Conductor::sync`] at the start, and then after each notification or poll.
 //!
 //! *Invariant*: a notification during a sync causes one more sync. So none is lost, and no buffer
 //! can overflow.
@@ -17,7 +17,7 @@ use super::db::Listener;
 use super::error::Error;
 use super::state::Conductor;
 
-/// Pause before the next sync if another instance runs a reactor. That instance may die.
+/// Retry delay for a reactor that was skipped because another instance runs it. That one may die.
 const SKIPPED_PAUSE: Duration = Duration::from_secs(1);
 
 /// The triggers of [`Conductor::listen`], and its end.
@@ -61,7 +61,7 @@ impl Conductor {
             let mut poller = poller.unwrap_or_else(|| stream::empty().boxed());
             while poller.next().await.is_some() {
                 due.notify_one();
-                // A poller that is always ready must not keep the syncs from running.
+                // A poller that is always ready must not starve the syncs.
                 tokio::task::yield_now().await;
             }
             pending().await
@@ -89,7 +89,7 @@ impl Conductor {
     }
 }
 
-/// Passes notifications on to `due`. Returns the listener's error, unless a poller replaces it.
+/// Forwards notifications to `due`. If the listener fails, returns its error, unless `has_poller`.
 async fn notify(
     listener: Option<Arc<dyn Listener>>,
     has_poller: bool,

@@ -14,7 +14,7 @@
 //! | `state`, `append`, `sync`, `listen` | the [`Conductor`] |
 //! | `iterator` | reads forward and backward |
 //!
-//! *Invariant*: an event gets the version after the one on which the processors have judged it.
+//! *Invariant*: an event that the processors have validated at version n gets version n + 1.
 
 mod append;
 mod codec;

@@ -1,4 +1,4 @@
-//! The three kinds of plug-ins. A processor may be asked about one event several times.
+//! The three kinds of plug-ins. A processor may be called several times for one event.
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
@@ -11,8 +11,8 @@ use crate::backoff::Backoff;
 /// Keeps its state in tables of the log's database. Only the instance that appends calls it.
 #[async_trait]
 pub trait StatelessProcessor: Send + Sync {
-    /// Judges an event. An error refuses it. Writes to `tx` are committed with the event.
-    /// A call of the conductor from here would wait for this append, and so never end.
+    /// Validates an event. An error refuses it. Writes to `tx` are committed with the event.
+    /// Calling the conductor from here would deadlock.
     async fn process(&self, event: &Message, tx: &mut TxRw<'_>) -> Result<(), BoxError>;
 }
 
@@ -20,7 +20,7 @@ pub trait StatelessProcessor: Send + Sync {
 /// dropped if the event is refused.
 pub type Commit<'a> = BoxFuture<'a, Result<(), BoxError>>;
 
-/// Reason why a [`StatefulProcessor`] does not take an event.
+/// Reason why a [`StatefulProcessor`] does not accept an event.
 #[derive(Debug)]
 pub enum ApplyError {
     /// The processor has another version than the caller assumed.
@@ -67,7 +67,7 @@ pub trait Reactor: Send + Sync {
     async fn react(&self, event: &Message, tx: &mut TxReadOnly<'_>) -> Result<(), BoxError>;
 
     /// Returns the names of the types that the reactor gets, or `None` for all. A reactor that
-    /// names its types also goes on while a stateful processor fails.
+    /// lists its types keeps running even while a stateful processor fails.
     fn event_types(&self) -> Option<&[&str]> {
         None
     }

@@ -18,17 +18,17 @@ use crate::log;
 /// The plug-ins of a conductor. Every instance of a system must have the same processors.
 #[derive(Clone, Default)]
 pub struct Plugins {
-    /// They judge an event first, one after the other.
+    /// They validate an event first, one after the other.
     pub stateless: Vec<Arc<dyn StatelessProcessor>>,
-    /// They judge an event next, all at the same time.
+    /// They validate an event next, concurrently.
     pub stateful: Vec<Arc<dyn StatefulProcessor>>,
-    /// They run in a sync, one after the other.
+    /// They run in [`Conductor::sync`], one after the other.
     pub reactors: Vec<Arc<dyn Reactor>>,
     /// Settings of the lease that an instance holds while it runs a reactor.
     pub reactor_lease: LeaseOptions,
 }
 
-/// A plug-in with the count of its failures.
+/// A plug-in with the state of its backoff.
 pub(super) struct PacedPlugin<P: ?Sized> {
     pub(super) plugin: Arc<P>,
     pacer: parking_lot::Mutex<Pacer>,
@@ -52,7 +52,7 @@ impl<P: ?Sized> PacedPlugin<P> {
     }
 }
 
-/// One instance of a system. Any number of instances may share a log.
+/// One instance of an application, which appends events and runs plug-ins. Many may share a log.
 pub struct Conductor {
     pub(super) db: Db,
     pub(super) codec: Codec,
@@ -118,7 +118,7 @@ impl Conductor {
             head => head?,
         };
         if feed.log() != self.db.0.log {
-            // The reactors' checkpoints have the old id in their names.
+            // The log has a new id, and the reactors' checkpoints are named by the old one.
             return Err(log::Error::Gone(feed.log().name).into());
         }
         self.record_committed(head);

@@ -1,7 +1,7 @@
 //! Gives stateful processors and reactors the events that they lack.
 //!
-//! *Invariant*: a reactor's version moves only after it has handled the event, and only under the
-//! fence of its lease. No write lock is held while a reactor runs.
+//! *Invariant*: a reactor's version moves only after it has handled the event, and that write
+//! checks its lease's fencing token. No write lock is held while a reactor runs.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::log::{self, Filter};
 /// Events that a plug-in reads at once.
 const READ_AHEAD: usize = 32;
 
-/// Times in a row that a stateful processor may refuse the event after its own version.
+/// Times in a row that a processor may answer `OutOfSync` for the version that it has reported.
 const OUT_OF_SYNC_MAX: u32 = 8;
 
 /// The version that a plug-in must reach, unless it is stopped before.
@@ -49,7 +49,7 @@ impl Conductor {
         self.sync_all(self.processing.try_lock().map_err(|_| Error::SyncInProgress)?, None).await
     }
 
-    /// Like [`Conductor::sync`], but waits for its turn.
+    /// Like [`Conductor::sync`], but waits for a running append or sync.
     pub(super) async fn sync_in_turn(&self, stop: &CancellationToken) -> Result<bool, Error> {
         let _syncing = self.syncing.lock().await;
         self.sync_all(self.processing.lock().await, Some(stop)).await
@@ -100,7 +100,7 @@ impl Conductor {
             Consumer::stored_as(feed, tables.db.clone(), &name, projection(log, id), &lease);
         let mut consumer = consumer.lease(self.reactor_lease.clone()).events_per_commit(1);
         if let Some(types) = reactor.plugin.event_types() {
-            // No event has the empty type, and a filter without types would match all.
+            // A filter without types matches all events, so add the type "", which no event has.
             consumer = consumer.filter(Filter::types(types.iter().copied().chain([""])));
         }
         let (handler, stop) = (Reaction(self, reactor), goal.stop.cloned().unwrap_or_default());

@@ -84,7 +84,7 @@ pub(super) fn projection(log: &LogTable, id: i32) -> Checkpoint {
 /// Reads the log.
 #[async_trait]
 pub trait Reader: Send {
-    /// Returns the log's SQL.
+    /// Returns the builder of the log's SQL statements.
     fn log(&self) -> &LogTable;
 
     /// Runs a statement of the application, and returns its rows.
@@ -183,7 +183,7 @@ impl<'a> TxReadOnly<'a> {
         TxReadOnly { tables, open: None }
     }
 
-    /// Ends the transaction. Returns the error that has ended it earlier.
+    /// Ends the transaction. If an error had aborted it already, returns that error.
     pub(super) async fn end(self) -> Option<DbError> {
         self.open?.abort().await
     }
@@ -271,7 +271,7 @@ impl<'a> TxRw<'a> {
         }
     }
 
-    /// Rolls back. Returns the error that has ended the transaction earlier.
+    /// Rolls back. If an error had aborted the transaction already, returns that error.
     pub(super) async fn rollback(self) -> Option<DbError> {
         match self.state {
             State::Open(open) => open.abort().await,

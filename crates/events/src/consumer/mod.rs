@@ -1,9 +1,9 @@
-//! A consumer is a reactor for any [`Feed`]: it gives each event to a handler, in order, in one
-//! process at a time. The handler's statements are committed with the checkpoint, and so happen
-//! exactly once. Its other effects happen at least once.
+//! A consumer gives each event of a [`Feed`] to a handler, in order, in one process at a time. The
+//! handler's statements are committed with the checkpoint, and so happen exactly once. Its other
+//! effects happen at least once.
 //!
-//! *Invariant*: a consumer handles only events that its feed had before it took its lease. A
-//! backup that has the lease also has these events. So the fence refuses the effects of lost ones.
+//! *Invariant*: a consumer handles only events that its feed had before it took its lease. So a
+//! restore that loses one of them also loses the lease, and the fencing check refuses its effects.
 
 mod turn;
 
@@ -37,7 +37,7 @@ pub trait Handler: Send + Sync {
     async fn handle(&self, event: &Event, effects: &mut Vec<Statement>) -> Result<(), BoxError>;
 }
 
-/// Reason why a consumer cannot go on.
+/// Reason why a consumer cannot continue.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -75,10 +75,10 @@ impl ConsumerState {
 pub struct Consumer {
     feed: Arc<dyn Feed>,
     db: Arc<dyn Database>,
-    /// Name for people.
+    /// Name for messages and logs.
     name: String,
     checkpoint: Checkpoint,
-    /// Their name is also that of the lease.
+    /// The records of failed events. `poisons.consumer` is also the name of the lease.
     poisons: Poisons,
     any_of: Vec<Filter>,
     park_after: u32,
@@ -123,7 +123,7 @@ impl Consumer {
         self
     }
 
-    /// Parks an event after so many failed attempts, and goes on. Later events then overtake it.
+    /// After so many failed attempts, sets an event aside for an operator, and continues.
     #[must_use]
     pub fn park_after(self, attempts: u32) -> Consumer {
         Consumer { park_after: attempts.max(1), ..self }
@@ -155,12 +155,12 @@ impl Consumer {
             let why = format!("the consumer {} reads {feed}: choose another name", self.name);
             return Err(log::Error::Invalid(why).into());
         }
-        // Other programs may move the number alone.
+        // Another program may have changed only the number. The stored event hash is then stale.
         let marked = position.parse().ok().filter(|it: &Position| it.number() == progress.position);
         Ok(marked.unwrap_or(Position::unmarked(progress.position)))
     }
 
-    /// Continues after another position. Effects of later events happen again, also parked ones'.
+    /// Moves the checkpoint to `to`. Later events are handled again, even parked or skipped ones.
     pub async fn seek(&self, to: Position) -> Result<(), Error> {
         let mut statements = self.save(self.position().await?, to)?;
         let forget = "DELETE FROM ev_checkpoint WHERE name IN (?1, ?2) AND position > ?3";
@@ -181,8 +181,8 @@ impl Consumer {
         self.catch_up_to(u64::MAX, handler, stop).await
     }
 
-    /// Catches up, and then follows the feed until `stop`. Waits for a database that is away. Tries
-    /// a stopped event again and again, until it succeeds or an operator skips it.
+    /// Catches up, and then follows the feed until `stop`. Waits out outages of the database.
+    /// Retries a failing event until it succeeds or an operator skips it.
     pub async fn run(&self, handler: &dyn Handler, stop: &CancellationToken) -> Result<(), Error> {
         let (events, orders) = (self.feed.watch(), self.db.watch(poison::TOPIC));
         let (mut failures, mut is_checked) = (0_u32, false);
@@ -229,7 +229,7 @@ impl Consumer {
     ) -> Result<bool, Error> {
         let (db, mut failures) = (&*self.db, 0_u32);
         while !stop.is_cancelled() {
-            // The first look saves the writes of a lease if there is nothing to do.
+            // Checks for work first, because taking and releasing the lease costs writes.
             let at = self.position().await?;
             let look = match self.feed.read(at, &self.any_of, 1).await {
                 // A restore between the two reads may have moved the checkpoint back too.
@@ -260,7 +260,7 @@ impl Consumer {
         Ok(true)
     }
 
-    /// Returns the statements that move the checkpoint, and so end a stop.
+    /// Returns the statements that move the checkpoint, and delete the record of a blocking event.
     fn save(&self, from: Position, to: Position) -> Result<Vec<Statement>, DbError> {
         let saved = ConsumerState { feed: self.feed.name(), position: to.to_string() };
         let state = serde_json::to_vec(&saved).ok().map(Into::into);

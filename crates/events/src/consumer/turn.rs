@@ -1,4 +1,4 @@
-//! A consumer's work under one lease.
+//! A *turn* is a consumer's work from taking its lease to releasing it.
 //!
 //! *Invariant*: when an event stops the consumer, all events before it are committed.
 
@@ -21,7 +21,7 @@ use crate::poison::{self, FailedAttempt, Poison, State};
 pub(super) enum TurnEnd {
     /// The lease is lost, or the checkpoint was moved.
     Replaced,
-    /// An event has failed, and is parked if it fails more often.
+    /// An event has failed, and must be retried. After enough failures it is parked.
     Again,
     Failed(Error),
 }
@@ -67,7 +67,7 @@ impl ConsumerTurn<'_> {
             let end = match events.clone().last() {
                 _ if page.next.number() <= last => page.next,
                 Some(event) => Position::of(event),
-                // The read fails if a restore has come before the lease.
+                // The read fails if the database was restored before the lease was taken.
                 None => feed.read(looked, any_of, 1).await.map(|_| looked)?,
             };
             let wanted = events.filter(|event| !orders.skipped.contains(&event.position));
@@ -159,7 +159,7 @@ impl ConsumerTurn<'_> {
         }
     }
 
-    /// Records an event that has failed. Succeeds if it is parked.
+    /// Records a failed event. Returns `Ok` if it is now parked, so that the turn continues.
     async fn fail(&mut self, event: &Event, why: BoxError) -> Result<(), TurnEnd> {
         let Consumer { db, name, poisons, park_after, .. } = self.consumer;
         let attempt =
@@ -185,7 +185,7 @@ impl ConsumerTurn<'_> {
         feed.read(self.at, &[], 1).await?;
         let before = Position::unmarked(poison.position.saturating_sub(1));
         let page = match feed.read(before, &[], 1).await {
-            // The first event of a log that was created again follows a dropped one.
+            // In a recreated log, the number before the first event is the dropped log's.
             Err(log::Error::BeyondHead { .. }) => feed.read(Position::START, &[], 1).await?,
             page => page?,
         };

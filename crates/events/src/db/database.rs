@@ -25,7 +25,7 @@ pub trait Database: Send + Sync + 'static {
     /// Runs a batch as one transaction, once per id. Returns the result of each statement.
     async fn write(&self, id: &WriteId, batch: Batch) -> Result<Vec<Done>, DbError>;
 
-    /// Begins a transaction without an id.
+    /// Begins a transaction without an idempotency key.
     async fn begin(&self, access: Access) -> Result<Tx, DbError>;
 
     /// Begins a transaction that may write, unless one with this id was committed before.
@@ -34,7 +34,7 @@ pub trait Database: Send + Sync + 'static {
     /// Watches for commits that name `topic`.
     fn watch(&self, topic: &str) -> Watch;
 
-    /// Returns the state of the schema gate. A database without a gate is always ready.
+    /// Returns the state of the schema gate, which blocks use of a database until it is migrated.
     fn status(&self) -> Status {
         Status::Ready
     }
@@ -73,7 +73,7 @@ pub enum Begun {
     Before(Vec<u8>),
 }
 
-/// State of a database's schema gate.
+/// State of a database's schema gate, which runs migrations once all nodes are upgraded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
     /// The database can be used.
@@ -84,7 +84,7 @@ pub enum Status {
     Closed(String),
 }
 
-/// Identifies one write over all its attempts. Engines remember an id for up to an hour.
+/// The idempotency key of a write, shared by its retries. Engines remember it for up to an hour.
 #[derive(Clone, Copy, Debug)]
 pub struct WriteId {
     bytes: [u8; 16],

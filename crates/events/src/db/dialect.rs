@@ -30,7 +30,7 @@ impl Dialect {
         }
     }
 
-    /// Returns the end of a SELECT that keeps the keys of its rows unchanged until the commit.
+    /// Returns the locking clause of a SELECT that keeps its rows' keys unchanged until the commit.
     pub(crate) fn key_lock(self) -> &'static str {
         match self {
             // SQLite has one writer at a time.
@@ -40,12 +40,12 @@ impl Dialect {
         }
     }
 
-    /// Returns the end of a SELECT that keeps its rows unchanged until the commit.
+    /// Returns the locking clause of a SELECT that keeps its rows unchanged until the commit.
     pub fn share_lock(self) -> &'static str {
         if self == Dialect::Postgres { " FOR SHARE" } else { self.key_lock() }
     }
 
-    /// Returns the words after a table that choose its index. Only SQLite needs them.
+    /// Returns the `INDEXED BY` clause. Only SQLite needs one.
     pub(crate) fn index_hint(self, index: &str) -> String {
         if self == Dialect::Sqlite { format!(" INDEXED BY {index}") } else { String::new() }
     }

@@ -2,7 +2,7 @@
 
 use quire_base::Fate;
 
-/// An error of a database. Except after [`DbError::OutcomeUnknown`], the call has kept nothing.
+/// An error of a database. Except after [`DbError::OutcomeUnknown`], the call has written nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DbError {
     /// A statement changed or returned another number of rows than it expected.
@@ -47,7 +47,7 @@ impl DbError {
         self.fate() != Fate::Reject
     }
 
-    /// Returns the index of the statement that found its condition unmet, or a duplicate.
+    /// Returns the statement's index for [`DbError::Unmet`] and [`DbError::Duplicate`].
     pub fn statement(&self) -> Option<usize> {
         match self {
             DbError::Unmet { statement } | DbError::Duplicate { statement } => Some(*statement),

@@ -15,7 +15,7 @@ pub struct PoolOptions {
     /// Time limit of an attempt, and the time after which no retry begins. Default: 15 s.
     /// A third of it is the time limit for a new connection.
     pub timeout: Duration,
-    /// Interval at which a watch polls for commits that it cannot learn of. Default: 100 ms.
+    /// Interval at which a watch polls, if the engine does not report commits. Default: 100 ms.
     pub poll_every: Duration,
 }
 

@@ -30,7 +30,7 @@ impl Retries {
     pub async fn after(&mut self, error: DbError) -> Result<(), DbError> {
         self.failures += 1;
         self.may_have_committed |= error.fate() == Fate::OutcomeUnknown;
-        // A statement has run, so the database did not know the id.
+        // A statement has run, so the id was new: no earlier attempt has committed.
         self.may_have_committed &= error.statement().is_none();
         let pause = Backoff::SHORT.pause(self.failures);
         if error.is_temporary() && self.begun.elapsed() + pause < self.timeout {

@@ -19,7 +19,7 @@ pub struct Statement {
     pub params: Vec<Value>,
     /// In a batch: the number of rows that the statement must change, or a query must return.
     pub expect: Option<u64>,
-    /// In a read: the result ends with the row that reaches this size.
+    /// In a read: no more rows are returned once their total size has reached this.
     pub bytes_max: usize,
 }
 
@@ -73,7 +73,7 @@ impl Statement {
     }
 }
 
-/// Statements that are kept together or not at all.
+/// Statements that are committed together or not at all.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Batch {
     /// The statements, in order.
@@ -118,7 +118,7 @@ impl Done {
     /// Returns the value of the statement at `index`, which must have returned a number.
     pub(crate) fn number(done: &[Done], index: usize) -> Result<u64, DbError> {
         let value = done.get(index).and_then(|done| done.value).map(i64::cast_unsigned);
-        // A stored answer of another write has other statements.
+        // The value is missing only if the id was reused, so that `done` is another write's result.
         value.ok_or_else(|| DbError::Refused("the write's id was used for another write".into()))
     }
 }

@@ -41,8 +41,8 @@ pub(crate) async fn begin_attempt(db: &dyn Database, id: &WriteId) -> Result<Tx,
     Ok(tx)
 }
 
-/// Returns `None` if a transaction was committed, and else its error. Asks the database if the
-/// commit had no answer. Fails if that leaves the outcome unknown.
+/// Returns `None` if a transaction was committed, and else its error. If the commit got no answer,
+/// looks `id` up in the database. Fails if that leaves the outcome unknown.
 pub(crate) async fn resolve(
     db: &dyn Database,
     id: &WriteId,

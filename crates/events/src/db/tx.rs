@@ -1,7 +1,7 @@
 //! Transactions in which code of the application runs between statements.
 //!
-//! *Invariant*: the first error, and a call that is given up, roll the transaction back. All later
-//! calls fail. So a program that ignores an error cannot commit a part of its work.
+//! *Invariant*: the first error or cancelled call rolls the transaction back. All later calls fail.
+//! So a program that ignores an error cannot commit a part of its work.
 
 use async_trait::async_trait;
 
@@ -82,7 +82,7 @@ impl Tx {
         }
     }
 
-    /// Rolls back. Returns the error that has ended the transaction earlier.
+    /// Rolls back. If an error had aborted the transaction already, returns that error.
     pub(crate) async fn abort(self) -> Option<DbError> {
         let failure = self.failure().cloned();
         self.rollback().await;

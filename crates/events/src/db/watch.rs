@@ -42,8 +42,8 @@ impl Watch {
         }
     }
 
-    /// Returns the number of intervals that have passed, and the rest of the present one. Each one
-    /// counts as a commit. So polling also works for a caller that gives its waits up.
+    /// Returns the number of elapsed polling intervals, and the time until the next. Each counts as
+    /// a commit, so polling also works for a caller that keeps cancelling its waits.
     fn polls(&self) -> Option<(u64, Duration)> {
         let (passed, interval) = (self.made.elapsed(), self.poll_every?.as_nanos().max(1));
         let (count, begun) = (passed.as_nanos() / interval, passed.as_nanos() % interval);

@@ -40,7 +40,7 @@ pub trait Feed: Send + Sync + 'static {
     /// Watches for new events.
     fn watch(&self) -> Watch;
 
-    /// Returns a name that tells this feed from others, or nothing.
+    /// Returns a name that distinguishes this feed from others. It may be empty.
     fn name(&self) -> String {
         String::new()
     }

@@ -15,7 +15,7 @@ use crate::log::{Error, Event};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     number: u64,
-    /// The upper half is a hash. The lower half is that of the event's time, which SQL can check.
+    /// 32 bits of a hash of the event, then the low 32 bits of its time, which SQL can check.
     mark: Option<u64>,
 }
 
@@ -23,7 +23,7 @@ impl Position {
     /// The position before the first event.
     pub const START: Position = Position::unmarked(0);
 
-    /// Makes a position from a number alone. It fits any event with that number.
+    /// Makes a position without a fingerprint. It matches any event with that number.
     pub const fn unmarked(number: u64) -> Position {
         Position { number, mark: None }
     }

@@ -22,7 +22,7 @@ use crate::schema;
 /// Kind in `ev_log` of a stream that has its own table.
 const STREAM_TABLE: &str = "stream table";
 
-/// The writer of a store. Stores of different kinds may have the same name.
+/// Which of the crate's APIs writes a store. Stores of different kinds may have the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kind {
@@ -70,7 +70,7 @@ impl FromStr for Kind {
 /// A store of a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogInfo {
-    /// Its writer.
+    /// Which API writes it.
     pub kind: Kind,
     /// Its name.
     pub name: String,
@@ -182,7 +182,7 @@ impl SqlFeed {
         Ok(BackwardPage { events, next, head: head.number() })
     }
 
-    /// Opens the envelopes of a data store's events.
+    /// For a data store, decodes each event's stored [`Envelope`] into payload and metadata.
     fn unpack(&self, events: &mut [Event]) {
         if self.log.lock().kind == Kind::DataStore.as_str() {
             events.iter_mut().for_each(|event| Envelope::unpack(&mut event.content));
@@ -205,7 +205,7 @@ impl SqlFeed {
         let old = self.log();
         let found = LogTable::find(&*self.db, old.kind, &old.name).await?;
         let found = found.ok_or_else(|| Error::Gone(old.name.clone()))?;
-        // A reader at the start has no position that would show the loss of the dropped events.
+        // A reader at position 0 has no event whose loss would reveal the drop.
         if found.id() != old.id() && dropped::is_dropped(&*self.db, &old).await? {
             return Err(Error::Gone(old.name));
         }
@@ -214,8 +214,8 @@ impl SqlFeed {
         Ok(found)
     }
 
-    /// Returns `after` with its mark, and the page after it. With a limit of 0, the page has no
-    /// events and ends at the head.
+    /// Returns `after` with its fingerprint, and the page after it. With a limit of 0, the page has
+    /// no events and ends at the head.
     async fn select(
         &self,
         after: Position,
@@ -293,7 +293,7 @@ fn page(
         }
     }
     let next = passed.as_ref().or(events.last()).map_or(after, Position::of);
-    // SQL by hand may have raised the head without an event. A reader must not wait for that one.
+    // Manual SQL may have raised the head without adding an event. A reader must not wait for it.
     let head = if next == after { after.number() } else { head };
     Ok((after, Page { events, next, head }))
 }

@@ -1,7 +1,7 @@
 //! Follows a feed. The next page is read while the caller works on the present one.
 //!
 //! *Invariant*: the position moves only past events that have arrived. A call that fails or is
-//! given up loses no event, and can be repeated.
+//! cancelled loses no event, and can be repeated.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::db::{DbError, Watch};
 use crate::limits::{FIRST_PAGE_EVENTS, PAGE_EVENTS_MAX};
 use crate::log::{Error, Event, Filter};
 
-/// Pause before a lasting error is returned again.
+/// Pause before a permanent error is returned again, so that the caller does not spin.
 const REPEAT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Number of events for a reader's next page. It begins low, and grows while the pages are full.
@@ -47,7 +47,7 @@ pub struct Subscription {
     /// Positions before and after the events of `page`.
     position: Position,
     next: Position,
-    /// Version of the watch before a read that has reached the head.
+    /// Set once a read has reached the head: the watch's version from before that read.
     seen: Option<u64>,
     /// The running read, and the version of the watch before it.
     reading: Option<(JoinHandle<Result<Page, Error>>, u64)>,
@@ -73,7 +73,7 @@ pub fn follow(feed: impl Feed, after: Position, any_of: Vec<Filter>) -> Subscrip
 
 impl Subscription {
     /// Returns the next event, and waits for it if necessary. After an error, call again. Only
-    /// [`Error::BeyondHead`] lasts: follow again from a position that the restore has kept.
+    /// [`Error::BeyondHead`] is permanent: follow again from a position that the restore has kept.
     pub async fn next(&mut self) -> Result<Event, Error> {
         loop {
             if let Some(event) = self.page.pop_front() {

@@ -15,7 +15,7 @@ use crate::lease::Fence;
 use crate::limits::{self, APPEND_EVENTS_MAX, PAYLOAD_BYTES_MAX};
 use crate::log::{Event, Filter, LogTable, NewEvent, Source};
 
-/// Items of `none_since`.
+/// Most items of an append's `none_since`.
 const CONDITIONS_MAX: usize = 64;
 
 const LAST_TIME: &str = "SELECT created_at FROM ev_event \
@@ -115,7 +115,7 @@ fn check_ids(events: &[NewEvent]) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Meaning of a statement that is unmet, or finds a duplicate.
+/// What it means if a statement of the batch has the wrong row count, or finds a duplicate.
 #[derive(Clone, Copy)]
 enum Reason<'a> {
     Rewound(Position),
@@ -201,7 +201,7 @@ impl LogAppend {
         Ok(answer(&Event { position: Done::number(&done, results)?, content }))
     }
 
-    /// Returns the version of the event that `later` events follow, if the writer expects one.
+    /// With an expected version: returns the version of the event `later` places before the last.
     fn known_version(&self, later: u64) -> Option<u64> {
         let before = self.writer.as_ref()?.expected_version?;
         Some(before.saturating_add(self.events.len() as u64 - later))
@@ -210,7 +210,7 @@ impl LogAppend {
     /// Returns the statements that check the conditions and insert the events.
     fn plan(&self, log: &LogTable) -> Vec<(Statement, Option<Reason<'_>>)> {
         let (mut plan, count) = (Vec::new(), self.events.len() as u64);
-        // These come first, because a number without a mark is compared with the head.
+        // These checks come first, so that they see the log as it was before this append.
         for (_, after) in &self.none_since {
             plan.push((log.check_position(*after), Some(Reason::Rewound(*after))));
         }
@@ -237,7 +237,7 @@ impl LogAppend {
         plan
     }
 
-    /// Returns the answer after a failed batch. A repeat that is known by its ids succeeds.
+    /// Returns the answer after a failed batch. A retry whose events are all stored succeeds.
     async fn explain(
         &self,
         db: &dyn Database,

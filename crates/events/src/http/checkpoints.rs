@@ -1,5 +1,5 @@
-//! `/db/DB/checkpoints/NAME`. The column `failed` holds the saved position with its mark (the
-//! event's fingerprint), and `scanned_to` the id of the log that the last save has named.
+//! `/db/DB/checkpoints/NAME`. Two columns are reused: `failed` holds the saved position with its
+//! mark (the event's fingerprint), and `scanned_to` the id of the log that the last save has named.
 //!
 //! *Invariant*: the client's SQL is committed only together with a move of the checkpoint to a
 //! higher position. So that SQL takes effect once.
@@ -92,8 +92,8 @@ impl NamedCheckpoint {
         error.into().at(self.kind, self.log.as_deref().unwrap_or_default(), position)
     }
 
-    /// Fails if `position` is that of a dropped log. Its number shows that, even without a mark.
-    /// For position 0, which each log has, only the log's id that was recorded with its save does.
+    /// Fails if `position` is in a dropped log. Numbers are not reused, so the number shows that.
+    /// Every log has position 0, so there the log id that was recorded with the save decides.
     async fn check_not_dropped(
         &self,
         db: &Arc<dyn Database>,
@@ -130,10 +130,10 @@ impl NamedCheckpoint {
         Ok(Some(dropped::former_name(row.take(0)?, &row.take::<String>(1)?)))
     }
 
-    /// Records the log of a saved checkpoint, for its lag. Writes only if the log has changed.
+    /// Records which log a checkpoint reads, for the list of lags. Writes only if that has changed.
     ///
-    /// This is no part of the save's batch, which must stay that of 0.15: during an upgrade, a
-    /// repeat with the same key can reach a leader of the other release.
+    /// This is not in the save's batch, which must stay as in release 0.15: during an upgrade, a
+    /// retry with the same idempotency key can reach a leader of the other release.
     async fn record_log(
         &self,
         db: &dyn Database,
@@ -157,7 +157,7 @@ impl NamedCheckpoint {
         let saved = row.as_mut().map_or(Ok(None), |row| row.take::<Option<String>>(2))?;
         let saved = saved.and_then(|text| text.parse::<Position>().ok());
         let Progress { position, state } = Progress::from_row(row)?;
-        // Other programs may move the number alone.
+        // Another program may have changed only the number. The stored mark is then stale.
         let position = match (saved.filter(|it| it.number() == position), feed) {
             (Some(saved), _) => saved,
             (None, Some(feed)) => {
@@ -170,7 +170,7 @@ impl NamedCheckpoint {
         Ok(format!(r#"{{"position":"{position}",{state}}}"#))
     }
 
-    /// Returns a statement that is unmet if the number of `at` is saved with another mark.
+    /// Returns a statement that fails its batch if the number of `at` is saved with another mark.
     fn check_mark(&self, at: Position) -> Statement {
         let other = format!(
             "SELECT 1 FROM ev_checkpoint WHERE {IS_NAMED} AND failed LIKE ?3 AND failed <> ?4"
@@ -219,8 +219,8 @@ impl SaveRequest {
     pub(super) async fn run(self, db: Arc<dyn Database>, id: &WriteId) -> Result<String, Refusal> {
         let SaveRequest { named, from, to, state, fence, effects } = self;
         let feed = named.open(&db).await?;
-        // A checkpoint may move back from a lost event, but not on into a new log. Staying in
-        // place counts as going on: an idle consumer does that, and it would record the new log.
+        // A checkpoint in a dropped log may move back, but not on into the new log. An unchanged
+        // position counts as forward: an idle consumer's save would record the new log.
         let goes_on = to.number() >= from.number();
         let is_checked_by_mark = feed.is_some() && if_marked(from).is_some();
         if !is_checked_by_mark && goes_on {

@@ -13,8 +13,8 @@ const IS_LOG: &str = "kind = 'log' AND name = ?1";
 const KEEP_EVENTS: &str = "CREATE TRIGGER ev_event_keep BEFORE DELETE ON ev_event
   BEGIN SELECT RAISE(ABORT, 'events are append-only'); END";
 
-/// Moves the first append of a log past the dropped numbers. As a trigger, this also holds for
-/// programs and leaders of earlier releases. An empty log keeps the head 0, which is a position.
+/// Makes a recreated log continue after the numbers of the dropped one. As a trigger, this also
+/// holds for programs and leaders of earlier releases. An empty log keeps the head 0.
 const CONTINUE_NUMBERS: &str = "CREATE TRIGGER IF NOT EXISTS ev_log_continue
   AFTER UPDATE OF head ON ev_log WHEN OLD.head = 0 AND NEW.head > 0 AND NEW.kind = 'log'
   BEGIN UPDATE ev_log SET head = head + coalesce((SELECT head FROM ev_log
@@ -40,7 +40,7 @@ pub(super) async fn run(
     Ok(serde_json::json!({ "dropped_events": Done::number(&done, 0)? }).to_string())
 }
 
-/// The first statement counts the events. None contains the log's id, so a repeat is the same batch
+/// The first statement counts the events. None contains the log's id, so a retry is the same batch
 /// even if the log was created again meanwhile.
 fn statements(name: &str, last_lost: u64) -> Vec<Statement> {
     let of_log = |sql: String| Statement::new(sql).bind(name);
@@ -52,7 +52,7 @@ fn statements(name: &str, last_lost: u64) -> Vec<Statement> {
         of_log(format!("DELETE FROM ev_event WHERE log_id = {id}")),
         Statement::new(KEEP_EVENTS),
         of_log(format!("DELETE FROM ev_tag WHERE log_id = {id}")),
-        // Other checkpoints stay, because a missing one would silently begin with the new log.
+        // Only snapshots go. A consumer without its checkpoint would silently start the new log.
         of_log(format!(
             "DELETE FROM ev_checkpoint \
              WHERE name >= 'snapshot:' || {id} || ':' AND name < 'snapshot:' || {id} || ';'"
@@ -64,7 +64,7 @@ fn statements(name: &str, last_lost: u64) -> Vec<Statement> {
         ))
         .bind(last_lost),
         Statement::new(CONTINUE_NUMBERS),
-        // The new name fails the appends of open handles, and the head 0 stops older projectors.
+        // Renaming fails the appends of open handles. The head 0 stops older releases' projectors.
         of_log(format!(
             "UPDATE ev_log SET kind = '{KIND}', name = 'dropped ' || id || ': ' || name, head = 0 \
              WHERE {IS_LOG}"

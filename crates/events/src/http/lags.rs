@@ -1,6 +1,6 @@
 //! `GET /db/DB/checkpoints`: the checkpoints of consumers, and how far each is behind its log.
 //!
-//! *Invariant*: a checkpoint has a lag only if its log is known, and still has its event.
+//! *Invariant*: a lag is reported only if the log is known, and still has the checkpoint's event.
 
 use std::sync::Arc;
 
@@ -25,11 +25,11 @@ const CONDUCTOR: &str = "conductor:";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(into = "&str")]
 pub enum LagStatus {
-    /// Its log has its event.
+    /// The log has the event at the checkpoint's position.
     Ok,
     /// It was saved without its log, or its log is in another database.
     UnknownLog,
-    /// Its log no longer has its event.
+    /// The log no longer has that event, as after a restore.
     Lost,
     /// Its log was dropped.
     Dropped,
@@ -51,7 +51,7 @@ impl From<LagStatus> for &'static str {
 pub struct CheckpointLag {
     /// Its name, as it is stored.
     pub name: String,
-    /// Its part.
+    /// Part of the consumer's work, such as an aggregate's id. It may be empty.
     pub part: String,
     /// Kind of its log.
     pub kind: Option<String>,
@@ -155,8 +155,8 @@ async fn read_stored(
     }
 }
 
-/// Snapshots and projections can have millions of rows. If `name` is of such an owner, returns the
-/// lowest name after all of that owner's rows.
+/// The checkpoints of snapshots and projections can be millions, and are not listed. If `name` has
+/// such a reserved prefix, returns the lowest name after all names with that prefix.
 fn end_of_unlisted(name: &str) -> Option<String> {
     let is_reactor = name.starts_with(consumer::PREFIX) || name.starts_with(CONDUCTOR);
     if is_reactor || !checkpoint::is_reserved(name) {
@@ -197,7 +197,7 @@ impl StoredCheckpoint {
             (LogReference::Id(row.take(4)?), row.take::<Option<String>>(5)?.unwrap_or_default())
         };
 
-        // Other programs may move the number alone.
+        // Another program may have changed only the number. The stored event hash is then stale.
         let marked = marked.parse::<Position>().ok().filter(|it| it.number() == progress.position);
         let position = marked.unwrap_or(Position::unmarked(progress.position));
         Ok(StoredCheckpoint { name, part: row.take(3)?, position, link })
@@ -227,8 +227,8 @@ impl StoredCheckpoint {
             return Ok(CheckpointLag { status: LagStatus::Dropped, ..known });
         };
 
-        // Only the event's fingerprint proves that a consumer reads this log, and not its namesake
-        // elsewhere.
+        // Only the event's fingerprint proves that a consumer reads this log, and not one with the
+        // same name in another database.
         let needs_proof = matches!(self.link, LogReference::Feed(_));
         match feed.head_after(self.position).await {
             Ok(_) if needs_proof && self.position.time_bits().is_none() => Ok(unknown),
@@ -256,7 +256,7 @@ struct LinkedLog {
     /// `None` if the log was dropped.
     feed: Option<SqlFeed>,
     last_dropped: u64,
-    /// True if the link names a dropped log, and not the present one of that name.
+    /// True if the checkpoint refers to a dropped log, and not to the present one of that name.
     is_link_dropped: bool,
 }
 
@@ -278,7 +278,7 @@ impl LinkedLog {
                 let name: String = row.take(1)?;
                 is_link_dropped = kind == dropped::KIND;
                 if is_link_dropped {
-                    // The position's number tells whether it is of that log or of a new one.
+                    // The position's number shows if it is in the dropped log or in a new one.
                     (Kind::Log.to_string(), dropped::former_name(*id, &name))
                 } else {
                     (kind, name)

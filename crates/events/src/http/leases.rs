@@ -107,7 +107,7 @@ async fn take(
     name: &str,
     ttl: Duration,
 ) -> Result<String, Refusal> {
-    // A repeat must name the same owner.
+    // The owner is derived from the idempotency key, so that a retry sends the same batch.
     let owner = xxh3_128(&id.bytes()).to_le_bytes();
     let Some(fence) = lease::take(db, id, name, owner, None, ttl).await? else {
         return Err(Refusal::new(409, "LEASE_HELD", format!("the lease {name} has an owner")));

@@ -1,6 +1,6 @@
 //! Finds, lists and creates logs.
 //!
-//! *Invariant*: no request updates tables that exist. They may belong to a schema gate.
+//! *Invariant*: no request migrates existing tables. The application's schema gate may do that.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::schema;
 const FIND: &str = "SELECT id FROM ev_log WHERE kind = 'log' AND name = ?1 \
     AND (SELECT max(readable_from) FROM ev_schema) <= ?2";
 
-/// Looks for a log without asking a quorum. It may miss the log, or return an outdated id.
+/// Finds a log by a local read, without a quorum. It may miss the log, or return a stale id.
 pub(super) async fn find_quickly(
     db: &dyn Database,
     name: &str,

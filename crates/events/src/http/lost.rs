@@ -1,4 +1,4 @@
-//! What status 410 tells a reader about its lost position.
+//! The details of status 410, for a reader whose position was lost in a restore or a drop.
 //!
 //! *Invariant*: `resume_after` is set only if a reader that continues there skips no event.
 
@@ -15,7 +15,7 @@ pub struct LostPosition {
     pub log: String,
     /// The reader's position.
     pub position: Position,
-    /// The node fills this in.
+    /// Where the reader can continue. The node sets it, from its records of restores.
     pub resume: ResumePoint,
 }
 
@@ -30,7 +30,7 @@ impl LostPosition {
 /// Where a reader can continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResumePoint {
-    /// The reader has read exactly the present events up to this position.
+    /// Up to this position, the log has exactly the events that the reader has read.
     After(Position),
     /// The reader's log was dropped, so all present events are new to it.
     Dropped,

@@ -12,8 +12,8 @@
 //! | `drop` | drops a log |
 //! | `lost`, `trail` | where a reader continues after a restore |
 //!
-//! *Invariant*: a write with the caller's id is one batch, which contains no time and no random
-//! bytes. So a repeat is the same batch, and gets the same answer.
+//! *Invariant*: a write with the caller's idempotency key is one batch, which contains no time and
+//! no random bytes. So a retry is the same batch, and gets the same answer.
 
 mod append;
 mod checkpoints;

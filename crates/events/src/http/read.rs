@@ -19,8 +19,8 @@ use crate::log::{self, Event, Filter, dropped};
 /// Events of a page without the option `limit`.
 const LIMIT: usize = 100;
 
-/// Names for the usual order of events. Release 0.15 ignores the option `order`, which gives the
-/// right result for these.
+/// Values of `order` that mean oldest first. All are accepted, because release 0.15 ignored the
+/// option, and so gave the right result for them.
 pub const OLDEST_FIRST: [&str; 7] =
     ["asc", "ascending", "forward", "forwards", "oldest", "position", "seq"];
 
@@ -29,7 +29,7 @@ pub(super) struct LogRead {
     log: String,
     /// The option `after` or `before`. `None` means the end of the log.
     start: Option<Position>,
-    /// The option `dropped`: what an earlier stream at position 0 has reported.
+    /// The option `dropped`: the last dropped number that an earlier stream has told this reader.
     known_dropped: Option<u64>,
     is_backward: bool,
     limit: usize,
@@ -86,8 +86,8 @@ impl LogRead {
         Ok((feed, after))
     }
 
-    /// For a reader at position 0, which each log has: returns the last dropped number, and fails
-    /// if it is above the one that the reader knows. Returns 0 for other readers.
+    /// Position 0 exists in every log, and so cannot reveal a drop. For a reader there, returns the
+    /// last number of the dropped log, and fails if that is above `known_dropped`. Else returns 0.
     async fn check_dropped(&self, feed: &SqlFeed, after: Position) -> Result<u64, Refusal> {
         if self.kind != Kind::Log || after.number() > 0 {
             return Ok(0);

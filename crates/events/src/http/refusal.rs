@@ -10,7 +10,7 @@ pub(super) const NO_LOG: &str = "NO_LOG";
 const REWOUND: &str = "REWOUND";
 pub(super) const CONDITION_FAILED: &str = "CONDITION_FAILED";
 
-/// The reason why a request has failed. Except with status 504, the request has kept nothing.
+/// The reason why a request has failed. Except with status 504, the request has written nothing.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Refusal {
@@ -20,13 +20,13 @@ pub struct Refusal {
     pub code: &'static str,
     /// The reason, for people.
     pub message: String,
-    /// The database's error, if that error is the whole reason. The node knows more about it.
+    /// The database's error, if that is the whole reason. The node may then give more detail.
     pub cause: Option<DbError>,
     /// The position that has caused status 410.
     pub lost: Option<Box<LostPosition>>,
     /// One more field of the JSON.
     pub(super) detail: Option<(&'static str, u64)>,
-    /// Statements of the failed batch before those of the client.
+    /// Number of internal statements that precede the client's in the failed batch.
     pub(super) own_statements: usize,
 }
 
@@ -78,8 +78,8 @@ impl Refusal {
         json.to_string()
     }
 
-    /// Takes the node's message about [`Refusal::cause`]. Returns it with the number that the
-    /// failed statement has in the request. The client does not know the other statements.
+    /// Rewrites the node's message about [`Refusal::cause`], so that the failed statement is
+    /// numbered as in the client's request, without the internal statements.
     pub fn renumber(&self, message: &str) -> String {
         match phrases::split_batch(message) {
             Some((number, why)) if (1..number).contains(&self.own_statements) => {

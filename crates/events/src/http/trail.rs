@@ -4,8 +4,8 @@
 //! replaced. A reader whose position is on the trail has read the earlier events of that trail. It
 //! continues after the last of them that the present log has too.
 //!
-//! *Invariant*: a trail proves a position by the events' marks (fingerprints) alone. So it holds
-//! after any number of restores, of whatever file.
+//! *Invariant*: positions are compared only by their events' fingerprints. So the result is right
+//! after any number of restores, from any backup.
 
 use std::fmt;
 use std::str::FromStr;
@@ -19,8 +19,8 @@ use crate::log::Error;
 pub struct Trail(Vec<Position>);
 
 impl Trail {
-    /// Reads the positions of the last `count` events. `fork` is the number after which events will
-    /// probably be lost. That event and the next are added, however old they are.
+    /// Reads the positions of the last `count` events. `fork` is the number after which the restore
+    /// will probably lose events. That event and the next are added, however old they are.
     pub async fn read(feed: &SqlFeed, count: usize, fork: Option<u64>) -> Result<Trail, Error> {
         let first = feed.head().await?.number().saturating_sub(count as u64);
         let mut all = run_from(feed, first, count).await?;
@@ -60,7 +60,7 @@ impl Trail {
                 Err(Error::BeyondHead { .. }) => return Ok(None),
                 present => present?,
             };
-            // A bisection would miss a different event before one that was appended again.
+            // No binary search: an identical event may have been appended after a differing one.
             let shared = later.iter().zip(&present).take_while(|(old, new)| old == new).count();
             if shared < later.len() {
                 return Ok(Some(run[shared]));

@@ -20,7 +20,7 @@ pub(crate) const NUMBERS: &str = "dropped numbers";
 pub(crate) const LAST_NUMBER: &str = "COALESCE((SELECT d.head FROM ev_log d \
     WHERE l.kind = 'log' AND d.kind = 'dropped numbers' AND d.name = l.name), 0)";
 
-/// Returns what the row of a dropped log has before the log's name.
+/// Returns the prefix that a drop adds to the name in the log's row.
 pub(crate) fn name_prefix(id: i64) -> String {
     format!("dropped {id}: ")
 }
@@ -45,8 +45,8 @@ pub(crate) async fn is_dropped(db: &dyn Database, log: &LogTable) -> Result<bool
     Ok(db.read_one(query.bind(KIND).bind(name)).await?.is_some())
 }
 
-/// Returns the number after which a read finds the event `number` first. That is 0 for the first
-/// event of a log, because the number before it may be a dropped one.
+/// Returns the position to read after, to get the event `number` first. That is 0 for the first
+/// event of a log, because the number before it may belong to a dropped log.
 #[cfg(feature = "projections")]
 pub(crate) fn number_before(number: u64, last_dropped: u64) -> u64 {
     let before = number.saturating_sub(1);

@@ -3,7 +3,7 @@
 use super::event::Source;
 use crate::db::DbError;
 
-/// An error of a log. An append has kept nothing, except after [`DbError::OutcomeUnknown`].
+/// An error of a log. A failed append has written nothing, unless its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// An event, a name or a filter is malformed or too large.
@@ -23,7 +23,7 @@ pub enum Error {
     /// The log has an event with this id.
     #[error("the log has an event with the id {0} already")]
     DuplicateEvent(String),
-    /// The fence refused the append.
+    /// The lease's fencing token is outdated.
     #[error("the lease has another owner")]
     Fenced,
     /// The log's row is missing.

@@ -207,8 +207,8 @@ impl Filter {
 pub enum Condition {
     /// The log's last event has this number. 0 means an empty log.
     Head(u64),
-    /// The log has reached a position, and no later event matches a filter. `Log::append_since`
-    /// also notices that a restored log has reached it again.
+    /// The log has reached a position, and no later event matches a filter. Only
+    /// `Log::append_since` also notices if a restore has replaced the event at that position.
     NoneSince {
         /// The events that would change the writer's decision.
         filter: Filter,

@@ -45,7 +45,7 @@ impl Log {
         &self.db
     }
 
-    /// Returns the log's SQL, for [`append_all`] and [`Plan`].
+    /// Returns the builder of the log's SQL statements, for [`append_all`] and [`Plan`].
     pub fn table(&self) -> &LogTable {
         &self.table
     }
@@ -168,8 +168,8 @@ impl GroupCommitter for Appender {
     }
 }
 
-/// Appends to several logs of `db` in one transaction, once per id, if the fence holds. Returns the
-/// new head of each log. A repeat must pass the same events, with the same times.
+/// Appends to several logs of `db` in one transaction, once per id, if the lease of `fence` is
+/// still held. Returns each log's new head. A retry must pass the same events, with the same times.
 pub async fn append_all(
     db: &dyn Database,
     id: &WriteId,

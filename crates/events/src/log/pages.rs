@@ -1,8 +1,8 @@
 //! Reads the rows of a window page by page. The database reads the next page while the caller works
 //! on the present one. No connection or transaction stays open between two pages.
 //!
-//! *Invariant*: the window moves only past rows that have arrived. A call that fails or is given up
-//! loses no row, and can be repeated.
+//! *Invariant*: the window moves only past rows that have arrived. A call that fails or is
+//! cancelled loses no row, and can be repeated.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(crate) struct Pages {
     page: VecDeque<Row>,
     /// True if the last read has returned no row.
     pub(super) found_nothing: bool,
-    /// The read of the next page. After a drop it runs to its end, and so keeps its connection.
+    /// The prefetch of the next page. It is not aborted on drop, which would close its connection.
     ahead: Option<JoinHandle<Result<Vec<Row>, DbError>>>,
 }
 

@@ -27,7 +27,7 @@ pub struct Append<'a> {
 /// of the batch, or run the batch in a transaction.
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// The error that each statement stands for, if it is unmet or finds a duplicate.
+    /// For each statement: the error to report if it has the wrong row count or finds a duplicate.
     reasons: Vec<Option<Error>>,
     /// For each append, the index of the statement that reads its new head.
     heads: Vec<usize>,
@@ -39,8 +39,8 @@ impl Plan {
         Plan::with_exact(appends, fence, &[])
     }
 
-    /// Like [`Plan::new`]. The events that are true in `exact` must have their sources' next
-    /// versions.
+    /// Like [`Plan::new`]. Where `exact` is true for an event, its source's version must follow the
+    /// stored one without a gap.
     pub(super) fn with_exact(
         appends: Vec<Append<'_>>,
         fence: Option<&Fence>,
@@ -82,7 +82,7 @@ impl Plan {
         for (condition, rule) in only_if.iter().enumerate() {
             let conflict = Some(Error::Conflict { append: index, condition });
             let check = match rule {
-                // After a drop, the first append raises the head past the dropped numbers.
+                // Not by the head: in a recreated log, that has just skipped the dropped numbers.
                 Condition::Head(0) => log.check_none(&Filter::default(), 0),
                 Condition::Head(head) => log.check_head(head.saturating_add(count)),
                 Condition::NoneSince { filter, after } => {

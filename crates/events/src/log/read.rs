@@ -1,7 +1,7 @@
 //! Cursors and followers. They hold at most two pages of events in memory.
 //!
 //! *Invariant*: a reader moves only past events that it has fetched, up to a head that it has read
-//! before them. A call that fails or is given up loses no event, and can be repeated.
+//! before them. A call that fails or is cancelled loses no event, and can be repeated.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -52,8 +52,8 @@ impl Cursor {
         Ok(Cursor { db: db.clone(), log: log.clone(), pages, head, damage: None })
     }
 
-    /// Returns the log's head when the cursor was made. A writer that has decided on the cursor's
-    /// events passes this position to `Condition::NoneSince`.
+    /// Returns the log's head when the cursor was made. A writer whose decision depends on the
+    /// cursor's events passes this position to `Condition::NoneSince`.
     pub fn head(&self) -> u64 {
         self.head
     }
@@ -63,8 +63,8 @@ impl Cursor {
         self.damage.clone().map_or(Ok(()), Err)?;
         let row = self.pages.next().await?;
 
-        // A drop removes all events at once, so only an empty page can hide one. The logs of other
-        // dialects cannot be dropped.
+        // A drop removes all events at once, so it shows as an empty page. Only logs in SQLite's
+        // dialect can be dropped.
         if self.pages.found_nothing && self.db.dialect() == Dialect::Sqlite {
             if dropped::is_dropped(&*self.db, &self.log).await? {
                 return Err(Error::Gone(self.log.name.clone()));
@@ -91,7 +91,7 @@ pub struct Follower(pub(super) Subscription);
 
 impl Follower {
     /// Returns the next event, and waits for it if necessary. After an error, call again. Only
-    /// [`Error::BeyondHead`] lasts: follow again from a position that the restore has kept.
+    /// [`Error::BeyondHead`] is permanent: follow again from a position that the restore has kept.
     pub async fn next(&mut self) -> Result<Event, Error> {
         self.0.next().await
     }

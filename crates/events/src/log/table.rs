@@ -1,4 +1,4 @@
-//! The SQL for one log, as parts from which the libraries build their batches and reads.
+//! The SQL for one log. A check that is *unmet* fails its batch with [`DbError::Unmet`].
 //!
 //! *Invariant*: a page of events costs the same anywhere in the log, because it begins at a number.
 
@@ -19,7 +19,7 @@ use crate::schema;
 /// Highest number that SQL can compare.
 const POSITION_MAX: u64 = i64::MAX.cast_unsigned();
 
-/// A log's rows in the tables.
+/// Builds the SQL statements for one log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogTable {
     dialect: Dialect,
@@ -42,7 +42,7 @@ impl LogTable {
         LogTable { events, ..self }
     }
 
-    /// Finds or creates a log. `kind` keeps the names of the libraries apart.
+    /// Finds or creates a log. Each `kind`, such as `conductor`, has its own namespace.
     pub(crate) async fn open(
         db: &dyn Database,
         kind: &'static str,
@@ -73,7 +73,7 @@ impl LogTable {
         self.id
     }
 
-    /// Returns the topic that each append must name.
+    /// Returns the topic that each append's batch must list, to wake the log's watches.
     pub fn topic(&self) -> String {
         format!("log:{}", self.id)
     }
@@ -82,7 +82,7 @@ impl LogTable {
         self.dialect
     }
 
-    /// Makes a statement for the log's row. After a restore, its id may belong to another log.
+    /// Binds the log's id and name. Both are needed: after a restore, the id may be another log's.
     fn of_row(&self, sql: &'static str) -> Statement {
         Statement::new(sql).bind(self.id).bind(&self.name)
     }
@@ -117,7 +117,7 @@ impl LogTable {
         self.of_row(sql).bind(head).expect(1)
     }
 
-    /// Returns the statements that insert an event. `later` events follow it up to the head.
+    /// Returns the statements that insert an event with the number `head - later`.
     pub fn insert(&self, event: NewEvent, later: u64) -> Vec<Statement> {
         const INSERT: &str = "INSERT INTO ev_event(log_id, seq, event_id, type, source_type, \
             source_id, source_no, created_at, media_type, tags, meta, payload) VALUES(?1, \
@@ -147,7 +147,7 @@ impl LogTable {
         Some(insert)
     }
 
-    /// Makes a statement about the newest version of a source, which is `source_no` of `newest`.
+    /// Makes a SELECT from the subquery `newest`, whose `source_no` is a source's latest version.
     fn of_version(&self, columns: &str, rest: &str, kind: &str, id: &str) -> Statement {
         let (table, hint) = (&self.events, self.index_hint("source"));
         let sql = format!(
@@ -202,9 +202,9 @@ impl LogTable {
         check.expect(0)
     }
 
-    /// Returns a query for the event `after`, the next `limit` matching ones, and the last one if
-    /// there is room. The columns are [`Event::COLUMNS`] and the head, which is NULL if the log's
-    /// id is outdated. The payload of the event `after` is NULL.
+    /// Returns a query for the event `after`, the next `limit` matching ones, and the log's last if
+    /// `LIMIT` allows. The columns are [`Event::COLUMNS`] and the head, which is NULL if the log's
+    /// id is stale. The payload of the event `after` is NULL.
     pub(crate) fn select_after(
         &self,
         after: u64,
@@ -222,7 +222,7 @@ impl LogTable {
                 let page = format!("{numbers} ORDER BY seq LIMIT {}", limit + 1);
                 all += &format!(" UNION SELECT seq FROM ({page}) f{at}");
             }
-            // Only the list of numbers must choose the rows, so the range does not use the index.
+            // `seq + 0` makes the planner look up the listed numbers, and not scan the range.
             terms = format!("seq + 0 BETWEEN ?2 AND ?3 AND {}", self.is_among(&all));
         }
         let (columns, table) = (Event::COLUMNS.trim_end_matches("payload"), &self.events);
@@ -290,7 +290,7 @@ impl LogTable {
         }
     }
 
-    /// Returns the words after the table of events that choose its index `type` or `source`.
+    /// Returns the hint for the events' index `type` or `source`.
     pub(crate) fn index_hint(&self, index: &str) -> String {
         self.dialect.index_hint(&schema::index_name(&self.events, index))
     }
@@ -342,9 +342,9 @@ fn is_few_types(filter: &Filter) -> bool {
     filter.types.len() <= 32 && filter.tags.is_empty() && filter.source.is_none()
 }
 
-/// Returns SQLite's condition for a page of the types `?4` and so on. SQLite merges the ranges of
-/// their index entries, which takes half the time of sorting them. The row ids of a log's events
-/// have the order of their numbers, because only whole logs are deleted.
+/// Returns SQLite's condition for a page of the types `?4` and so on. SQLite merges their index
+/// ranges, which takes half the time of sorting. Within a log, rowids have the order of the events'
+/// numbers, because only whole logs are deleted.
 fn merge_types(count: usize, window: &Window) -> String {
     let of_type = |number| {
         format!(

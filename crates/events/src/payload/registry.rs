@@ -77,7 +77,7 @@ impl Registry {
     }
 
     /// Like [`Registry::register_enum`], for an enum with `#[serde(tag = "...")]`. serde does not
-    /// tell the `names` of such an enum's variants.
+    /// expose the variants of such an enum, so the caller lists their `names`.
     pub fn register_tagged_enum<T>(
         self,
         tag: &'static str,
@@ -161,7 +161,7 @@ impl Registry {
             }
         };
 
-        // serde_json writes such a number as `null`.
+        // serde_json writes NaN and infinity as `null`, so only such payloads need the check.
         if packet.data.windows(4).any(|word| word == b"null")
             && let Err(Error::Content { version, cause, .. }) =
                 self.decode(name, &packet.media_type, &packet.data)

@@ -40,7 +40,7 @@ impl Tagging {
     }
 }
 
-/// Returns the names of an enum's variants, which it tells a deserializer.
+/// Returns the names of an enum's variants, which serde passes to `deserialize_enum`.
 pub(super) fn names<T: DeserializeOwned>() -> Option<&'static [&'static str]> {
     let mut names = None;
     let _ = T::deserialize(NameFinder(&mut names));

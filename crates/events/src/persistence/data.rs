@@ -20,7 +20,7 @@ pub struct AggregateMetaData {
     pub last_event_id: String,
 }
 
-/// State of a process.
+/// State of a process manager: a workflow that reacts to events.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessInstance {
     /// Key of the process's handler.

@@ -63,7 +63,7 @@ pub struct Envelope {
     /// Description for people.
     #[prost(string, tag = "9")]
     pub description: String,
-    /// Type of the message.
+    /// Name of the message's type, independent of the programming language.
     #[prost(string, tag = "10")]
     pub portable_name: String,
     /// Format of the data.

@@ -5,7 +5,7 @@ use crate::db::DbError;
 use crate::lease::Loss;
 use crate::log;
 
-/// An error of a data store. A batch has kept nothing, except after [`DbError::OutcomeUnknown`].
+/// An error of a data store. A failed batch has written nothing, unless its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The stored revision differs from that of this operation. Load again, and retry.
@@ -46,7 +46,7 @@ impl Error {
         matches!(self, Error::Conflict(_))
     }
 
-    /// Makes the error of an operation that found another revision, or its event's id.
+    /// Makes the error of an operation that has found another revision, or a duplicate event id.
     pub(super) fn caused_by(operation: &Operation) -> Error {
         match operation {
             Operation::SaveEvent(it) => Error::DuplicateEvent(it.envelope.message_id.clone()),

@@ -13,7 +13,7 @@ use crate::log::LogTable;
 use crate::poison::{self, IS_NOT_PASSED, Poison, Poisons, State};
 use crate::schema;
 
-/// Most failures that [`failures`] returns.
+/// Most failures of each generation that [`failures`] returns.
 const FAILURES_MAX: usize = 1000;
 
 /// Most attempts of [`reset`] and [`rebuild`].
@@ -36,7 +36,7 @@ pub struct Status {
     pub building: Option<Generation>,
 }
 
-/// State of one copy of a projection.
+/// State of one generation: a copy of a projection's data. Each reset or rebuild makes a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Generation {
     /// Its number, from 1.
@@ -45,7 +45,7 @@ pub struct Generation {
     pub position: u64,
     /// Events that it has not looked at yet.
     pub lag: u64,
-    /// Aggregates that have failed or wait at an event, or 1 for such a stream, and parked events.
+    /// Number of parked events, plus failed or stopped aggregates. A stopped stream counts as 1.
     pub failed: u64,
 }
 
@@ -85,7 +85,7 @@ pub async fn list_reactors(db: &dyn Database) -> Result<Vec<Status>, Error> {
 }
 
 /// Returns the state of one projection or reactor. A lag of 0 does not mean that it has every
-/// event: also ask [`passed`].
+/// event: see [`passed`].
 pub async fn status(db: &dyn Database, name: &str) -> Result<Status, Error> {
     match Consumer::find(db, name).await? {
         Consumer::Projection(projection) => describe(db, projection).await,
@@ -99,8 +99,8 @@ pub async fn poison(db: &dyn Database, name: &str) -> Result<Vec<Poison>, Error>
     Consumer::find(db, name).await?.poison(db, None).await
 }
 
-/// Returns the events that a projection lacks because a build without their type has passed them.
-/// A [`rebuild`] brings them in. A reactor has none.
+/// Returns the events that a projection lacks because another build of the application, which does
+/// not handle their type, has moved past them. A [`rebuild`] brings them in. A reactor has none.
 pub async fn passed(db: &dyn Database, name: &str) -> Result<Vec<Passed>, Error> {
     let Consumer::Projection(projection) = Consumer::find(db, name).await? else {
         return Ok(Vec::new());
@@ -112,7 +112,7 @@ pub async fn passed(db: &dyn Database, name: &str) -> Result<Vec<Passed>, Error>
     Ok(all)
 }
 
-/// Lets a projection do without the events that [`passed`] reports now. Returns those.
+/// Accepts the loss of the events that [`passed`] reports now, and returns them.
 pub async fn accept_passed(db: &dyn Database, name: &str) -> Result<Vec<Passed>, Error> {
     let (projection, all) = (load(db, name).await?, passed(db, name).await?);
     let accept = |passed: &Passed| projection.tallies(passed.generation).accept(passed);
@@ -120,13 +120,13 @@ pub async fn accept_passed(db: &dyn Database, name: &str) -> Result<Vec<Passed>,
     Ok(all)
 }
 
-/// Returns the number of projectors that stand back for one that handles more types.
+/// Returns the number of projectors that pause because another one handles more event types.
 pub async fn standing_back(db: &dyn Database, name: &str) -> Result<usize, Error> {
     let all = Instance::all(db, name).await?;
     Ok(all.iter().filter(|one| all.iter().any(|other| other.outranks(&one.types))).count())
 }
 
-/// Has a stopped or parked event tried again.
+/// Requests a retry of a stopped or parked event.
 pub async fn retry_event(db: &dyn Database, name: &str, position: u64) -> Result<(), Error> {
     let consumer = Consumer::find(db, name).await?;
     let mut statements = Vec::new();
@@ -140,8 +140,7 @@ pub async fn retry_event(db: &dyn Database, name: &str, position: u64) -> Result
     consumer.request(db, statements).await
 }
 
-/// Lets a projection or a reactor do without a stopped or parked event, in all later generations
-/// too.
+/// Makes a projection or a reactor skip a stopped or parked event, in all later generations too.
 pub async fn skip(db: &dyn Database, name: &str, position: u64, why: &str) -> Result<(), Error> {
     let consumer = Consumer::find(db, name).await?;
     let mut statements = Vec::new();
@@ -195,7 +194,7 @@ impl Consumer {
             all.extend(poisons.list(db, State::Stopped, position).await?);
             all.extend(poisons.list(db, State::Parked, position).await?);
         }
-        // The row of a stop stays until the consumer has passed the event.
+        // A skipped event keeps its row as stopped until the consumer moves past it. List it once.
         all.retain(|event| !skipped.iter().any(|it| it.position == event.position));
         all.extend(skipped);
         Ok(all)
@@ -280,8 +279,8 @@ pub async fn reset(db: &dyn Database, name: &str) -> Result<u64, Error> {
     begin_generation(db, name, Start::AtOnce).await
 }
 
-/// Has a new generation built while the old one stays in use. The projector swaps them when the new
-/// one has caught up. Returns the new generation, also if it was being built already.
+/// Requests a new generation, which is built while the old one stays in use. The projector swaps
+/// them when it has caught up. Returns the new generation, also if it was being built already.
 pub async fn rebuild(db: &dyn Database, name: &str) -> Result<u64, Error> {
     begin_generation(db, name, Start::WhenBuilt).await
 }
@@ -293,7 +292,7 @@ enum Start {
     WhenBuilt,
 }
 
-/// Plans again if the generations have changed since they were read, as when a rebuild ends.
+/// Retries if the generations have changed since they were read, as when a rebuild ends.
 async fn begin_generation(db: &dyn Database, name: &str, start: Start) -> Result<u64, Error> {
     for _ in 0..PLANS_MAX {
         let projection = load_rebuildable(db, name).await?;
@@ -376,7 +375,7 @@ async fn describe_reactor(db: &dyn Database, reactor: Reactor) -> Result<Status,
     Ok(Status { name, stream, aggregate_type: None, head, active, building: None })
 }
 
-/// Counts parked events, and stopped ones that wait for an operator and have failed no checkpoint.
+/// Counts parked events, and stopped ones that wait for an operator at a checkpoint without error.
 async fn count_poison(db: &dyn Database, poisons: &Poisons) -> Result<u64, DbError> {
     let sql = format!(
         "SELECT COUNT(*) FROM ev_checkpoint p WHERE name IN (?1, ?3) AND (name = ?3 OR locked = 0 \

@@ -1,6 +1,6 @@
 //! Aggregates: state that changes only by events, and is loaded by replaying them.
 //!
-//! *Invariant*: a root keeps its new events until a save has succeeded.
+//! *Invariant*: a [`Root`] keeps its new events until a save has succeeded.
 
 use std::any::Any;
 use std::fmt::Display;
@@ -84,7 +84,7 @@ impl<A: AggregateRoot, Id: Clone + Display> Root<A, Id> {
 /// Loads and saves the aggregates of one type in one stream.
 ///
 /// An id is a UUID by default. `Repository<Order, u64>` has numbers instead. Any type can be an id
-/// if its text tells it from all others, and has at most 255 bytes.
+/// if its text is unique, and has at most 255 bytes.
 pub struct Repository<A, Id = AggregateId> {
     store: Arc<dyn EventStore>,
     stream: String,

@@ -1,4 +1,4 @@
-//! Errors of event stores, aggregates and projectors. Most texts are those of goengine.
+//! Errors of event stores, aggregates and projectors. Most texts are from the Go library goengine.
 
 use uuid::Uuid;
 
@@ -6,7 +6,7 @@ use crate::backoff::Backoff;
 use crate::db::DbError;
 use crate::{BoxError, log, payload, persistence};
 
-/// An error. An append has kept nothing, except after [`DbError::OutcomeUnknown`].
+/// An error. A failed append has written nothing, except after [`DbError::OutcomeUnknown`].
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The argument with this name is empty, zero or malformed.
@@ -65,7 +65,7 @@ pub enum Error {
     /// Another projector has the lease, or has taken it over.
     #[error("goengine: unable to acquire projection lock")]
     ProjectionFailedToLock,
-    /// The aggregate has failed, or a projector died with the lock field set. An operator must act.
+    /// The aggregate has failed, or a projector with `lock_field` has died. An operator must act.
     #[error("goengine: unable to lock projection due to a previous lock being in place")]
     ProjectionPreviouslyLocked,
     /// A projection has handled more events than its stream has.
@@ -114,7 +114,7 @@ impl Error {
         }
     }
 
-    /// Returns the cause of a handler's or a payload's error, without the words around it.
+    /// Returns the inner cause of a handler's or a payload's error, without this type's prefix.
     pub(super) fn reason(&self) -> &(dyn std::error::Error + Send + Sync + 'static) {
         match self {
             Error::ProjectionHandler(cause) => &**cause,

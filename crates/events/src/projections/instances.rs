@@ -1,11 +1,11 @@
 //! The running projectors of one projection, each with the types that it handles.
 //!
 //! During a deployment, an old build would move the checkpoint past events that only the new build
-//! handles. So a projector *stands back* while another one handles all its types and more.
+//! handles. So a projector *stands back* (pauses) while another handles all its types and more.
 //!
-//! Each projector has a row while it runs. As long as all rows have the same types, nobody writes
-//! to them, so an idle database stays idle. Beside another build, each projector raises a heartbeat
-//! counter in its row, and removes a row of other types whose counter has stopped.
+//! Each running projector has a row. While all rows list the same types, nobody writes to them, so
+//! an idle database stays idle. Otherwise each projector raises a heartbeat counter in its row, and
+//! removes the rows with other types whose counters have stopped.
 //!
 //! *Invariant*: a wrong guess about who is alive may skip events, but `passed.rs` counts and
 //! reports each of them.
@@ -26,11 +26,11 @@ use crate::lease::LeaseOptions;
 /// Times that a projector reads the rows within one time to live.
 const LOOKS_PER_TTL: u32 = 4;
 
-/// Rows with the same types above which a new projector removes them. Killed projectors leave
-/// theirs behind, and a running one writes its own again.
+/// A new projector removes rows with its own types if there are more than this. Killed projectors
+/// leave theirs behind, and a running one writes its row again.
 const SAME_ROWS_MAX: usize = 100;
 
-/// Longest wait for the removal of the own row. Without that, others wait for the time to live.
+/// Timeout for removing this projector's row. If the row stays, others wait for its time to live.
 const LEAVE_MAX: Duration = Duration::from_secs(2);
 
 pub(super) type Types = BTreeSet<String>;
@@ -66,7 +66,7 @@ fn rows_name(projection: &str) -> String {
     format!("projection:running:{projection}")
 }
 
-/// One projector among the others.
+/// This projector's registration among those that run the projection.
 pub(super) struct Presence {
     db: Arc<dyn Database>,
     projection: String,
@@ -99,7 +99,7 @@ impl Presence {
         }
     }
 
-    /// The result of the last [`Presence::look`].
+    /// True if the last [`Presence::look`] has found a projector that handles more types.
     pub(super) fn stands_back(&self) -> bool {
         self.stands_back.load(Ordering::Relaxed)
     }
@@ -124,7 +124,7 @@ impl Presence {
         Ok(all)
     }
 
-    /// Writes the own row.
+    /// Writes this projector's row.
     pub(super) async fn enter(&self) -> Result<(), DbError> {
         let all = self.look().await?;
         let same: Vec<_> = all.iter().filter(|other| other.types == self.types).collect();
@@ -136,7 +136,7 @@ impl Presence {
         self.db.write_new(statements).await.map(drop)
     }
 
-    /// Keeps the own row, and removes those of dead projectors.
+    /// Sends heartbeats when they are needed, and removes the rows of dead projectors.
     pub(super) async fn stay(&self) -> Infallible {
         let LeaseOptions { ttl, clock } = &self.options;
         let mut heartbeats = BTreeMap::new();
@@ -144,7 +144,7 @@ impl Presence {
             clock.sleep_until(clock.monotonic() + *ttl / LOOKS_PER_TTL).await;
             if let Err(error) = self.tend(&mut heartbeats).await {
                 tracing::debug!(%error, projection = self.projection, "a projector cannot see the others");
-                // The others could not reach the database either.
+                // In an outage the others cannot send heartbeats either, so restart their timeouts.
                 heartbeats.clear();
             }
         }
@@ -176,7 +176,7 @@ impl Presence {
         self.db.write_new(statements).await.map(drop)
     }
 
-    /// Removes the own row, so that an older build goes on at once.
+    /// Removes this projector's row, so that an older build resumes at once.
     pub(super) async fn leave(&self) {
         let row = self.row(&self.id);
         if !matches!(tokio::time::timeout(LEAVE_MAX, row.remove(&*self.db)).await, Ok(Ok(()))) {

@@ -45,15 +45,15 @@ impl AggregateId {
         AggregateId(random_uuid())
     }
 
-    /// Returns the id with exactly this text. A store finds an aggregate by its text, so an id must
-    /// have one spelling.
+    /// Parses a UUID, but only in its canonical form. A store finds an aggregate by the text of its
+    /// id, so an id must have one spelling.
     fn spelled(text: &str) -> Option<AggregateId> {
         let id: Uuid = text.parse().ok()?;
         (text == id.hyphenated().encode_lower(&mut Uuid::encode_buffer()))
             .then_some(AggregateId(id))
     }
 
-    /// Returns the UUID that stands for an id of any type.
+    /// Returns `text` as a UUID if it is a canonical one, and else its hash.
     pub(super) fn standing_for(text: &str) -> AggregateId {
         AggregateId::spelled(text).unwrap_or_else(|| AggregateId(hash_as_uuid(text)))
     }
@@ -125,7 +125,7 @@ impl Message {
         self.metadata.value(AGGREGATE_TYPE).as_str().zip(self.metadata.value(AGGREGATE_ID).as_str())
     }
 
-    /// Decodes an event of any store. An id that is no UUID gives one by its hash, and is in the
+    /// Decodes an event of any store. An id that is no UUID is hashed into one, and is kept in the
     /// metadata as `_event_id`.
     pub(super) fn of_event(registry: &Registry, event: &Event) -> Result<Message, Error> {
         let payload = registry.decode(&event.kind, &event.media_type, &event.payload)?;

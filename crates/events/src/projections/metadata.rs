@@ -1,7 +1,7 @@
 //! Metadata of messages, and matchers that select by it.
 //!
-//! *Invariant*: a constraint matches only a value of its own kind: number, text or truth value. So
-//! a missing key matches no operator, not even `!=`. Every store follows this rule.
+//! *Invariant*: a constraint matches only a value of its own kind: number, text or boolean. So a
+//! missing key matches no operator, not even `!=`. Every store follows this rule.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -103,7 +103,7 @@ pub struct Constraint {
     pub field: String,
     /// The comparison.
     pub operator: Operator,
-    /// A number, a text or a truth value.
+    /// A number, a text or a boolean.
     pub value: Value,
 }
 

@@ -1,4 +1,4 @@
-//! Event streams, aggregates, and read models that stay right. `docs/projections.md` is the guide.
+//! Event streams, aggregates, and read models. `docs/projections.md` is the guide.
 //!
 //! | file | content |
 //! |---|---|
@@ -8,12 +8,12 @@
 //! | `query` | handlers of events: queries and projections |
 //! | `notify` | listeners, queues of notifications, and their workers |
 //! | `projector` | runs projections, and stores their state |
-//! | `instances`, `passed` | two builds side by side: which one works, and what the other has left out |
+//! | `instances`, `passed` | two builds at once: which one runs, and which events were missed |
 //! | [`admin`] | status, retry, skip, reset and rebuild, for operators |
 //! | `metrics` | measurements |
 //!
 //! *Invariant*: a projection's position, its state and its handlers' statements are committed in
-//! one write. That write checks the previous position and the fence of the projector's lease.
+//! one write. That write checks the previous position and the lease's fencing token.
 
 pub mod admin;
 mod aggregate;

@@ -5,9 +5,9 @@
 //! that brings a new type counts the events of it that are behind the checkpoints. From then on,
 //! each commit counts the events of the types that its own build lacks.
 //!
-//! A projector of 0.16 or earlier does neither, and does not say which types it handles. So each
-//! commit also leaves a *mark* at its checkpoint. What lies between the mark and the checkpoint
-//! *may* have been passed.
+//! A projector of release 0.16 or earlier does neither, and does not record its types. So each
+//! newer commit also stores the position that it has reached, its *mark*. Events between the mark
+//! and the checkpoint *may* have been passed.
 //!
 //! *Invariant*: a tally changes in the commit that moves the checkpoint. Adding a type locks the
 //! projection's row, for which those commits wait. So each passed event is counted once.
@@ -30,8 +30,8 @@ pub struct Passed {
     pub kind: String,
     /// Number of events that a build without this type has passed.
     pub events: u64,
-    /// Number of further events that a projector of 0.16 or earlier has taken beside a newer one.
-    /// They are missing if its build did not handle the type.
+    /// Number of further events that a projector of release 0.16 or earlier has moved over, while a
+    /// newer one was in use. They are missing if its build did not handle the type.
     pub doubtful: u64,
 }
 
@@ -63,7 +63,7 @@ impl Tallies<'_> {
         self.of.checkpoint(self.generation, "").name
     }
 
-    /// Gives each of `own` a tally. Returns the types that only other builds handle.
+    /// Creates missing tallies for the types `own`. Returns those that only other builds handle.
     pub(super) async fn join(&self, db: &dyn Database, own: &Types) -> Result<Types, DbError> {
         loop {
             let select = Statement::new("SELECT part, locked FROM ev_checkpoint WHERE name = ?1");
@@ -96,8 +96,8 @@ impl Tallies<'_> {
         }
     }
 
-    /// Marks where the checkpoints stand. The mark of the whole stream serves each aggregate that
-    /// has none.
+    /// Sets the first marks at the checkpoints' positions. An aggregate without a mark uses that of
+    /// the whole stream.
     fn first_marks(&self, settled: u64) -> [Statement; 3] {
         let of_aggregates = "INSERT INTO ev_checkpoint(name, part, scanned_to) SELECT ?1, part, scanned_to \
                              FROM ev_checkpoint WHERE name = ?3 AND part <> '' AND scanned_to > ?2";
@@ -146,7 +146,7 @@ impl Tallies<'_> {
         format!("{log} AND e.source_type = {kind} AND e.source_id = {part} AND e.source_id <> ''")
     }
 
-    /// Returns the statements for a commit of a build that handles `own`.
+    /// Returns the updates of tallies and mark for a commit of a build that handles `own`.
     pub(super) fn count(
         &self,
         dialect: Dialect,
@@ -182,7 +182,7 @@ impl Tallies<'_> {
 
     /// Returns the types of which events are missing, or may be.
     pub(super) async fn list(&self, db: &dyn Database) -> Result<Vec<Passed>, DbError> {
-        // The second half finds what no later commit has counted yet.
+        // The part after UNION ALL counts the untallied events between marks and checkpoints.
         let mut query = Statement::new("")
             .bind(self.name())
             .bind(self.checkpoints_name())
@@ -217,8 +217,8 @@ impl Tallies<'_> {
         Ok(all.filter(|passed| passed.events > 0 || passed.doubtful > 0).collect())
     }
 
-    /// Takes reported events off their tally. Also hides the tally until a projector handles its
-    /// type again, because the application may have given that type up.
+    /// Subtracts reported events from their tally. Also hides the tally until a projector handles
+    /// its type again, because the application may no longer use that type.
     pub(super) fn accept(&self, passed: &Passed) -> Statement {
         let update = format!(
             "UPDATE ev_checkpoint SET position = position - ?3, scanned_to = scanned_to - ?4, \

@@ -20,8 +20,8 @@ use crate::db::{Statement, Value};
 use crate::payload::Registry;
 use crate::poison::cause_of;
 
-/// State of a query or a projection. Every type with `Default` and serde's traits has this, as
-/// JSON.
+/// State of a query or a projection. Implemented, with JSON, for each type that has `Default` and
+/// serde's traits.
 pub trait ProjectionStateSerialization: Sized + Send + Sync {
     /// Returns the state before the first event.
     fn init() -> Self;
@@ -110,7 +110,7 @@ pub trait Projection: Query {
     /// Returns the name under which the state is stored.
     fn name(&self) -> &str;
 
-    /// Returns the name of the stream. A projector on a feed does not ask.
+    /// Returns the name of the stream. A projector on a feed does not call this.
     #[expect(clippy::wrong_self_convention, reason = "the name is goengine's")]
     fn from_stream(&self) -> &str;
 

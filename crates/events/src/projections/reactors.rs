@@ -50,7 +50,7 @@ pub(super) async fn all(db: &dyn Database) -> Result<Vec<Reactor>, Error> {
 
 /// Returns position, state and name of the checkpoints that begin with `prefix`.
 async fn checkpoints(db: &dyn Database, prefix: &str) -> Result<Vec<Row>, Error> {
-    // Only there may names have another order than their bytes.
+    // Only PostgreSQL may sort names by a locale, instead of by their bytes.
     let order = if db.dialect() == Dialect::Postgres { " COLLATE \"C\"" } else { "" };
     let sql = format!(
         "SELECT position, state, name FROM ev_checkpoint \

@@ -4,7 +4,7 @@
 //! rebuild, a second one is being built. Each has its own checkpoints, one for each aggregate. The
 //! checkpoint with an empty part belongs to the whole stream.
 //!
-//! *Invariant*: generations only grow, and a commit checks that its generation is still wanted.
+//! *Invariant*: generation numbers only grow. A commit checks that its generation is not outdated.
 
 use std::ops::RangeInclusive;
 
@@ -17,7 +17,7 @@ use crate::log::dropped;
 use crate::poison::{Poisons, State};
 use crate::schema;
 
-/// Events that one query for aggregates with new events looks at.
+/// Events that one query scans when it looks for lagging aggregates.
 pub(super) const SCANNED_AT_ONCE: u64 = 5000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,13 +115,13 @@ impl ProjectionRow {
     }
 
     pub(super) fn poisons(&self, generation: u64) -> Poisons {
-        // No generation has the number 0.
+        // Generation 0 does not exist, so its name can stand for the projection as a whole.
         let [consumer, copy] = [0, generation].map(|it| self.checkpoint(it, "").name);
         Poisons { consumer, copy, generation }
     }
 
-    /// Returns a statement that is unmet if the generation is outdated. An operator's change then
-    /// waits until the transaction has ended.
+    /// Returns a statement that fails its batch if the generation is outdated. Its row lock makes
+    /// an operator's change wait until the transaction has ended.
     pub(super) fn check_wanted(&self, dialect: Dialect, generation: u64) -> Statement {
         let sql = "SELECT 1 FROM ev_projection WHERE name = ?1 AND ?2 IN (generation, building)";
         let check = Statement::new(format!("{sql}{}", dialect.share_lock()));
@@ -161,8 +161,8 @@ impl ProjectionRow {
         Ok(db.read_value::<u64>(query).await?.unwrap_or(0))
     }
 
-    /// Returns the checkpoint that goes on past stopped aggregates. The one of the whole stream
-    /// must wait for them, because a projector of 0.14 does not look for their rows.
+    /// Returns the checkpoint for [`ProjectionRow::settled`] that may move past stopped aggregates.
+    /// The whole stream's must not: a projector of release 0.14 would never look at them again.
     pub(super) fn settled_past_stops(&self, generation: u64) -> Checkpoint {
         Checkpoint::new(format!("poison:settled:{}", self.poisons(generation).copy), "")
     }
@@ -215,8 +215,8 @@ impl ProjectionRow {
         rows.into_iter().map(LaggingAggregate::from_row).collect()
     }
 
-    /// Returns the next aggregates after the id `after` that an event has stopped, with the count
-    /// of their events up to `settled`. One that has caught up since has a notification for 0.
+    /// Returns a page of the aggregates that a poison event has stopped, after the id `after`. Each
+    /// has the count of its events left up to `settled`. One that has caught up since has `no` 0.
     pub(super) async fn stopped(
         &self,
         db: &dyn Database,
@@ -243,8 +243,8 @@ impl ProjectionRow {
         rows.into_iter().map(LaggingAggregate::from_row).collect()
     }
 
-    /// Returns the aggregates that [`ProjectionRow::behind`] does not find after `settled`, and that
-    /// have work: they were stopped, or an operator retries one of their parked events.
+    /// Returns the aggregates with work before `settled`, where [`ProjectionRow::behind`] does not
+    /// look: they were stopped, or an operator retries one of their parked events.
     pub(super) async fn resumed(
         &self,
         db: &dyn Database,
@@ -252,7 +252,7 @@ impl ProjectionRow {
         settled: u64,
     ) -> Result<Vec<ProjectionNotification>, DbError> {
         let (poisons, mut after) = (self.poisons(generation), String::new());
-        // No checkpoint has reached the number after the head, so the attempt takes place.
+        // The number is past the head, so that the notification is not skipped as handled already.
         let of_parked = |aggregate_id| ProjectionNotification { no: self.head + 1, aggregate_id };
         let due = poisons.orders(db).await?.due.into_iter();
         let mut all = Vec::from_iter(due.map(|poison| of_parked(poison.part)));

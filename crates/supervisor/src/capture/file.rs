@@ -1,7 +1,7 @@
 //! A database in WAL mode that a program uses, read from the outside.
 //!
 //! *Invariant*: while a [`WalFile`] exists, this process closes no descriptor of the database or of
-//! its index. That would drop all its locks on them.
+//! its WAL index (`-shm`). That would drop all its POSIX locks on them.
 
 use std::fs::File;
 use std::io;
@@ -22,10 +22,10 @@ use super::wal::{
     self, Backfill, FRAME_HEADER_BYTES, HEADER_BYTES, Salt, WalFrame, WalIndexHeader,
 };
 
-/// Longest wait for a moment in which no writer changes the header.
+/// Longest wait for a moment in which no writer changes the WAL index's header.
 pub(super) const HEADER_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// A writer changes the header within nanoseconds, unless it was killed or has lost its core.
+/// Reads without a pause. A writer needs only nanoseconds, unless it was killed or preempted.
 const HEADER_SPINS: u32 = 100;
 
 pub(crate) struct WalFile {
@@ -35,8 +35,8 @@ pub(crate) struct WalFile {
     pub(super) database: PinnedFile,
     pub(super) log: PinnedFile,
     index: PinnedFile,
-    /// The state of checkpoints and the database's time of modification at the last check, unless a
-    /// checkpoint was running then.
+    /// The checkpoints' progress and the database's mtime at the last check, unless a checkpoint
+    /// was running then.
     modified: Mutex<Option<(Backfill, SystemTime)>>,
 }
 
@@ -106,7 +106,7 @@ impl WalFile {
         Ok(())
     }
 
-    /// Returns the header, unless a writer is changing it.
+    /// Returns the WAL index's header, unless a writer is changing it.
     pub(crate) fn peek_header(&self) -> Option<WalIndexHeader> {
         let mut copies = [0; 2 * HEADER_BYTES];
         self.index.file.read_exact_at(&mut copies, 0).ok()?;
@@ -121,7 +121,7 @@ impl WalFile {
             }
             let waited = began.get_or_insert_with(Instant::now).elapsed();
             ensure!(waited < HEADER_WAIT_MAX, "the index of its WAL has an unknown form");
-            // SQLite waits for the writer, or repairs the index.
+            // Beginning a read makes SQLite wait for the writer, or recover the index.
             self.begin_reading()?;
         }
     }

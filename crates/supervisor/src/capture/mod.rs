@@ -4,8 +4,8 @@
 //! path* reads only the new frames of the WAL. It is taken only if those hold each commit since the
 //! last capture.
 //!
-//! *Invariant*: between two calls, the hashes are those of the file at the remembered header, and
-//! the spool has each page in which that differs from the last batch.
+//! *Invariant*: between two calls, the hashes are those of the file at the remembered WAL index
+//! header, and the spool has each page that has changed since the last batch.
 
 mod file;
 mod snapshot;
@@ -108,7 +108,7 @@ pub(crate) struct Capture {
     header: Option<WalIndexHeader>,
     hashes: FileHashes,
     spool: PageSpool,
-    /// Where a large spool goes.
+    /// Directory for the temporary file of a large spool.
     directory: PathBuf,
 }
 
@@ -145,7 +145,7 @@ impl Capture {
         self.finish(file, header)
     }
 
-    /// Captures all up to a new snapshot, and returns that.
+    /// Captures all commits up to a new snapshot, and returns the snapshot.
     pub(crate) fn advance_to_snapshot<'a>(&mut self, file: &'a WalFile) -> Result<WalSnapshot<'a>> {
         let snapshot = WalSnapshot::begin(file)?;
         if !self.read_frames(file, snapshot.header)? {
@@ -160,7 +160,7 @@ impl Capture {
         Ok(PageBatch { header, page_count: self.hashes.count(), digest: self.hashes.digest, pages })
     }
 
-    /// What was read counts only if SQLite still uses the same three files.
+    /// Remembers `header` as captured. Fails if the database, WAL or index file was replaced.
     fn finish(&mut self, file: &WalFile, header: WalIndexHeader) -> Result<WalIndexHeader> {
         file.check_in_place()?;
         Ok(*self.header.insert(header))
@@ -205,7 +205,7 @@ impl Capture {
         }
         ensure!(is_whole, "its WAL lacks frames that SQLite has committed");
 
-        // SQLite never writes the page with its lock bytes.
+        // SQLite never writes its lock-byte page. So an added page without a frame has only zeros.
         for number in known + 1..=self.hashes.count() {
             if self.hashes.of_pages[number as usize - 1] == 0 {
                 self.put(number, &mut vec![0; file.page_size])?;

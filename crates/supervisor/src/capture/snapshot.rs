@@ -1,4 +1,4 @@
-//! All pages of a file at one header. A read transaction keeps SQLite from changing them.
+//! A consistent view of all pages of a file. A read transaction keeps SQLite from changing them.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! Pages that wait for their sync, in the form in which they are sent.
+//! Changed pages that are not yet sent to the cluster, in their wire format.
 //!
 //! *Invariant*: each page is there at most once, so a spool is no larger than its database has
 //! been.
@@ -13,7 +13,7 @@ use tempfile::SpooledTempFile;
 use quire_client::wire::supervisor::PAGE_NUMBER_BYTES;
 use quire_store::pages::PageNo;
 
-/// A larger spool moves to a file without a name.
+/// A larger spool spills to an anonymous temporary file.
 const MEMORY_BYTES_MAX: usize = 16 << 20;
 
 const PIECE_BYTES_MAX: usize = 1 << 20;
@@ -42,7 +42,7 @@ impl PageSpool {
         self.records.write_all(page)
     }
 
-    /// Returns the piece with this number, and true if it is the last.
+    /// Returns the spool's chunk with this number, for one request, and true if it is the last.
     pub(crate) fn piece(&mut self, number: u32) -> io::Result<(Bytes, bool)> {
         let bytes_max = (PIECE_BYTES_MAX - PIECE_BYTES_MAX % self.record_bytes.max(1)) as u64;
         let start = u64::from(number) * bytes_max;

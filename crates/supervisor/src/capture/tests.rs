@@ -8,7 +8,7 @@ use rusqlite::Connection;
 
 use super::*;
 
-/// The cluster's copy, and what feeds it.
+/// A program's file, its capture, and a stand-in for the cluster's copy.
 struct Rig {
     program: Connection,
     file: WalFile,

@@ -9,7 +9,7 @@ pub const HEADER_BYTES: usize = 48;
 /// Offset in the index of the number of frames that checkpoints have copied into the database.
 pub(super) const BACKFILLED_AT: usize = 96;
 
-/// Offset of the number that the latest checkpoint has set out to reach.
+/// Offset of `nBackfillAttempted`: the frame count that the latest checkpoint has tried to copy.
 const BACKFILL_ATTEMPTED_AT: usize = 128;
 
 /// The start of the index: its header, and the state of checkpoints.
@@ -21,7 +21,7 @@ pub const FRAME_HEADER_BYTES: usize = 24;
 
 const INDEX_VERSION: u32 = 3_007_000;
 
-/// Changes when SQLite begins the WAL again. Each frame repeats it.
+/// Changes when SQLite restarts the WAL. Each frame repeats it.
 pub type Salt = [u8; 8];
 
 /// The header of the index. Its numbers have the machine's byte order.

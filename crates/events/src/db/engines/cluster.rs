@@ -23,7 +23,7 @@ use crate::db::{
     Status, Tx, Value, WriteId,
 };
 
-/// Shortest time between two wake-ups. It limits the reads of followers in a busy database.
+/// Shortest time between two wake-ups. It limits how often subscribers query a busy database.
 const WAKE_PAUSE: Duration = Duration::from_millis(2);
 
 /// Time for which a leader may be unresponsive before the watches poll.
@@ -99,7 +99,7 @@ impl Database for Cluster {
 
     async fn begin_once(&self, id: &WriteId) -> Result<Begun, DbError> {
         let id = RequestId::given(id.bytes(), id.age());
-        // `Begun::Open` says that no earlier attempt was committed. A deposed leader cannot know.
+        // `Begun::Open` promises that no earlier attempt committed. A deposed leader cannot know.
         let database = self.database.clone().read_level(ReadLevel::Linearizable);
         let begin = || async { Ok(database.begin_once(&id, Begin::Immediate).await?) };
         Ok(match self.retries().run(begin).await? {
@@ -153,7 +153,7 @@ impl EngineTx for Transaction {
     async fn read(&mut self, query: Statement) -> Result<Vec<Row>, DbError> {
         let mut rows = self.query_stream(&query.sql, params(&query)).await.map_err(uncommitted)?;
         let kept = collect(&mut rows, query.bytes_max).await?;
-        // Interrupting the statement could end the transaction.
+        // Drains the rest, because interrupting the statement could abort the transaction.
         while rows.next_batch().await.map_err(uncommitted)?.is_some() {}
         Ok(kept)
     }

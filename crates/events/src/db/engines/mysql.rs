@@ -21,8 +21,8 @@ use crate::db::{Access, Database, DbError, Done, PoolOptions, Row, Statement, Va
 const SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET autocommit = 1 /*M!100300 , idle_write_transaction_timeout = 10 */";
 
-/// MySQL's replacement for that setting. It also closes idle connections of the pool, so it is set
-/// only during a write.
+/// MySQL's substitute for `idle_write_transaction_timeout`. It would also close the pool's idle
+/// connections, so it is set only during a write.
 const LIMIT_PAUSES: &str = "SET SESSION wait_timeout = 10";
 
 /// Error of CREATE TRIGGER for a user without SUPER, while the binary log is on.
@@ -72,7 +72,7 @@ fn no_tls() -> DbError {
 /// Fails if the driver was built without TLS. It would panic in the handshake.
 ///
 /// The application may have turned on the driver's TLS itself, which no `cfg` of this crate shows.
-/// Only then has `SslOpts` its own `client_identity`, which hides the method of the trait.
+/// Only with TLS has `SslOpts` an inherent `client_identity`, which shadows the trait's below.
 fn check_driver_has_tls() -> Result<(), DbError> {
     #[allow(dead_code, reason = "unused if the driver has TLS")]
     trait WithoutTls {
@@ -127,7 +127,7 @@ fn connect_error(error: Error) -> DbError {
     if is_lasting { DbError::Refused(error.to_string()) } else { error.into() }
 }
 
-/// Returns true for a trigger of the crate's schema. Those only guard against accidents.
+/// Returns true for one of this crate's append-only triggers. They only guard against accidents.
 fn is_guard(sql: &str) -> bool {
     sql.starts_with("CREATE TRIGGER IF NOT EXISTS ev_") && sql.contains("'events are append-only")
 }
@@ -190,7 +190,7 @@ impl Connection for MysqlConnection {
         let Some(wait) = self.usual_wait.filter(|_| self.limits_pauses) else {
             return self.command(sql).await;
         };
-        // The setting is first, so that its error cannot hide a commit.
+        // The SET comes first: if it failed after COMMIT, a committed write would look failed.
         Ok(self.connection.query_drop(format!("SET SESSION wait_timeout = {wait}; {sql}")).await?)
     }
 

@@ -1,7 +1,7 @@
 //! The pool of connections of SQLite, PostgreSQL and MariaDB.
 //!
-//! *Invariant*: only [`PoolGuard::give_back`] returns a connection. Any other end closes it, so a call
-//! that is given up cannot leave a transaction or an unread answer in the pool.
+//! *Invariant*: only [`PoolGuard::give_back`] returns a connection. Dropping the guard closes it,
+//! so a cancelled call cannot leave a transaction or an unread answer in the pool.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,8 +24,8 @@ pub(super) trait Connector: Send + Sync + 'static {
 
     async fn connect(&self) -> Result<Box<dyn Connection>, DbError>;
 
-    /// Has the commits of other processes reported to `signals`. Returns false if that is not
-    /// possible, so that watches must poll.
+    /// Starts to report the commits of other processes to `signals`. Returns false if the engine
+    /// cannot, so that watches must poll.
     fn listen(&self, _signals: &Arc<Signals>) -> bool {
         false
     }
@@ -46,13 +46,13 @@ pub(super) trait Connection: Send {
         self.command(sql).await
     }
 
-    /// Runs statements, and returns the error of the first one that fails or is unmet.
+    /// Runs statements, until one fails or has another row count than it expects.
     async fn run(&mut self, statements: Vec<Statement>) -> Result<Vec<Done>, DbError>;
 
     async fn read(&mut self, query: Statement) -> Result<Vec<Row>, DbError>;
 }
 
-/// Checks the result of the statement at `index`. A duplicate gets that index.
+/// Checks a statement's row count against `expect`, and puts its `index` into the error.
 pub(super) fn judge(
     index: usize,
     expect: Option<u64>,

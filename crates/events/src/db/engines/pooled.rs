@@ -1,7 +1,7 @@
 //! [`Database`] for the engines that have no request ids of their own: SQLite, PostgreSQL, MariaDB.
 //!
-//! A write first inserts its id into `ev_request`. A repeat waits at that row until the first
-//! attempt has ended. If the row then exists, it holds the answer.
+//! A write first inserts its id into `ev_request`. A retry blocks on that row's lock until the
+//! first attempt has ended. If the row then exists, it holds the result.
 //!
 //! *Invariant*: one transaction commits both a write and its id.
 
@@ -39,7 +39,7 @@ const PURGED_MAX: u64 = 10_000;
 pub(super) struct PooledDatabase {
     pool: Arc<Pool>,
     signals: Arc<Signals>,
-    /// SQLite only: the turn to write. SQLite itself would let its writers sleep, in no order.
+    /// SQLite only: a fair lock for writers. SQLite's own busy handler sleeps, and keeps no order.
     turn: Arc<tokio::sync::Mutex<()>>,
     purged: Arc<Mutex<Option<Instant>>>,
 }
@@ -76,7 +76,7 @@ impl PooledDatabase {
         Retries::new(self.pool.options.timeout)
     }
 
-    /// An id that is too old is only looked up. A retry would not make it younger.
+    /// A write whose id is too old gets no retries: it can only look up an earlier result.
     fn retries_of(&self, id: &WriteId) -> Retries {
         if id.age() > ID_AGE_MAX { Retries::new(Duration::ZERO) } else { self.retries() }
     }

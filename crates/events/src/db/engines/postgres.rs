@@ -165,7 +165,7 @@ async fn has_own_session(client: &Client, config: &Config) -> Result<bool, DbErr
     Ok(matches!(Vec::from_iter(values)[..], [stored, _] if stored.starts_with(&kept)))
 }
 
-/// A future connection, and its task, which ends when the connection breaks.
+/// A pending connect. Gives the connection and its task, which ends when the connection breaks.
 type Dialing = BoxFuture<'static, Result<(PgConnection, tokio::task::JoinHandle<()>), DbError>>;
 
 /// Connects. Notifications go to the given signals.
@@ -279,7 +279,7 @@ impl PgConnection {
     async fn run_all(&mut self, statements: &[Statement]) -> Result<Vec<Done>, DbError> {
         let mut done = Vec::with_capacity(statements.len());
         while let Some(next) = statements.get(done.len()) {
-            // Only the first statement is prepared now: a later one may need a table that it makes.
+            // Prepares only the next statement: a later one may need a table that it creates.
             self.prepare(&next.sql).await?;
             let rest = &statements[done.len()..];
             let is_ready = |it: &&Statement| {

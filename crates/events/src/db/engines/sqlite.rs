@@ -24,7 +24,7 @@ pub fn sqlite(path: impl Into<PathBuf>, options: PoolOptions) -> Arc<dyn Databas
 
 struct File(PathBuf);
 
-/// A connection. `None` while a thread uses it, and after a call was given up.
+/// A connection. `None` while a blocking thread uses it, and after a cancelled call.
 struct FileConnection(Option<rusqlite::Connection>);
 
 async fn blocking<T: Send + 'static>(
@@ -147,7 +147,7 @@ impl From<rusqlite::Error> for DbError {
                 DbError::Duplicate { statement: 0 }
             }
             Some((ErrorCode::DatabaseBusy, _)) => DbError::Busy(error.to_string()),
-            // A commit that fails so may still be in the file.
+            // A commit that fails with an I/O error may still be in the file.
             Some((ErrorCode::SystemIoFailure, _)) => DbError::Lost(error.to_string()),
             _ => DbError::Refused(error.to_string()),
         }

@@ -1,5 +1,5 @@
-//! Keys and records. A key is the application's key, the table's byte, and the table's own parts.
-//! A text is its length and its bytes. Numbers have 8 bytes, highest first, so keys sort by them.
+//! A key is the application's key, the table's byte, and the parts before the colon in that table's
+//! comment. A text is its length and bytes. Numbers are 8 big-endian bytes, so keys sort by them.
 //!
 //! *Invariant*: files hold these bytes. Tables and fields may be added, but never changed.
 
@@ -93,7 +93,7 @@ impl Key {
         Ok(found)
     }
 
-    /// Returns up to `count` numbers that follow this key in an index, from `from` on.
+    /// Returns up to `count` numbers, from `from` on, that end the index keys with this prefix.
     pub(super) fn numbers(
         &self,
         view: &dyn View,

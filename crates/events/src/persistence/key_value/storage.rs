@@ -9,10 +9,10 @@ pub(crate) trait Storage: Send + Sync + 'static {
     /// True if a transaction may wait for a disk, and so needs a thread that may block.
     const BLOCKS: bool;
 
-    /// Runs `work` on one state of the map.
+    /// Runs `work` on one snapshot of the map.
     fn read<T>(&self, work: impl FnOnce(&dyn View) -> Result<T, Error>) -> Result<T, Error>;
 
-    /// Runs `work` alone, and keeps its changes if it succeeds.
+    /// Runs `work` as the only writer, and commits its changes if it succeeds.
     fn write<T>(
         &self,
         work: impl FnOnce(&mut dyn WriteView) -> Result<T, Error>,
@@ -22,7 +22,7 @@ pub(crate) trait Storage: Send + Sync + 'static {
 pub(crate) trait View {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error>;
 
-    /// Passes on the pairs from the key `from` on.
+    /// Visits the pairs in order, from the key `from` on.
     fn scan(&self, from: &[u8], each: PairVisitor<'_>) -> Result<(), Error>;
 }
 

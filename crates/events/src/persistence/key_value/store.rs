@@ -1,7 +1,7 @@
 //! The data store on a [`Storage`].
 //!
-//! *Invariant*: a running batch keeps the store's claim. So the next owner sees all earlier
-//! batches, also one that its caller has given up.
+//! *Invariant*: a running batch holds the [`PartitionLock`]. So the next owner sees all earlier
+//! batches, even one whose caller was cancelled.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -43,7 +43,7 @@ struct Partition<S> {
     application: String,
 }
 
-/// The right to write to a part. A drop lets the application be opened again.
+/// The right to write to a partition. A drop lets the application be opened again.
 struct PartitionLock<S>(Arc<Partition<S>>);
 
 impl<S> Drop for PartitionLock<S> {

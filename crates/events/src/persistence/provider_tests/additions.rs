@@ -1,4 +1,4 @@
-//! Cases for rules that verity's suite does not check.
+//! Cases beyond the test suite of Verity, the Go library whose persistence API this module follows.
 
 use std::time::{Duration, UNIX_EPOCH};
 

@@ -17,7 +17,7 @@
 //! | `offsets` | 51 to 60 |
 //! | `processes` | 61 to 77 |
 //! | `stores` | 78 to 83 |
-//! | `additions` | from 86 on: rules that verity's suite does not check |
+//! | `additions` | from 86 on: rules beyond the suite of the Go library Verity |
 //! | `fixtures` | none: sample data, and checks that the cases share |
 //!
 //! The cases need panics that unwind. One case expects panics, so a good run prints some too.
@@ -45,7 +45,7 @@ use fixtures::{Body, Fixture, Opener, Outcome, catch_panic};
 pub struct Subject {
     /// The provider that opens the stores.
     pub provider: Arc<dyn Provider>,
-    /// Another provider on the same data. Without it, case 81 checks nothing.
+    /// A second provider on the same data, to test locks between providers. Only case 81 uses it.
     pub twin: Option<Arc<dyn Provider>>,
     /// Time limit of one case. Closing its stores has the same limit again.
     pub timeout: Duration,

@@ -185,7 +185,7 @@ pub trait EventDriver {
         log.raise_head(count)
     }
 
-    /// Inserts an event at a reserved offset. `later` reserved offsets follow it.
+    /// Inserts an event at a reserved offset. `later` is the number of reserved offsets after it.
     fn insert_event(&self, log: &LogTable, envelope: &Envelope, later: u64) -> Vec<Statement> {
         let (kind, id) = (envelope.source_handler.key.clone(), envelope.source_instance_id.clone());
         let event = NewEvent {

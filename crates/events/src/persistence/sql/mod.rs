@@ -9,8 +9,8 @@
 //! | `store` | the data store |
 //! | `provider` | [`SqlProvider`] |
 //!
-//! *Invariant*: the first statement of every write checks the lock's fence. So an owner that was
-//! paused cannot commit after another has taken over.
+//! *Invariant*: the first statement of every write checks the lock's fencing token. So an owner
+//! that was paused cannot commit after another has taken over.
 
 mod driver;
 mod plan;

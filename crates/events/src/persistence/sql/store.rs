@@ -26,7 +26,7 @@ pub(super) struct Store {
     pub(super) db: Arc<dyn Database>,
     pub(super) sql: Arc<Planner>,
     pub(super) combiner: Combiner<Writer>,
-    /// `None` after the store was closed. A running batch holds the lock for reading.
+    /// `None` after the store was closed. A running batch holds a read guard, so `close` waits.
     pub(super) lease: RwLock<Option<Lease>>,
 }
 

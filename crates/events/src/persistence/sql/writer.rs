@@ -18,8 +18,8 @@ pub(super) struct Writer {
     pub(super) db: Arc<dyn Database>,
     pub(super) sql: Arc<Planner>,
     pub(super) fence: Fence,
-    /// Number of the last event that this store has written. A backup may have the fence without
-    /// that event. `None` with an application's driver, which may keep its events elsewhere.
+    /// Number of the last event that this store has written. A restore may lose that event but keep
+    /// the lease. `None` with an application's driver, which may keep its events elsewhere.
     pub(super) written: Option<AtomicU64>,
 }
 
@@ -46,8 +46,8 @@ impl GroupCommitter for Writer {
         let operations = batches.iter().flatten();
         let events = operations.clone().filter_map(event_id).count() as u64;
 
-        // Statement 0 checks the fence. Statement 1 checks that no restore has lost an event of
-        // this store.
+        // Statement 0 checks the fencing token. Statement 1 checks that no restore has lost an
+        // event of this store.
         let mut batch = Batch::from(self.fence.check(*dialect));
         let written = self.written.as_ref().map_or(0, |it| it.load(Ordering::Relaxed));
         if written > 0 {

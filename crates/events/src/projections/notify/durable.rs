@@ -1,5 +1,5 @@
-//! Notifications in the queue of a data store: the second stage of a pipeline. The listener never
-//! waits for room, and delays last over a restart.
+//! A durable queue of notifications, in a data store. The listener never waits for room, and retry
+//! delays survive a restart.
 //!
 //! *Invariant*: a notification is removed only after a worker is done with it.
 
@@ -66,7 +66,7 @@ impl DurableQueue {
         Ok(())
     }
 
-    /// Takes the first free message if it is due. Otherwise returns the time until one is due.
+    /// Takes the first message that no worker has, if it is due. Else returns the time to wait.
     async fn take(&self) -> Result<Result<Queued, Duration>, Error> {
         let mut taken = self.taken.lock().await;
         if self.is_reopened.swap(false, Ordering::SeqCst) {
@@ -124,7 +124,7 @@ impl NotificationQueuer for DurableQueue {
         let removed = self.store.persist(Operation::remove_message(message).into()).await;
         self.taken.lock().await.remove(&queued.id);
         if removed.is_err() {
-            // The message may still be stored, and is free again.
+            // The message may still be stored, and another worker may now take it.
             self.changed.notify_waiters();
         }
         Ok(removed.map(drop)?)

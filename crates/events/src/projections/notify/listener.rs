@@ -27,13 +27,13 @@ pub type ProjectionTrigger = Arc<
 /// Source of notifications.
 #[async_trait]
 pub trait Listener: Send + Sync {
-    /// Triggers `None` once it listens, and then a notification for later events. Returns the
-    /// trigger's first error. To stop it, drop the future.
+    /// Calls `trigger` with `None` once it listens, and then with a notification for later events.
+    /// Returns the trigger's first error. To stop it, drop the future.
     async fn listen(&self, trigger: ProjectionTrigger) -> Result<(), Error>;
 }
 
-/// Listens to one stream. Of several new events of an aggregate, it may report only the last. It
-/// triggers `None` again after an operator's request.
+/// Listens to one stream. Of several new events of an aggregate, it may report only the last. After
+/// an operator's request, such as a retry or a rebuild, it asks for a full catch-up.
 #[derive(Clone)]
 pub struct StreamListener {
     feed: SqlFeed,
@@ -76,7 +76,7 @@ impl StreamListener {
         Ok(head?)
     }
 
-    /// Returns the next notifications, and what is reported after them.
+    /// Returns the new value for `reported`, and the notifications up to it.
     async fn news(
         &self,
         reported: Option<ReportedHead>,

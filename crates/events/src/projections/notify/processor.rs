@@ -1,6 +1,6 @@
 //! Workers that take notifications from a queue. One more task runs the full catch-ups.
 //!
-//! *Invariant*: no worker waits for room in the queue. Only that task and the listener do.
+//! *Invariant*: no worker waits for room in the queue. Only the catch-up task and the listener do.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +50,7 @@ struct Shared {
     queue: Arc<dyn NotificationQueuer>,
     metrics: Arc<dyn Metrics>,
     handler: ProcessHandler,
-    /// Each finished notification also counts as a change of this value.
+    /// Also signalled after each finished notification, to wake [`Running::idle`].
     catch_up: watch::Sender<CatchUp>,
     stopped: CancellationToken,
 }

@@ -31,7 +31,7 @@ pub struct Queued {
     pub notification: ProjectionNotification,
     /// Time since it became due.
     pub waited: Duration,
-    /// The queue's own name for it.
+    /// An id that only the queue interprets.
     pub id: String,
 }
 

@@ -28,7 +28,7 @@ pub struct AggregateProjector<P> {
     processor: ProjectionNotificationProcessor,
 }
 
-/// One run.
+/// State of one call of `run` or `run_and_listen`.
 struct Run<P> {
     core: Arc<Core<P>>,
     stop: CancellationToken,
@@ -74,7 +74,7 @@ impl<P: Projection> AggregateProjector<P> {
         })
     }
 
-    /// Parks an event after so many failed attempts, and goes on. Later events then overtake it.
+    /// After so many failed attempts, sets an event aside for an operator, and continues.
     #[must_use]
     pub fn park_after(self, attempts: u32) -> AggregateProjector<P> {
         self.core.park_after.store(attempts.max(1), Ordering::Relaxed);
@@ -91,8 +91,8 @@ impl<P: Projection> AggregateProjector<P> {
         self.core.state(&id.to_string()).await
     }
 
-    /// Returns the number of events that are left, and reports it to the metrics. While the
-    /// projector listens, only this call does that.
+    /// Returns the number of events that are left, and reports it to the metrics. A listening
+    /// projector does not report it by itself.
     pub async fn lag(&self) -> Result<u64, Error> {
         self.core.lag().await
     }
@@ -170,7 +170,7 @@ impl<P: Projection> Run<P> {
         trigger: ProjectionTrigger,
     ) -> Result<(), Error> {
         let Some(notification) = notification else { return self.catch_up(&trigger).await };
-        // A catch-up now and then moves the number from which later ones search.
+        // A periodic full catch-up advances the settled position, so that later ones scan less.
         let is_due = |last: u64| notification.no > last.saturating_add(SCANNED_AT_ONCE);
         let due = |last| is_due(last).then_some(notification.no);
         if self.reconciled.fetch_update(Ordering::SeqCst, Ordering::SeqCst, due).is_ok() {

@@ -50,7 +50,7 @@ struct UncommittedWork<S> {
     begun: Instant,
 }
 
-/// What earlier passes have learned from a failure, and the next pass must respect.
+/// What a failed batch means for the next pass over the events.
 #[derive(Default)]
 struct RetryHints {
     /// Events up to this number get a commit each.
@@ -122,7 +122,7 @@ impl<P: Projection> Job<'_, P> {
                 break Ok(());
             }
             if self.stop.is_cancelled() {
-                // The events before the failing one are not all done, so it must not be parked.
+                // Earlier events are still unhandled, so the failed one must not be parked yet.
                 care.failed = None;
                 break Ok(());
             }

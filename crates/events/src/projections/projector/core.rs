@@ -36,13 +36,13 @@ const REMOVED_AT_ONCE: usize = 5000;
 /// Result of an attempt.
 pub(super) enum ProjectorOutcome {
     Done,
-    /// The callback has chosen to ignore a handler's error.
+    /// A handler's error was ignored, or the attempt was stopped or is obsolete.
     Ignored,
     /// The callback has chosen to retry, or an event is parked or will be.
     Retry,
     /// Another projector has the lease, or the database cannot be reached.
     Later,
-    /// The stream or the aggregate cannot go on. The failure is recorded.
+    /// The stream or the aggregate cannot continue. The failure is recorded.
     Failed(Error),
 }
 
@@ -150,7 +150,7 @@ impl<P: Projection> Core<P> {
         done
     }
 
-    /// Like [`Core::register`], but waits for the database if necessary. A stop ends the wait.
+    /// Like [`Core::register`], but retries during an outage of the database, until `stop`.
     pub(super) async fn register_patiently(&self, stop: &CancellationToken) -> Result<(), Error> {
         let register = outlast(|| self.register());
         stop.run_until_cancelled(register).await.unwrap_or(Ok(()))
@@ -206,7 +206,7 @@ impl<P: Projection> Core<P> {
             current.active
         });
 
-        // The head was read first. So this read sees each projector that began before those events.
+        // The head was read first, so this finds each projector that started before its events.
         self.presence.look().await?;
         if self.presence.stands_back() {
             let is_current = self.storage.is_current(&current, generation, notification).await?;
@@ -238,7 +238,7 @@ impl<P: Projection> Core<P> {
         let wanted =
             EventRange { notification, aggregate_type, after: 0, last: tx.projection.head };
         let mut orders = tx.poisons().orders(&**self.storage.db()).await?;
-        // A parked event stays parked until a build that handles it comes back.
+        // A parked event of a type that this build lacks stays parked, for a build that handles it.
         orders.due.retain(|parked| !foreign.contains(&parked.kind));
         let job = Job { core: self, wanted, stop };
         match job.run(tx, &orders).await? {
@@ -290,7 +290,7 @@ impl<P: Projection> Core<P> {
         }
     }
 
-    /// True for an error at which a projector on a feed waits for an operator.
+    /// True if the projector must wait for an operator after this error, instead of returning it.
     pub(super) fn waits_at(&self, error: &Error) -> bool {
         matches!(self.source, EventOrigin::Feed(..))
             && matches!(error, Error::ProjectionHandler(_) | Error::Payload(_))
@@ -422,8 +422,8 @@ impl<P: Projection> Core<P> {
         Ok(is_complete)
     }
 
-    /// Records that all aggregates have looked at their events up to `no`. Later searches begin
-    /// there. `head` comes from [`ProjectorStorage::check_head`], before the search.
+    /// Records that all aggregates have looked at their events up to `no`, so that later scans
+    /// begin there. `head` comes from [`ProjectorStorage::check_head`], before this scan.
     pub(super) async fn settle(
         &self,
         of: &ProjectionRow,
@@ -469,7 +469,7 @@ impl<P: Projection> Core<P> {
         let forget = forget.bind(of.settled_past_stops(generation).name);
         effects.push(forget.bind(poisons.name(State::Stopped)).bind(poisons.name(State::Parked)));
         self.projection.remove_generation(&mut effects);
-        // This statement comes last, because the active generation's commits wait for its row.
+        // This statement is last, because it locks a row that the active generation's commits need.
         let (claim, last) = (
             "UPDATE ev_projection SET oldest = oldest + 1 WHERE name = ?1 AND oldest = ?2",
             effects.statements.len(),
@@ -479,7 +479,7 @@ impl<P: Projection> Core<P> {
     }
 }
 
-/// Ignores that the statement at `index` is unmet: another projector or an operator was faster.
+/// Ignores a wrong row count of the statement at `index`: another projector or operator was faster.
 fn ignore_unmet<T>(index: usize, written: Result<T, DbError>) -> Result<(), Error> {
     match written {
         Err(error) if error != (DbError::Unmet { statement: index }) => Err(error.into()),

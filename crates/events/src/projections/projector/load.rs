@@ -1,7 +1,7 @@
 //! Gives a projector its events, each with its number, also if it cannot be decoded.
 //!
-//! *Invariant*: the events end at the head that the projector has read before it took its lease. A
-//! backup that has the lease also has these events. So the fence refuses the effects of lost ones.
+//! *Invariant*: the events end at the head that the projector read before it took its lease. So a
+//! restore that loses one of them also loses the lease, and the fencing check refuses its effects.
 
 use std::sync::Arc;
 
@@ -82,8 +82,8 @@ impl EventOrigin {
     }
 }
 
-/// A newer program may have appended a type that this one does not know. The projection does not
-/// handle it, because each of its types is registered. If another build does, its tally counts.
+/// Skips an event of an unregistered type, which a newer program may have appended. This projection
+/// cannot handle it. If another build does, `passed.rs` counts it as missed.
 fn of_store(no: u64, kind: String, message: Result<Message, Error>) -> LoadedEvent {
     let is_unknown = matches!(&message, Err(Error::UnknownPayload(name)) if *name == kind);
     LoadedEvent { no, kind, message: (!is_unknown).then_some(message) }

@@ -78,9 +78,9 @@ pub struct ProjectorOptions {
     pub on_error: ProjectionErrorCallback,
     /// Pause before a retry. Default, also for zero: 50 ms.
     pub retry_delay: Duration,
-    /// True makes the death of a working projector a failure that an operator must look at. Use it
-    /// for effects outside of the database that must not be repeated unnoticed. Each handled event
-    /// then has its own commit. Default: false.
+    /// If true, the checkpoint's column `locked` is set during the work, so that a projector's
+    /// crash needs an operator. Use it for effects outside of the database that must not be
+    /// repeated unnoticed. Each handled event then has its own commit. Default: false.
     pub lock_field: bool,
     /// The lease that a projector holds while it works. Its time to live delays a takeover.
     pub lease: LeaseOptions,

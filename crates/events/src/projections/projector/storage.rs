@@ -1,8 +1,8 @@
 //! The lease and the checkpoint of a projection. Aggregates share 64 leases, by a hash of their
 //! ids.
 //!
-//! *Invariant*: every write to a checkpoint checks the lease's fence, the generation, and the
-//! position that the writer has read.
+//! *Invariant*: every write to a checkpoint checks the lease's fencing token, the generation, and
+//! the position that the writer has read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,8 +61,8 @@ pub struct ProjectorStorage {
     pub(super) types: Types,
     can_rebuild: bool,
     options: ProjectorOptions,
-    /// The workers of this process wait for each other here, instead of failing at the lease. A
-    /// rebuild has its own half, because it has its own leases.
+    /// A mutex for each lease, so that this process's workers queue instead of failing to take it.
+    /// Even and odd generations have separate ones, because a rebuild has its own leases.
     turns: [[Mutex<()>; LEASES]; 2],
 }
 
@@ -76,7 +76,7 @@ pub struct ProjectorTransaction<'a> {
     pub(super) stored: ProjectionRawState,
     /// See [`CommitRange::mark`].
     mark: u64,
-    /// True if this transaction may have set the lock field.
+    /// True if this transaction may have set `locked`: see [`ProjectorOptions::lock_field`].
     has_marked: bool,
     /// True between a handler's success and its commit. A close then leaves the lock field set.
     pub(super) is_uncommitted: bool,
@@ -206,7 +206,7 @@ impl ProjectorStorage {
         self.registration().await
     }
 
-    /// Returns a statement that is unmet after a restore has lost the projection's head.
+    /// Returns a statement that fails its batch if a restore has lost the event at `of.head`.
     pub(super) async fn check_head(&self, of: &ProjectionRow) -> Result<Statement, Error> {
         match self.feed.position(of.head).await {
             Err(crate::log::Error::BeyondHead { .. }) => Err(Error::ProjectionFailedToLock),
@@ -231,7 +231,7 @@ impl ProjectorStorage {
         let _turn = tokio::time::timeout(TURN_WAIT_MAX, turn).await;
         let _turn = _turn.map_err(|_| Error::ProjectionFailedToLock)?;
         let checkpoint = projection.checkpoint(generation, part);
-        // The first look saves the writes of a lease if there is nothing to do.
+        // Checks for work first, because taking and releasing the lease costs writes.
         let (stored, marks) = self.read(&projection, generation, part).await?;
         self.report_lag(&projection, generation, stored.scanned_to);
         self.check(&stored, &marks, notification)?;
@@ -266,7 +266,7 @@ impl ProjectorStorage {
         }
     }
 
-    /// True when there is no event to look at, so that a projector which stands back is done.
+    /// True if there is no event to look at. A projector that yields to another build is then done.
     pub(super) async fn is_current(
         &self,
         of: &ProjectionRow,
@@ -349,7 +349,7 @@ struct CheckpointStatus {
 }
 
 impl ProjectorTransaction<'_> {
-    /// Returns the committed progress. With the lock field, the first call sets that field.
+    /// Returns the committed progress. With [`ProjectorOptions::lock_field`], sets that field.
     pub async fn acquire_state(&mut self) -> Result<&ProjectionRawState, Error> {
         if self.storage.options.lock_field && !std::mem::replace(&mut self.has_marked, true) {
             self.write(vec![self.update("locked = 1, failed = NULL")], Vec::new()).await?;
@@ -374,7 +374,7 @@ impl ProjectorTransaction<'_> {
         let mut own = vec![update];
         own.extend(tallies.count(self.storage.db().dialect(), &self.storage.types, &step));
         let written = self.write(own, effects).await;
-        // Refused effects are the handler's failure, and the operator learns of that anyway.
+        // Refused effects are reported as the handler's failure, so the lock field may be cleared.
         self.is_uncommitted &= !matches!(written, Ok(()) | Err(Error::ProjectionHandler(_)));
         written?;
         self.storage.report_lag(&self.projection, self.generation, new.scanned_to);
@@ -393,7 +393,7 @@ impl ProjectorTransaction<'_> {
         self.write(vec![self.update("failed = ?4").bind(poison::storable(error))], also).await
     }
 
-    /// Runs statements under the fence, and leaves the checkpoint as it is.
+    /// Runs statements with the fencing check, and leaves the checkpoint as it is.
     pub(super) async fn write_fenced(&self, statements: Vec<Statement>) -> Result<(), Error> {
         self.write(vec![self.update("position = position")], statements).await
     }

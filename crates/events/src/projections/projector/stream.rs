@@ -39,7 +39,7 @@ impl<P: Projection> StreamProjector<P> {
         Core::on(feed, registry, projection, None, options).map(StreamProjector)
     }
 
-    /// Parks an event after so many failed attempts, and goes on. Later events then overtake it.
+    /// After so many failed attempts, sets an event aside for an operator, and continues.
     #[must_use]
     pub fn park_after(self, attempts: u32) -> Self {
         self.0.park_after.store(attempts.max(1), Ordering::Relaxed);
@@ -80,7 +80,7 @@ impl<P: Projection> StreamProjector<P> {
 
     async fn listen(&self, listener: &dyn Listener, stop: &CancellationToken) -> Result<(), Error> {
         self.0.register_patiently(stop).await?;
-        // Notifications that come during the work become one.
+        // Notifications that arrive during the work are coalesced.
         let (sender, mut due) = tokio::sync::watch::channel(DueWork::default());
         let core = self.0.clone();
         let trigger: ProjectionTrigger = Arc::new(move |notification| {
@@ -120,7 +120,7 @@ impl<P: Projection> StreamProjector<P> {
             Err(error) if self.0.waits_at(&error) => return Ok(false),
             Err(error) => error,
         };
-        // A swap or a reset since the attempt began has replaced the generation that has failed.
+        // The error is not fatal if the failed generation is being rebuilt, or was replaced.
         let failed = self.0.attempted.load(Ordering::SeqCst);
         if self
             .0

@@ -72,7 +72,7 @@ impl SqlEventStore {
         Ok(SqlFeed::of(self.db.clone(), self.in_its_table(log)?))
     }
 
-    /// Loads the matching messages with these numbers. One that cannot be decoded ends nothing.
+    /// Loads the matching messages with these numbers. A decoding error does not end the stream.
     pub(in crate::projections) async fn load_each(
         &self,
         name: &str,
