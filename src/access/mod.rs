@@ -60,7 +60,7 @@ pub(crate) const PEERS_UNCHECKED: &str = "without TLS between members, any node 
 /// Limit of the peers in [`Access::seen`].
 const SEEN_MAX: usize = 1024;
 
-pub struct Access {
+pub(crate) struct Access {
     member: Arc<Member>,
     tls: Option<Arc<Tls>>,
     /// True when a cluster without a stored setting has access control.

@@ -267,7 +267,7 @@ async fn run_on(
 }
 
 /// Runs the schedules and reports their failures, until the node stops.
-pub(crate) async fn keep(member: Arc<Member>) {
+pub(crate) async fn run_schedules(member: Arc<Member>) {
     futures::future::join(start_runs(member.clone()), report_failures(member)).await;
 }
 

@@ -552,7 +552,7 @@ impl Node {
             // not do that, so they run on the clients' runtime.
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
-            tasks.push(tokio::spawn(schedule::keep(member.clone())));
+            tasks.push(tokio::spawn(schedule::run_schedules(member.clone())));
             tasks.push(tokio::spawn(crate::backup::history::watch::keep(member.clone())));
             tasks.push(tokio::spawn(crate::member::builds::keep(member.clone())));
             tasks.push(tokio::spawn(crate::member::supervisors::setting::report_alerts(

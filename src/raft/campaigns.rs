@@ -29,7 +29,7 @@ use quire_store::log::Vote;
 const FIRST_WAIT_LEASES: u32 = 4;
 const DOUBLINGS_MAX: u32 = 2;
 
-pub struct Campaigns {
+pub(crate) struct Campaigns {
     node: NodeId,
     first_wait: Duration,
     state: Mutex<State>,

@@ -23,7 +23,7 @@ use quire_base::Clock;
 use quire_base::planted::{Bug, planted};
 
 /// Keeps a restarted node out of elections for the length of a lease.
-pub struct LeaseGuard {
+pub(crate) struct LeaseGuard {
     clock: Arc<dyn Clock>,
     until: Duration,
 }
@@ -34,7 +34,7 @@ pub struct LeaseGuard {
     "this node restarted a moment ago: it takes no part in elections for another {} ms",
     left.as_millis()
 )]
-pub struct LeaseOutstanding {
+pub(crate) struct LeaseOutstanding {
     pub left: Duration,
 }
 
@@ -52,7 +52,7 @@ impl LeaseGuard {
     }
 
     /// Fails while a lease that this node granted before its restart may still be valid.
-    pub fn check(&self) -> Result<(), LeaseOutstanding> {
+    pub(crate) fn check(&self) -> Result<(), LeaseOutstanding> {
         match self.until.checked_sub(self.clock.monotonic()) {
             Some(left) if !left.is_zero() => Err(LeaseOutstanding { left }),
             _ => Ok(()),

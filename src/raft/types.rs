@@ -57,7 +57,7 @@ pub enum CommandOutcome {
 }
 
 /// Result of applying one entry: the outcomes of its command, in order. Empty without a command.
-pub type EntryOutcomes = Vec<CommandOutcome>;
+pub(crate) type EntryOutcomes = Vec<CommandOutcome>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Peer {

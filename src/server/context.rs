@@ -18,7 +18,7 @@ use super::net::closings::CloseLog;
 use super::net::sockets::Sockets;
 
 #[derive(Clone)]
-pub struct ConnectionContext {
+pub(crate) struct ConnectionContext {
     pub member: Arc<Member>,
     pub access: Arc<Access>,
     pub tls: Option<Arc<Tls>>,

@@ -132,11 +132,16 @@ pub(super) enum CursorStop {
     /// The batch is large enough for a segment.
     Full,
     /// A large delta follows the batch.
-    Large { delta: LargeDelta, time_ms: Option<u64> },
+    Large {
+        delta: LargeDelta,
+        time_ms: Option<u64>,
+    },
     /// A rename follows the batch.
     Renamed(LoggedRename),
     /// The database was dropped or replaced after the batch.
-    Dropped { time_ms: Option<u64> },
+    Dropped {
+        time_ms: Option<u64>,
+    },
 }
 
 /// A leader's timestamp. It applies to the entries after `index` in the same term.

@@ -55,9 +55,7 @@ pub(super) enum AnswerMode {
     /// The caller buffers the answers until [`Session::release_answers`].
     Held,
     /// A wait has failed, so the held answers may show what was never committed.
-    Void {
-        is_outcome_unknown: bool,
-    },
+    Void { is_outcome_unknown: bool },
 }
 
 impl Session {

@@ -63,7 +63,7 @@ pub struct DatabaseOffer {
 
 /// Description of a snapshot: everything except its pages.
 #[derive(Clone, Debug, PartialEq)]
-pub struct SnapshotOffer {
+pub(crate) struct SnapshotOffer {
     pub from: u64,
     /// Last entry in the snapshot, and the membership at that entry.
     pub meta: SnapshotMeta,
@@ -83,7 +83,7 @@ pub trait SnapshotSource: Send + Sync + 'static {
 }
 
 /// Receiver's side of one transfer. An error ends the transfer. The next attempt uses a new sink.
-pub trait SnapshotSink: Send + 'static {
+pub(crate) trait SnapshotSink: Send + 'static {
     /// Begins the transfer of `offer`. An error refuses the snapshot.
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()>;
 

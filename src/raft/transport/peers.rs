@@ -51,7 +51,7 @@ use quire_client::Stream;
 /// Error: consensus has stopped on this node permanently. The text gives the reason.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("consensus has stopped: {0}")]
-pub struct ConsensusStopped(pub String);
+pub(crate) struct ConsensusStopped(pub String);
 
 fn stopped(error: impl ToString) -> ConsensusStopped {
     ConsensusStopped(error.to_string())
@@ -60,7 +60,7 @@ fn stopped(error: impl ToString) -> ConsensusStopped {
 type RaftReply<T> = BoxFuture<'static, Result<T, ConsensusStopped>>;
 
 /// Consensus, as peers use it. Every [`RaftOf`] implements it.
-pub trait PeerRaft: Send + Sync + 'static {
+pub(crate) trait PeerRaft: Send + Sync + 'static {
     /// Appends entries. The first poll of the future passes the request to consensus. So the caller
     /// keeps requests in order by polling each future once, in order. The answer comes when the
     /// entries are on disk.
@@ -128,7 +128,7 @@ where
 }
 
 /// Functions of higher layers that this node needs to answer its peers.
-pub trait PeerHooks: Send + Sync + 'static {
+pub(crate) trait PeerHooks: Send + Sync + 'static {
     /// Answers a call of node `from`; see [`super::network::Network::call`].
     fn call(
         &self,
@@ -191,7 +191,7 @@ pub trait PeerHooks: Send + Sync + 'static {
     }
 }
 
-pub struct PeerHandler {
+pub(crate) struct PeerHandler {
     pub raft: Arc<dyn PeerRaft>,
     pub identity: Arc<LocalIdentity>,
     pub lease: Arc<LeaseGuard>,

@@ -18,7 +18,7 @@ use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes, with_present_names};
 /// Time limit for reading the table of nodes.
 const READ_MAX: Duration = Duration::from_secs(5);
 
-pub struct SchemaReporter {
+pub(crate) struct SchemaReporter {
     pub member: Arc<Member>,
     pub cluster: Cluster,
     /// Client that reads the table of nodes from the leader. It connects as a member, so the leader
@@ -33,7 +33,7 @@ pub struct SchemaReporter {
 }
 
 impl SchemaReporter {
-    pub async fn report(&self) -> SchemaStatus {
+    pub(crate) async fn report(&self) -> SchemaStatus {
         let gate = self.cluster.gate().borrow().clone();
         // After the gate has opened, clients are refused until this replica has the new schema.
         let refusal = self.member.refusal_reason();

@@ -37,7 +37,7 @@ use super::admission::{Client, Protocol};
 use super::statistics::StatementStatistics;
 use super::timing::StatementTimer;
 
-pub struct SessionRecords {
+pub(crate) struct SessionRecords {
     open: Mutex<Registry>,
     pub(crate) timing: StatementTimer,
     pub(crate) statistics: StatementStatistics,
@@ -50,7 +50,7 @@ struct Registry {
     records: BTreeMap<u64, Weak<SessionRecord>>,
 }
 
-pub struct SessionRecord {
+pub(crate) struct SessionRecord {
     number: u64,
     from: Arc<str>,
     is_member: bool,
@@ -83,7 +83,7 @@ struct State {
 
 /// Result of an operator's request to end a session: the part that was ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EndedPart {
+pub(crate) enum EndedPart {
     /// The connection, because there was nothing else to end.
     Connection,
     Statement,
@@ -93,7 +93,7 @@ pub enum EndedPart {
 }
 
 impl EndedPart {
-    pub fn code(self) -> u64 {
+    pub(crate) fn code(self) -> u64 {
         match self {
             EndedPart::Connection => ENDED_CONNECTION,
             EndedPart::Statement => ENDED_STATEMENT,
@@ -105,7 +105,7 @@ impl EndedPart {
 
 impl SessionRecords {
     /// Creates an empty list. Statements that take `slow_after` or longer are logged.
-    pub fn new(member: &Member, slow_after: Option<Duration>) -> Arc<SessionRecords> {
+    pub(crate) fn new(member: &Member, slow_after: Option<Duration>) -> Arc<SessionRecords> {
         Arc::new(SessionRecords {
             open: Mutex::default(),
             timing: StatementTimer::new(member, slow_after),
@@ -114,7 +114,7 @@ impl SessionRecords {
     }
 
     /// Returns the numbers of sessions and of open transactions.
-    pub fn counts(&self) -> (usize, usize) {
+    pub(crate) fn counts(&self) -> (usize, usize) {
         let records = self.all();
         (records.len(), records.iter().filter(|it| it.state.lock().transaction.is_some()).count())
     }
@@ -150,7 +150,7 @@ impl SessionRecords {
 
     /// Lists all sessions except the session with the number `without`. The sessions that block
     /// others most come first.
-    pub fn list(&self, member: &Member, without: u64) -> Sessions {
+    pub(crate) fn list(&self, member: &Member, without: u64) -> Sessions {
         let records = self.all();
         let slots = member.write_slots();
         let others = records.iter().filter(|record| record.number != without);
@@ -166,7 +166,7 @@ impl SessionRecords {
     }
 
     /// Ends the statement, transaction or connection of a session. `None`: no such session.
-    pub async fn end(&self, number: u64) -> Option<EndedPart> {
+    pub(crate) async fn end(&self, number: u64) -> Option<EndedPart> {
         let record = self.open.lock().records.get(&number).and_then(Weak::upgrade)?;
         let ended = record.ask_to_end();
         drop(record);
@@ -200,11 +200,11 @@ fn add_slot_times(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
 }
 
 impl SessionRecord {
-    pub fn number(&self) -> u64 {
+    pub(crate) fn number(&self) -> u64 {
         self.number
     }
 
-    pub fn account(&self) -> &Arc<Account> {
+    pub(crate) fn account(&self) -> &Arc<Account> {
         &self.account
     }
 
@@ -212,7 +212,7 @@ impl SessionRecord {
         name.clone_into(&mut self.state.lock().database);
     }
 
-    pub fn begin(&self, sql: &str) {
+    pub(crate) fn begin(&self, sql: &str) {
         self.begin_at(sql, self.clock.monotonic());
     }
 
@@ -225,7 +225,7 @@ impl SessionRecord {
     }
 
     /// Records that the statement, if any, has ended. `in_transaction`: a transaction is open now.
-    pub fn finish(&self, in_transaction: bool) {
+    pub(crate) fn finish(&self, in_transaction: bool) {
         let mut state = self.state.lock();
         let began = state.since;
         if std::mem::take(&mut state.is_running) {

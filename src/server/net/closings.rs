@@ -11,13 +11,13 @@ use quire_base::limits;
 /// Reasons why connections were closed. A new reason is logged at once. Its repetitions are logged
 /// as one count every [`limits::CLOSINGS_LOG_EVERY`].
 #[derive(Default)]
-pub struct CloseLog {
+pub(crate) struct CloseLog {
     /// Repetitions of each reason since it was logged.
     repeated: Mutex<BTreeMap<String, u64>>,
 }
 
 impl CloseLog {
-    pub fn record(&self, reason: impl Into<String>) {
+    pub(crate) fn record(&self, reason: impl Into<String>) {
         let mut repeated = self.repeated.lock();
         let mut reason = reason.into();
         if repeated.len() >= limits::CLOSING_REASONS_MAX && !repeated.contains_key(&reason) {

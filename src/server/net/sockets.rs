@@ -31,7 +31,7 @@ use quire_client::Stream;
 pub(crate) const CLOSED_FOR_ANOTHER: &str =
     "the node needed room for another connection, and this one was idle and had no database open";
 
-pub struct Sockets {
+pub(crate) struct Sockets {
     clients_max: usize,
     clients_per_address_max: usize,
     began: Instant,
@@ -47,7 +47,7 @@ struct PermitTable {
     by_address: BTreeMap<Option<IpAddr>, usize>,
 }
 
-pub struct SocketState {
+pub(crate) struct SocketState {
     began: Instant,
     heard_ms: AtomicU64,
     /// Set while the socket must not be evicted for another one.
@@ -62,7 +62,7 @@ pub struct SocketState {
 }
 
 /// Permit of one socket. Dropping it frees the permit.
-pub struct ConnectionPermit {
+pub(crate) struct ConnectionPermit {
     sockets: Arc<Sockets>,
     /// The socket's id. `None` if this permit counts a client on the socket instead.
     id: Option<u64>,
@@ -104,7 +104,7 @@ pub(crate) enum LimitReached {
 impl Sockets {
     /// Creates permits for `clients_max` clients. Each address gets at most `per_address_max` of
     /// them. A `per_address_max` of 0 means three quarters of the permits.
-    pub fn new(clients_max: usize, per_address_max: usize) -> Arc<Sockets> {
+    pub(crate) fn new(clients_max: usize, per_address_max: usize) -> Arc<Sockets> {
         let clients_per_address_max = match per_address_max {
             0 => (clients_max - clients_max / 4).max(1),
             set => set,
@@ -115,7 +115,11 @@ impl Sockets {
 
     /// Gives a new socket its permit. If too many are open, or file descriptors are `scarce`,
     /// closes an idle socket first. `None`: the caller has to close the new socket.
-    pub fn admit(self: &Arc<Self>, from: Option<IpAddr>, scarce: bool) -> Option<ConnectionPermit> {
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        from: Option<IpAddr>,
+        scarce: bool,
+    ) -> Option<ConnectionPermit> {
         let mut taken = self.taken.lock();
         let now_ms = millis(self.began.elapsed());
         if taken.sockets.len() >= self.clients_max.saturating_add(limits::SOCKETS_SPARE) {
@@ -186,12 +190,12 @@ impl SocketState {
     }
 
     /// Waits until the socket has to be closed to make room for another one.
-    pub async fn closed(&self) {
+    pub(crate) async fn closed(&self) {
         self.close.notified().await;
     }
 
     /// Sets whether the socket is exempt from eviction.
-    pub fn keep(&self, kept: bool) {
+    pub(crate) fn keep(&self, kept: bool) {
         self.kept.store(kept, Ordering::Relaxed);
         self.touch();
     }
@@ -217,12 +221,12 @@ impl SocketState {
 }
 
 impl ConnectionPermit {
-    pub fn state(&self) -> &Arc<SocketState> {
+    pub(crate) fn state(&self) -> &Arc<SocketState> {
         &self.state
     }
 
     /// Returns the address of the other side. `None` for Unix sockets and streams.
-    pub fn address(&self) -> Option<IpAddr> {
+    pub(crate) fn address(&self) -> Option<IpAddr> {
         self.from
     }
 
