@@ -165,7 +165,7 @@ fn check_identity(input: &mut Input<'_>) {
     };
     let disk = FakeDisk::unrecorded();
     disk.create("node.toml").expect("a file").write_at(&text, 0).expect("room");
-    match OfflineNode::look_at(Arc::new(disk)) {
+    match OfflineNode::from_disk(Arc::new(disk)) {
         Ok(offline) => drop((offline.node(), offline.cluster(), offline.last())),
         Err(error) => assert!(!error.to_string().is_empty()),
     }

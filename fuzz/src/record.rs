@@ -45,7 +45,7 @@ fn write(disk: &FakeDisk, path: &str, bytes: &[u8]) {
 /// Opens the directory and makes a checkpoint. If both succeed, a second opening must succeed too.
 fn check(disk: &FakeDisk) {
     let _ = newer_format(disk);
-    let recorded = Catalog::recorded_on(disk);
+    let recorded = Catalog::read_checkpoint(disk);
     let installs = disk.exists("incoming/install").is_ok_and(|exists| exists);
     let Ok(catalog) = Catalog::open(Arc::new(disk.clone())) else { return };
     let whole = catalog.installed_at_start().is_some();
@@ -61,14 +61,14 @@ fn check(disk: &FakeDisk) {
     if whole {
         catalog.forget_install().expect("a disk that works");
     }
-    let at = catalog.recorded();
+    let at = catalog.checkpointed();
     let written = catalog.checkpoint();
     drop(catalog);
     if written.is_err() {
         return;
     }
     let again = Catalog::open(Arc::new(disk.clone())).expect("it was opened once");
-    assert_eq!(again.recorded(), at);
+    assert_eq!(again.checkpointed(), at);
     for store in again.all() {
         assert!(bad || store.verify().is_ok(), "it was good before");
     }

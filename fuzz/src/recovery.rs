@@ -313,7 +313,7 @@ fn check_repaired(disk: &FakeDisk, segment: u64, offset: u64, written: Option<&B
                 check_entries(&entries(&log), written);
             }
         }
-        Ok(RepairVerdict::Needs(gap)) => assert!(!gap.needs().is_empty()),
+        Ok(RepairVerdict::Needs(gap)) => assert!(!gap.missing_indices().is_empty()),
         Ok(RepairVerdict::Unprovable) | Err(_) => {}
     }
 }

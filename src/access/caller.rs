@@ -56,11 +56,11 @@ impl Caller {
         matches!(self.proof, CallerProof::Trusted(_))
     }
 
-    pub(crate) fn show_certificate(&mut self, user: &str) {
+    pub(crate) fn set_certificate(&mut self, user: &str) {
         self.proof = CallerProof::Certificate(user.into());
     }
 
-    pub(crate) fn show_token(&mut self, token: &str) {
+    pub(crate) fn set_token(&mut self, token: &str) {
         let (id, hash) = id_and_hash(bare(token));
         self.proof = CallerProof::Token { id, hash };
     }

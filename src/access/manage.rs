@@ -197,7 +197,7 @@ impl Access {
     }
 
     /// Turns access control on or off. If the cluster had no admin, returns the token of a new one.
-    pub(crate) async fn turn(&self, is_on: bool) -> Result<Option<String>, Failure> {
+    pub(crate) async fn set_enabled(&self, is_on: bool) -> Result<Option<String>, Failure> {
         let mut token = None;
         self.change(|rules| {
             let mut statements = vec![set_access(if is_on { "users" } else { "open" })];
@@ -410,7 +410,7 @@ impl Access {
     /// On the leader: creates the first admin, and records the members' certificates. `first_token`
     /// is the token that this process has written to [`TOKEN_FILE`], until its commit is known to
     /// have succeeded or failed.
-    pub(super) async fn lead(
+    pub(super) async fn run_leader_duties(
         &self,
         disk: &Arc<dyn Disk>,
         first_token: &mut Option<String>,
@@ -464,7 +464,7 @@ impl Access {
     fn new_certificates(&self, rules: &AccessRules) -> Vec<BatchStatement> {
         let Some(own) = self.tls.as_ref().and_then(|tls| tls.own_name()) else { return Vec::new() };
         let (members, recorded) = (self.member.core().view().members, &rules.tables().certificates);
-        let mut seen = self.seen.lock();
+        let mut seen = self.peer_names.lock();
         seen.insert(self.member.id(), own);
         let new = members.iter().filter(|member| !recorded.contains_key(&member.id));
         let new =

@@ -57,8 +57,8 @@ const NEW_TOKEN_WAIT_MAX: Duration = Duration::from_millis(300);
 pub(crate) const PEERS_UNCHECKED: &str = "without TLS between members, any node can join and act \
     as an admin: give all members a secret (docs/security.md)";
 
-/// Limit of the peers in [`Access::seen`].
-const SEEN_MAX: usize = 1024;
+/// Limit of the peers in [`Access::peer_names`].
+const PEER_NAMES_MAX: usize = 1024;
 
 pub(crate) struct Access {
     member: Arc<Member>,
@@ -80,7 +80,7 @@ pub(crate) struct Access {
     /// Limits the waiting requests whose caller is not authorized yet.
     waiting: Semaphore,
     /// Name in the certificate that each peer has shown last.
-    seen: Mutex<BTreeMap<NodeId, String>>,
+    peer_names: Mutex<BTreeMap<NodeId, String>>,
 }
 
 impl Access {
@@ -102,7 +102,7 @@ impl Access {
             changing: tokio::sync::Mutex::default(),
             passwords: passwords::Passwords::default(),
             waiting: Semaphore::new(limits::UNAUTHENTICATED_MAX),
-            seen: Mutex::default(),
+            peer_names: Mutex::default(),
         });
         access.refresh().await;
         access
@@ -157,7 +157,7 @@ impl Access {
 
     /// True when only a node with a certificate can join. Any member can act as an admin.
     pub(crate) fn checks_peers(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| tls.demands_peers())
+        self.tls.as_ref().is_some_and(|tls| tls.requires_peer_tls())
     }
 
     /// Like [`Access::admit`], without the wait.
@@ -188,8 +188,8 @@ impl Access {
                  right, run `quire cluster rename-certificate {id} {name}`"
             ));
         }
-        let mut seen = self.seen.lock();
-        if seen.len() >= SEEN_MAX {
+        let mut seen = self.peer_names.lock();
+        if seen.len() >= PEER_NAMES_MAX {
             seen.clear();
         }
         seen.insert(id, name.to_owned());
@@ -232,7 +232,7 @@ impl Access {
     }
 
     /// Keeps the rules fresh. On the leader, also sets up a new cluster and records certificates.
-    pub(crate) async fn keep(self: Arc<Access>, disk: Arc<dyn Disk>) {
+    pub(crate) async fn run(self: Arc<Access>, disk: Arc<dyn Disk>) {
         let mut leadership = self.member.watch_leadership();
         let (mut first_token, mut last_leader) = (None, None);
         loop {
@@ -248,7 +248,7 @@ impl Access {
                 self.has_caught_up.store(caught_up, Ordering::Release);
             }
             self.refresh().await;
-            if let Err(error) = self.lead(&disk, &mut first_token).await {
+            if let Err(error) = self.run_leader_duties(&disk, &mut first_token).await {
                 tracing::debug!(%error, "cannot write the rules of access now");
                 tokio::time::sleep(CHECK_EVERY).await;
             }

@@ -73,10 +73,10 @@ impl Passwords {
         let hash = move || {
             Some(Argon2::default().hash_password(password.as_bytes(), &salt).ok()?.to_string())
         };
-        self.slowly(executor, hash).await?
+        self.run_hashing(executor, hash).await?
     }
 
-    async fn slowly<T: Send + 'static>(
+    async fn run_hashing<T: Send + 'static>(
         &self,
         executor: Executor,
         work: impl FnOnce() -> T + Send + 'static,
@@ -111,7 +111,7 @@ impl Passwords {
 
 impl Access {
     /// Verifies a password, and sets the caller's credentials. False if too many checks wait.
-    pub(crate) async fn show_password(
+    pub(crate) async fn authenticate_password(
         self: &Arc<Access>,
         caller: &mut Caller,
         from: Option<IpAddr>,
@@ -143,7 +143,7 @@ impl Access {
         let stored = self.stored_hash(user);
         let password = password.to_owned();
         let check = move || verify(&password, &stored);
-        self.passwords.slowly(self.member.env().executor, check).await == Some(true)
+        self.passwords.run_hashing(self.member.env().executor, check).await == Some(true)
     }
 
     /// Returns an empty text if the user or its password is missing.
@@ -168,7 +168,7 @@ impl Access {
     ) -> Option<bool> {
         let (passwords, began) = (&self.passwords, Instant::now());
         let check = move || verify(&password, &stored);
-        let is_good = passwords.slowly(self.member.env().executor, check).await?;
+        let is_good = passwords.run_hashing(self.member.env().executor, check).await?;
         if is_good {
             passwords.remember(key);
         } else {

@@ -70,7 +70,7 @@ pub(super) async fn run(member: &Arc<Member>, job: BackupJob) -> Result<(), Stri
         return Err("a node of libdqlite runs no schedules: use `quire backup`".to_owned());
     }
     let of = member.clone();
-    let work = std::panic::AssertUnwindSafe(async move { carry_out(&of, job).await });
+    let work = std::panic::AssertUnwindSafe(async move { execute(&of, job).await });
     let (task, result) = work.catch_unwind().remote_handle();
     member.clients.spawn(task);
     match result.await {
@@ -79,7 +79,7 @@ pub(super) async fn run(member: &Arc<Member>, job: BackupJob) -> Result<(), Stri
     }
 }
 
-async fn carry_out(member: &Member, job: BackupJob) -> Result<()> {
+async fn execute(member: &Member, job: BackupJob) -> Result<()> {
     match job {
         BackupJob::Probe { destination, witness: Some(number) } => {
             let witness = ProbeFile::at(&StoragePath::parse(&destination).await?, number);
@@ -187,7 +187,7 @@ impl ScheduleRun {
         }
 
         // The list is written after failures too, so that a restore can name the missing backups.
-        let listed = self.write_list(member, &saved, &failed).await;
+        let listed = self.write_inventory(member, &saved, &failed).await;
         match first_error {
             Some(first) if failed.len() == 1 => Err(first),
             Some(first) => {
@@ -201,7 +201,7 @@ impl ScheduleRun {
     }
 
     /// Writes the [`Inventory`] of a set. `saved` has the version of each backup of this run.
-    async fn write_list(
+    async fn write_inventory(
         &self,
         member: &Member,
         saved: &BTreeMap<DatabaseId, u64>,

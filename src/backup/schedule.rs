@@ -113,7 +113,7 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
 
     member.confirm_by_quorum().await?;
     // The test comes first, because it makes the directory that a link or `..` may lead to.
-    test_destination(member, &destination::plain(to)).await?;
+    test_destination(member, &destination::normalize(to)).await?;
     let schedules = list(member).await?;
     let count = schedules.len();
     let here = find_at(schedules, to).await;
@@ -134,7 +134,7 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
         }
     }
 
-    let stored = stored.unwrap_or_else(|| destination::plain(to).as_str().into());
+    let stored = stored.unwrap_or_else(|| destination::normalize(to).as_str().into());
     write(member, &BACKUP_SCHEDULES.create_sql(), Vec::new()).await?;
     write(member, ADD, params![database, stored, every_ms, keep]).await
 }
@@ -234,7 +234,7 @@ fn holder(member: &Member, schedule: &Schedule) -> Option<DatabaseId> {
 }
 
 /// True for the schedule of a name that no database has.
-pub(crate) fn is_waiting(member: &Member, schedule: &Schedule) -> bool {
+pub(crate) fn lacks_database(member: &Member, schedule: &Schedule) -> bool {
     !schedule.database.as_bytes().ends_with(b"*") && holder(member, schedule).is_none()
 }
 
@@ -256,7 +256,7 @@ async fn run_on(
         }
         let body = serde_json::to_vec(job).unwrap_or_default().into();
         let network = member.network();
-        match network.call_patiently(&runner.address, PeerQuestion::Backup, body, RUN_MAX).await {
+        match network.call_with_pings(&runner.address, PeerQuestion::Backup, body, RUN_MAX).await {
             Ok(_) => Ok(()),
             Err(CallError::Refused(refusal)) => Err(JobError::Failed(refusal.reason)),
             Err(error) => Err(JobError::Unreachable(error.to_string())),
@@ -305,7 +305,7 @@ async fn start_runs(member: Arc<Member>) {
         last_runs.retain(|known, _| schedules.iter().any(|it| name(&it.schedule) == *known));
         for status in &schedules {
             let began = member.env().clock.monotonic();
-            if is_waiting(&member, &status.schedule) {
+            if lacks_database(&member, &status.schedule) {
                 forget_failure(&member, status).await;
                 continue;
             }

@@ -85,10 +85,10 @@ impl SecretArgs {
 pub(crate) fn run(command: &CertCommand) -> Result<()> {
     match command {
         CertCommand::Secret { file } if file == Path::new("-") => {
-            say(Secret::draw().trim_end());
+            say(Secret::generate().trim_end());
             Ok(())
         }
-        CertCommand::Secret { file } => write_new(file, &Secret::draw()),
+        CertCommand::Secret { file } => write_new(file, &Secret::generate()),
         CertCommand::Ca { secret, browser: true, host } => print_for_browser(&secret.read()?, host),
         CertCommand::Ca { secret, .. } => {
             secret.read().map(|it| say(it.authorities_pem().trim_end()))

@@ -71,8 +71,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), CommandError> {
     let (dir, chosen) = found.swap_remove(newest);
     let within = args.timeout;
     let alive = block_on(alive(&chosen, within))?;
-    check_lost(&chosen, &alive)?;
-    agree(args, &dir, &chosen)?;
+    check_none_alive(&chosen, &alive)?;
+    ask_to_confirm(args, &dir, &chosen)?;
     let (node, address) = (chosen.node(), chosen.address().to_owned());
     let old_cluster = cluster_name(chosen.cluster()).unwrap_or_default();
     let kept = chosen.take_over(&*Env::real().random)?;
@@ -151,7 +151,7 @@ async fn alive(chosen: &OfflineNode, within: Duration) -> BTreeSet<NodeId> {
     futures::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
-fn check_lost(chosen: &OfflineNode, alive: &BTreeSet<NodeId>) -> Result<(), CommandError> {
+fn check_none_alive(chosen: &OfflineNode, alive: &BTreeSet<NodeId>) -> Result<(), CommandError> {
     if alive.is_empty() {
         return Ok(());
     }
@@ -175,7 +175,7 @@ fn check_lost(chosen: &OfflineNode, alive: &BTreeSet<NodeId>) -> Result<(), Comm
 
 /// Asks the user to confirm the recovery, unless `--yes` is given. Fails instead of asking if stdin
 /// is not a terminal, or if `--json` is given.
-fn agree(args: &RecoverArgs, dir: &str, chosen: &OfflineNode) -> Result<(), CommandError> {
+fn ask_to_confirm(args: &RecoverArgs, dir: &str, chosen: &OfflineNode) -> Result<(), CommandError> {
     if args.yes {
         return Ok(());
     }

@@ -21,7 +21,7 @@ pub(crate) type ArchiveKey = (DatabaseId, String);
 #[derive(Default)]
 pub(crate) struct Archiving {
     is_on: AtomicBool,
-    needs: AtomicU64,
+    needed_index: AtomicU64,
     /// On the leader: the state of each archive.
     pub states: Mutex<BTreeMap<ArchiveKey, Arc<watch::Sender<ArchiveState>>>>,
     /// On the leader: the warning, if a copy of the cluster writes to the same archives.
@@ -38,10 +38,10 @@ impl Archiving {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn turn(&self, is_on: bool) {
+    pub(crate) fn set_on(&self, is_on: bool) {
         let was_on = self.is_on.swap(is_on, Ordering::Relaxed);
         if !(is_on && was_on) {
-            self.set_needs(if is_on { 0 } else { u64::MAX });
+            self.set_needed_index(if is_on { 0 } else { u64::MAX });
         }
     }
 
@@ -51,12 +51,12 @@ impl Archiving {
     }
 
     /// Returns the first index of the log that an archive may lack.
-    pub(crate) fn needs(&self) -> u64 {
-        self.needs.load(Ordering::Relaxed)
+    pub(crate) fn needed_index(&self) -> u64 {
+        self.needed_index.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_needs(&self, index: u64) {
-        self.needs.store(index, Ordering::Relaxed);
+    pub(crate) fn set_needed_index(&self, index: u64) {
+        self.needed_index.store(index, Ordering::Relaxed);
     }
 }
 
@@ -86,20 +86,20 @@ pub(crate) struct ArchiveState {
     /// The database set, such as `t_*`, whose rule covers the database's name at this destination.
     pub set: Option<String>,
     /// Retention.
-    pub keep: Duration,
+    pub retention: Duration,
     /// The shortest time between two segments with commits.
-    pub every: Duration,
-    pub since: u64,
+    pub interval: Duration,
+    pub start_index: u64,
     /// First index of the log that this archive may lack.
-    pub needs: u64,
+    pub needed_index: u64,
     /// The archive's last version, once verified to be in the database's history.
     pub version: Option<u64>,
     /// Time on the monotonic clock up to which the archive has all commits.
     pub complete_at: Duration,
     /// Monotonic time at which the archiver's last scheduled wait ends, or has ended.
-    pub turn_at: Duration,
+    pub next_due_at: Duration,
     /// Pages changed since the last backup, which a restore would have to replay.
-    pub replay: u64,
+    pub replay_pages: u64,
     /// At the last check, the archive had a backup that leads to its last version.
     pub has_backup: bool,
     pub parked: Option<ParkedArchiver>,
@@ -116,15 +116,15 @@ pub(crate) struct ArchiveState {
     pub upkeep_error: Option<String>,
     /// Sequence numbers of requests to write a segment now: the last requested, and the last that
     /// the current attempt, a successful one, and a failed one covers.
-    pub asked: u64,
-    pub tried: u64,
-    pub answered: u64,
-    pub failed: u64,
+    pub segments_requested: u64,
+    pub segments_tried: u64,
+    pub segments_done: u64,
+    pub segments_failed: u64,
     /// Sequence numbers of requests to check for lost files: the last requested and completed.
-    pub checks_asked: u64,
+    pub checks_requested: u64,
     pub checks_done: u64,
     /// The same for requests to write a new backup, and the last one whose attempt has failed.
-    pub backups_asked: u64,
+    pub backups_requested: u64,
     pub backups_done: u64,
     pub backups_failed: u64,
 }
@@ -132,29 +132,29 @@ pub(crate) struct ArchiveState {
 impl ArchiveState {
     /// Returns the number of the request.
     pub(crate) fn ask_for_segment(&mut self) -> u64 {
-        self.asked += 1;
-        self.asked
+        self.segments_requested += 1;
+        self.segments_requested
     }
 
     /// Returns the number of the request.
     pub(crate) fn ask_for_check(&mut self) -> u64 {
-        self.checks_asked += 1;
-        self.checks_asked
+        self.checks_requested += 1;
+        self.checks_requested
     }
 
     /// Returns the number of the request.
     pub(crate) fn ask_for_backup(&mut self) -> u64 {
-        self.backups_asked += 1;
-        self.backups_asked
+        self.backups_requested += 1;
+        self.backups_requested
     }
 
     /// Returns how long commits may have waited, beyond the scheduled wait.
     pub(crate) fn overdue(&self, now: Duration) -> Duration {
-        now.saturating_sub(self.complete_at.max(self.turn_at))
+        now.saturating_sub(self.complete_at.max(self.next_due_at))
     }
 
     pub(crate) fn has_requests(&self) -> bool {
-        self.asked > self.answered || self.checks_asked > self.checks_done
+        self.segments_requested > self.segments_done || self.checks_requested > self.checks_done
     }
 
     pub(crate) fn add_gaps(&mut self, times_ms: impl IntoIterator<Item = u64>) {

@@ -42,7 +42,7 @@ impl DiskState {
 impl Shared {
     /// Returns `None` if the member does not answer, or is starting or stopping.
     pub(super) async fn ask_about_disk(&self, id: NodeId) -> Option<DiskState> {
-        let address = self.listed(id)?.address;
+        let address = self.find_member(id)?.address;
         let own = if self.disk_watch.is_stalled() { DiskState::Hangs } else { DiskState::Works };
         let body = own.encode();
         let answer = self.network.call(id, &address, PeerQuestion::Disk, body, ANSWER_MAX).await;

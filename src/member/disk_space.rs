@@ -97,7 +97,7 @@ impl DiskSpace {
                 true if full_since.get_or_insert_with(Instant::now).elapsed() < FULL_MAX => {}
                 true => {
                     full_since = None;
-                    let failure = self.lead_elsewhere().await.err();
+                    let failure = self.try_hand_over().await.err();
                     if let Some(why) = &failure
                         && failure != last_failure
                     {
@@ -138,7 +138,7 @@ impl DiskSpace {
     /// Returns the other voters that answered recently, and whose free bytes beyond the reserve
     /// satisfy `matches`. 0 bytes mean a full disk.
     fn others_with(&self, matches: impl Fn(u64) -> bool) -> Vec<NodeId> {
-        let mut others = self.shared.core.heard_lately(UNRESPONSIVE_AFTER);
+        let mut others = self.shared.core.voters_acked_within(UNRESPONSIVE_AFTER);
         others.retain(|id| matches(self.shared.network.room_bytes(*id).unwrap_or(u64::MAX)));
         others
     }
@@ -149,7 +149,7 @@ impl DiskSpace {
 
     /// Hands leadership to another voter, if the other voters with enough free space are a
     /// majority.
-    async fn lead_elsewhere(&self) -> Result<(), ChangeFailure> {
+    async fn try_hand_over(&self) -> Result<(), ChangeFailure> {
         let others = self.others_with(|free_bytes| free_bytes >= SPACE_TO_LEAD_BYTES);
         if self.leader.leading_term().is_err() || !self.is_majority(others.len()) {
             return Ok(());
@@ -179,7 +179,7 @@ impl DiskSpace {
         // Until a checkpoint, the newest pages are also in the log and in a temporary file.
         let needed = bytes + 2 * bytes.min(limits::SPILLED_BEFORE_CHECKPOINT_BYTES_MAX);
         let mut short = self.others_with(|free_bytes| free_bytes < needed);
-        let own_bytes = self.shared.catalog.room().beyond_bytes();
+        let own_bytes = self.shared.catalog.room().bytes_above_reserve();
         short.extend((own_bytes < needed).then_some(self.shared.id));
         short.sort_unstable();
         if short.is_empty() {

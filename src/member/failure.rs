@@ -31,7 +31,7 @@ pub enum Failure {
     NoDatabase(DatabaseName),
     /// The session's database was dropped, renamed or replaced. The text says which.
     #[error("{0}")]
-    Departed(String),
+    DatabaseGone(String),
     /// No database can be created, because the limit is reached. Holds the number of databases.
     #[error(
         "there are {0} databases, as many as limits.databases allows: raise it on every node, or \
@@ -51,7 +51,7 @@ pub enum Failure {
     /// Wrong use of a request id, or of the outcome stored with that id. The text says what is
     /// wrong. A client sends a request id with a write, so that a retry is not executed twice.
     #[error("{0}")]
-    Once(&'static str),
+    RequestIdMisuse(&'static str),
     /// Answer to BEGIN: a transaction with this request id was committed before.
     #[error("the transaction of this request id was executed before")]
     AlreadyExecuted {

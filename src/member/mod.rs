@@ -57,8 +57,8 @@ pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, Park
 pub(crate) use databases::{database, rows, write};
 pub(crate) use description::MemberDescription;
 pub(crate) use disk_watch::DiskWatch;
-pub(crate) use health::{contacts::trouble as trouble_of_call, diagnosis};
-pub(crate) use leader::STAMP_LEAD_MAX_MS;
+pub(crate) use health::{contacts::ping_error as trouble_of_call, diagnosis};
+pub(crate) use leader::TIMESTAMP_AHEAD_MAX_MS;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{
     archives, builds, cluster_info, copies, database_settings, events, foreign_keys_off,

@@ -126,7 +126,7 @@ pub struct Session {
     foreign_keys: ForeignKeyState,
     /// True if the session belongs to the schema gate, which runs migrations.
     is_gate: bool,
-    /// Set by [`Session::serve_single_request`].
+    /// Set by [`Session::mark_single_request`].
     is_single_request: bool,
     busy_timeout: Duration,
     answers: AnswerMode,
@@ -135,7 +135,7 @@ pub struct Session {
     writer: WriterKind,
     client_transaction: ClientTransaction,
     /// Makes a stopping leader wait for the open transaction.
-    counted: Option<OpenTransaction>,
+    drain_guard: Option<OpenTransaction>,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
     /// State of BEGIN CONCURRENT transactions, and of their conflicts.
@@ -186,7 +186,7 @@ impl Session {
             dependencies: Dependencies::default(),
             writer: WriterKind::Client,
             client_transaction: ClientTransaction::default(),
-            counted: None,
+            drain_guard: None,
             state_lost: false,
             contention: Contention::default(),
             is_long: false,
@@ -199,7 +199,7 @@ impl Session {
     }
 
     /// Counts all later commits as those of a schema gate.
-    pub(crate) fn serve_gate(&mut self) {
+    pub(crate) fn mark_as_gate(&mut self) {
         self.is_gate = true;
     }
 
@@ -256,7 +256,7 @@ impl Session {
 
     /// Marks the session as one request, which is one transaction without a BEGIN of the client. A
     /// failed [`Session::query`] then changes nothing, even with ON CONFLICT FAIL.
-    pub(crate) fn serve_single_request(&mut self) {
+    pub(crate) fn mark_single_request(&mut self) {
         self.is_single_request = true;
     }
 
@@ -404,7 +404,7 @@ impl Session {
         let work = self.check_query(sql).map(|statement| {
             let mut work =
                 Work::new(statement, params, ExtraParams::Refused, self.request, cancel, sink);
-            work.is_whole =
+            work.is_atomic =
                 self.is_single_request && had_no_transaction && work.verb.counts_changes();
             work.keys.actions = self.foreign_keys.actions.clone();
             work
@@ -434,7 +434,7 @@ impl Session {
     ) -> Result<QueryAnswer<S>, Failure> {
         let no_query = || Failure::Stopped("no query is in progress on this connection".to_owned());
         let draft = match self.reading.take() {
-            Some(QueryConnection::Pooled(reader)) => self.read_on(reader, None, cancel, sink).await,
+            Some(QueryConnection::Pooled(reader)) => self.read_pooled(reader, None, cancel, sink).await,
             Some(QueryConnection::Session) => match self.own.take() {
                 Some(own) => self.read_own(own, None, cancel, sink).await,
                 None => Err(Failure::NotLeader.into()),
@@ -468,12 +468,12 @@ impl Session {
             return Ok(Draft::new(QueryAnswer::Done(ExecSummary::default(), work.sink)));
         }
 
-        self.follow_choice_of_keys(&mut work);
+        self.track_foreign_keys(&mut work);
 
         let mut route = if self.own.is_some() {
             Route::Own
         } else {
-            self.follow_replacement()?;
+            self.reopen_if_replaced()?;
             work.route
         };
 
@@ -487,7 +487,7 @@ impl Session {
                 // These two futures are large. The boxes keep the future of a short read small.
                 Route::Slot => Box::pin(self.run_in_slot(work)).await?,
                 Route::Own => {
-                    return Box::pin(self.run_following_foreign_keys(work)).await;
+                    return Box::pin(self.run_with_foreign_keys(work)).await;
                 }
             };
             match next {
@@ -502,7 +502,7 @@ impl Session {
 
     /// Drops a connection of an old epoch, and a check of the read level whose snapshot has ended.
     fn begin_statement(&mut self) -> Result<(), Failure> {
-        self.leave_old_epoch()?;
+        self.drop_stale_connection()?;
         if !(self.in_transaction() && self.holds_snapshot()) {
             self.dependencies.leave_snapshot();
         }
@@ -535,7 +535,7 @@ impl Session {
         let (work, done, versions) = match quick {
             Some(done) => {
                 let versions = UsedVersions::take_from(&connection);
-                slot.keep_warm(epoch, connection);
+                slot.return_connection(epoch, connection);
                 drop(slot);
                 (work, done, versions)
             }
@@ -546,7 +546,7 @@ impl Session {
                     let began = clock.monotonic();
                     let done = work.write(&connection);
                     let versions = UsedVersions::take_from(&connection);
-                    slot.keep_warm(epoch, connection);
+                    slot.return_connection(epoch, connection);
                     let took = clock.monotonic().saturating_sub(began);
                     (done, (work, versions, took))
                 };
@@ -562,7 +562,7 @@ impl Session {
         }
         self.usage.add(&done);
         self.depend_on(versions);
-        self.count(work.verb, done.counters);
+        self.update_counters(work.verb, done.counters);
         Ok(RouteResult::Finished(Draft::new(QueryAnswer::Done(done.result?, work.sink))))
     }
 
@@ -595,7 +595,7 @@ impl Session {
     }
 
     /// Updates the counters after a statement that may have changed rows, even if it failed.
-    fn count(&mut self, verb: Verb, ran: Option<ExecSummary>) {
+    fn update_counters(&mut self, verb: Verb, ran: Option<ExecSummary>) {
         let Some(ran) = ran else { return };
         self.counters.last_insert_rowid = ran.last_insert_rowid;
         // The second condition is for DROP TABLE. If a foreign key may reference the table, SQLite
@@ -647,7 +647,7 @@ pub(crate) fn only_statement(sql: &str) -> Result<&str, Failure> {
     if start.is_empty() {
         return Err(Failure::EmptyStatement);
     }
-    if let Some(bytes) = sql::single_bytes(start) {
+    if let Some(bytes) = sql::single_statement_len(start) {
         return Ok(start.get(..bytes).unwrap_or(start));
     }
 

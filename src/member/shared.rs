@@ -51,7 +51,7 @@ impl Shared {
     }
 
     /// Finds a member in the newest membership, which may not be committed yet.
-    pub(crate) fn listed(&self, id: NodeId) -> Option<MemberInfo> {
+    pub(crate) fn find_member(&self, id: NodeId) -> Option<MemberInfo> {
         self.core.view().members.into_iter().find(|member| member.id == id)
     }
 
@@ -76,7 +76,7 @@ impl Shared {
 
     /// Asks a member for its description. The result is `None` if it does not answer.
     pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<MemberDescription>) {
-        let Some(listed) = self.listed(id) else { return (id, None) };
+        let Some(listed) = self.find_member(id) else { return (id, None) };
         (id, self.describe_at(id, &listed.address).await)
     }
 
@@ -87,7 +87,7 @@ impl Shared {
 
     /// Like [`Shared::describe`], but the member must accept a new connection.
     pub(crate) async fn describe_anew(&self, id: NodeId) -> Option<MemberDescription> {
-        let at = self.network.present_address(id, &self.listed(id)?.address);
+        let at = self.network.present_address(id, &self.find_member(id)?.address);
         let asked =
             self.network.call_address(id, &at, PeerQuestion::Describe, Bytes::new(), ANSWER_MAX);
         MemberDescription::decode(&asked.await.ok()?).ok()

@@ -21,8 +21,8 @@ const COPIED: &str = "all voters have started from copies of their directories, 
     good, run `quire cluster confirm-copy`. Otherwise turn off this copy's archives and schedules";
 
 /// Runs the background task. `replaced` has the clusters that this node was recovered from.
-pub(super) async fn keep(member: Arc<Member>, replaced: Vec<u64>) {
-    tokio::join!(settle(&member), follow(&member, replaced));
+pub(super) async fn run(member: Arc<Member>, replaced: Vec<u64>) {
+    tokio::join!(settle(&member), track_ancestors(&member, replaced));
 }
 
 async fn settle(member: &Arc<Member>) {
@@ -46,7 +46,7 @@ async fn is_vouched_for(member: &Member) -> bool {
     answers.into_iter().flatten().any(|it| !it.is_copy)
 }
 
-async fn follow(member: &Arc<Member>, mut replaced: Vec<u64>) {
+async fn track_ancestors(member: &Arc<Member>, mut replaced: Vec<u64>) {
     let (mut seen, mut leadership) = (None, member.watch_leadership());
     loop {
         leadership.mark_unchanged();
@@ -58,7 +58,7 @@ async fn follow(member: &Arc<Member>, mut replaced: Vec<u64>) {
             replaced.pop();
         }
         let version = tables::version(member);
-        if version != seen && read(member).await.is_ok() {
+        if version != seen && load_ancestry(member).await.is_ok() {
             seen = version;
         }
         pause(&mut leadership).await;
@@ -74,9 +74,9 @@ async fn pause(leadership: &mut watch::Receiver<Leadership>) {
     }
 }
 
-async fn read(member: &Member) -> Result<(), Failure> {
+async fn load_ancestry(member: &Member) -> Result<(), Failure> {
     cluster_info::learn_ancestors(member).await?;
-    let holds_files = copies::holds_files(member).await?;
+    let holds_files = copies::blocks_deletion(member).await?;
     if holds_files && !member.alarms().has(Alarm::Copied) {
         tracing::warn!("{COPIED}");
     }

@@ -37,15 +37,15 @@ const REMOVED: u8 = 2;
 const REFUSED: u8 = 3;
 const RUNS: u8 = 4;
 
-pub(crate) fn encode_join(id: NodeId, past: JoinerHistory, address: &str) -> Bytes {
+pub(crate) fn encode_join(id: NodeId, joiner_history: JoinerHistory, address: &str) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(id);
-    out.put_u8(match past {
+    out.put_u8(match joiner_history {
         JoinerHistory::Unknown => 0,
         JoinerHistory::Fresh => 1,
         JoinerHistory::Member => 2,
-        JoinerHistory::Told => 3,
-        JoinerHistory::Forgot => 4,
+        JoinerHistory::Notified => 3,
+        JoinerHistory::LostState => 4,
     });
     out.put_slice(address.as_bytes());
     out.freeze()
@@ -54,16 +54,16 @@ pub(crate) fn encode_join(id: NodeId, past: JoinerHistory, address: &str) -> Byt
 fn decode_join(body: &[u8]) -> Result<(NodeId, JoinerHistory, &str), Malformed> {
     let mut reader = Reader::new(body);
     let id = reader.u64()?;
-    let past = match reader.u8()? {
+    let joiner_history = match reader.u8()? {
         0 => JoinerHistory::Unknown,
         1 => JoinerHistory::Fresh,
         2 => JoinerHistory::Member,
-        3 => JoinerHistory::Told,
-        4 => JoinerHistory::Forgot,
+        3 => JoinerHistory::Notified,
+        4 => JoinerHistory::LostState,
         _ => return Err(MALFORMED),
     };
     let address = std::str::from_utf8(reader.rest()).map_err(|_| MALFORMED)?;
-    Ok((id, past, address))
+    Ok((id, joiner_history, address))
 }
 
 const MALFORMED: Malformed = Malformed::expected("a join");
@@ -85,7 +85,7 @@ fn encode_join_response(joined: &JoinResponse) -> Bytes {
         }
         JoinResponse::Answered(JoinAnswer::Removed) => encode(REMOVED, ""),
         JoinResponse::Answered(JoinAnswer::Refused(why)) => encode(REFUSED, why),
-        JoinResponse::Answered(JoinAnswer::Runs(at)) => encode(RUNS, at),
+        JoinResponse::Answered(JoinAnswer::AlreadyRunning(at)) => encode(RUNS, at),
         JoinResponse::AskLeader(leader) => encode(ASK_LEADER, leader),
     }
 }
@@ -100,7 +100,7 @@ pub(crate) fn decode_join_response(bytes: &[u8]) -> Result<JoinResponse, Malform
         }),
         REMOVED => JoinResponse::Answered(JoinAnswer::Removed),
         REFUSED => JoinResponse::Answered(JoinAnswer::Refused(text)),
-        RUNS => JoinResponse::Answered(JoinAnswer::Runs(text)),
+        RUNS => JoinResponse::Answered(JoinAnswer::AlreadyRunning(text)),
         ASK_LEADER => JoinResponse::AskLeader(text),
         _ => return Err(MALFORMED),
     })
@@ -116,7 +116,7 @@ pub(crate) struct Hooks {
     stored: Mutex<StoredIdentity>,
     /// Value of `cluster` in the configuration: the addresses of the *founders*, the nodes that
     /// create the cluster together.
-    list: Vec<String>,
+    founders: Vec<String>,
     member: Weak<Member>,
     gate: Weak<NodeGate>,
     founding: Weak<Founding>,
@@ -140,7 +140,7 @@ impl Hooks {
             log: member.log().clone(),
             executor: member.env().executor,
             stored: Mutex::new(stored),
-            list: member.config().cluster.clone(),
+            founders: member.config().cluster.clone(),
             member: Arc::downgrade(member),
             gate: gate.map(Arc::downgrade).unwrap_or_default(),
             founding,
@@ -159,8 +159,8 @@ impl Hooks {
         let stored = self.stored.lock().clone();
         let state = match stored.cluster_id() {
             0 => FoundingState::Empty,
-            _ if stored.founding => FoundingState::Founds,
-            _ => FoundingState::Belongs,
+            _ if stored.founding => FoundingState::InProgress,
+            _ => FoundingState::Joined,
         };
         let members = self.member().map(|member| member.core().view().members).unwrap_or_default();
         let id = members
@@ -168,7 +168,7 @@ impl Hooks {
             .find(|member| address::for_members(&member.address) == to)
             .map_or(0, |of| of.id);
         let (cluster, address) = (stored.cluster_id(), stored.address);
-        FoundingStatus { state, cluster, id, address, list: self.list.clone() }
+        FoundingStatus { state, cluster, id, address, founders: self.founders.clone() }
     }
 
     /// Answers [`PeerQuestion::Found`] with this node's status. If the caller is founding a cluster
@@ -176,18 +176,18 @@ impl Hooks {
     async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let asked = FoundingStatus::decode(body).map_err(PeerRefusal::new)?;
         let is_hosted = self.member().is_some_and(|member| member.config().hosted.is_some());
-        if is_hosted && asked.state == FoundingState::Belongs {
+        if is_hosted && asked.state == FoundingState::Joined {
             *self.inviter.lock() = Some(asked.address.clone());
         }
         let own = self.status_for(&asked.address);
         let founding = self.founding.upgrade();
-        let agrees = !self.list.is_empty() && own.list == asked.list;
+        let agrees = !self.founders.is_empty() && own.founders == asked.founders;
         if agrees && own.state == FoundingState::Empty {
             *self.asked_at.lock() = Some(Instant::now());
         }
         if let Some(founding) = founding
             && agrees
-            && (own.state, asked.state) == (FoundingState::Empty, FoundingState::Founds)
+            && (own.state, asked.state) == (FoundingState::Empty, FoundingState::InProgress)
         {
             founding.take_part(asked.cluster).await.map_err(PeerRefusal::new)?;
         }
@@ -195,8 +195,8 @@ impl Hooks {
         // The caller need not be a member, so the cluster's id is usually withheld. Only a founder
         // with the same list needs the id, and only until the cluster has a leader.
         let cluster = match own.state {
-            FoundingState::Founds if agrees => own.cluster,
-            FoundingState::Belongs if !asked.address.is_empty() => Fingerprint::of(own.cluster).0,
+            FoundingState::InProgress if agrees => own.cluster,
+            FoundingState::Joined if !asked.address.is_empty() => Fingerprint::of(own.cluster).0,
             _ => 0,
         };
         Ok(FoundingStatus { cluster, ..own }.encode())
@@ -278,7 +278,7 @@ impl Hooks {
     /// Answers [`PeerQuestion::Ended`]: an operator has recovered a new cluster from the data of this
     /// node's cluster. Records durably that the new cluster replaces the old one, and stops the
     /// node.
-    async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+    async fn answer_ended(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let ClusterEndNotice { old, new, address } =
             ClusterEndNotice::decode(body).map_err(PeerRefusal::new)?;
         let own_cluster = self.cluster_and_address().0;
@@ -310,7 +310,7 @@ impl Hooks {
     /// Answers [`PeerQuestion::Checkpoint`].
     async fn answer_checkpoint(&self, member: &Member) -> Result<Bytes, PeerRefusal> {
         let catalog = member.catalog().clone();
-        let last = self.executor.blocking(move || catalog.recorded().last).await;
+        let last = self.executor.blocking(move || catalog.checkpointed().last).await;
         let index = last.ok_or_else(stopping)?.map_or(0, |last| last.index);
         Ok(Bytes::copy_from_slice(&index.to_le_bytes()))
     }
@@ -435,7 +435,7 @@ impl PeerHooks for Hooks {
                 PeerQuestion::Backup => crate::backup::job::answer(&member, &body).await,
                 PeerQuestion::Ping => Ok(member.answer_ping()),
                 PeerQuestion::Found => hooks()?.answer_founder(&body).await,
-                PeerQuestion::Ended => hooks()?.end(&member, &body).await,
+                PeerQuestion::Ended => hooks()?.answer_ended(&member, &body).await,
                 PeerQuestion::Progress => hooks()?.answer_progress(&member).await,
                 PeerQuestion::Abstention => Ok(member.answer_abstention(from).into()),
                 PeerQuestion::Stop => hooks()?.answer_stop(&member, &body).await,
@@ -460,7 +460,7 @@ impl PeerHooks for Hooks {
         self.member().map_or(Some("this node is starting or stopping"), |member| member.why_unfit())
     }
 
-    fn knows(&self, command: &Command) -> bool {
+    fn supports_command(&self, command: &Command) -> bool {
         command::is_known(&command.0)
     }
 
@@ -504,7 +504,7 @@ impl PeerHooks for Hooks {
     }
 
     fn room_bytes(&self) -> u64 {
-        self.member().map_or(DiskRoom::UNKNOWN, |member| member.catalog().room().beyond_bytes())
+        self.member().map_or(DiskRoom::UNKNOWN, |member| member.catalog().room().bytes_above_reserve())
     }
 }
 
@@ -525,20 +525,20 @@ fn stopping() -> PeerRefusal {
 }
 
 async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-    let (id, past, address) = decode_join(body).map_err(PeerRefusal::new)?;
+    let (id, joiner_history, address) = decode_join(body).map_err(PeerRefusal::new)?;
     if id != from {
         return Err(PeerRefusal::new(format!("node {from} asked to join as node {id}")));
     }
     // Resolve the name first, so that the pings below do not mistake slow DNS for a dead node.
     member.network().identity().wait_for_name(address).await;
-    if past != JoinerHistory::Fresh {
+    if joiner_history != JoinerHistory::Fresh {
         // The caller may have a new address. Every node records it, not only the leader. If all
         // members have moved, they must reach each other before they can elect a leader.
         member.redirect_member(id, address).await;
     }
     let leadership = member.leadership();
     let joined = match leadership.open_term {
-        Some(_) => match member.admit_node(id, past, address).await {
+        Some(_) => match member.admit_node(id, joiner_history, address).await {
             Some(answer) => JoinResponse::Answered(answer),
             None => JoinResponse::AskLeader(String::new()),
         },
@@ -556,22 +556,22 @@ mod tests {
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         assert_eq!(encode_join(7, JoinerHistory::Fresh, "a:1"), &b"\x07\0\0\0\0\0\0\0\x01a:1"[..]);
-        assert_eq!(encode_join(1, JoinerHistory::Told, "")[8], 3);
-        for past in [
+        assert_eq!(encode_join(1, JoinerHistory::Notified, "")[8], 3);
+        for joiner_history in [
             JoinerHistory::Unknown,
             JoinerHistory::Fresh,
             JoinerHistory::Member,
-            JoinerHistory::Told,
-            JoinerHistory::Forgot,
+            JoinerHistory::Notified,
+            JoinerHistory::LostState,
         ] {
-            assert_eq!(decode_join(&encode_join(7, past, "a:1")), Ok((7, past, "a:1")));
+            assert_eq!(decode_join(&encode_join(7, joiner_history, "a:1")), Ok((7, joiner_history, "a:1")));
         }
         for (bytes, joined) in [
             (&b"\x0041"[..], JoinResponse::Answered(JoinAnswer::Member { entries: 41 })),
             (b"\x01b:2", JoinResponse::AskLeader("b:2".to_owned())),
             (b"\x02", JoinResponse::Answered(JoinAnswer::Removed)),
             (b"\x03no", JoinResponse::Answered(JoinAnswer::Refused("no".to_owned()))),
-            (b"\x04b:2", JoinResponse::Answered(JoinAnswer::Runs("b:2".to_owned()))),
+            (b"\x04b:2", JoinResponse::Answered(JoinAnswer::AlreadyRunning("b:2".to_owned()))),
         ] {
             assert_eq!(encode_join_response(&joined), bytes);
             assert_eq!(decode_join_response(bytes), Ok(joined));

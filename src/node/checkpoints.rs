@@ -98,7 +98,7 @@ impl Failures {
 /// Makes checkpoints and purges the log. A checkpoint is due after many writes, after a pause in
 /// the writes, long after the last checkpoint, or on a nearly full disk. The log keeps entries that
 /// followers may need.
-pub(crate) async fn keep(
+pub(crate) async fn run(
     member: Arc<Member>,
     holds: PurgeHolds,
     overlay: OverlayLimits,
@@ -149,12 +149,12 @@ pub(crate) async fn keep(
         let idle = now.saturating_sub(seen.1) > IDLE;
         let short = member.catalog().room().is_short();
 
-        if applied == member.catalog().recorded().last && !short {
+        if applied == member.catalog().checkpointed().last && !short {
             checkpointed = now;
             failures.end(&member);
             // No checkpoint is needed, but the log may still be purged: followers may need fewer
             // entries now, or no purge has followed the last checkpoint yet.
-            if let Some(recorded) = member.catalog().recorded().last {
+            if let Some(recorded) = member.catalog().checkpointed().last {
                 let (keep_bytes, held_bytes) = (limits.log_keep_bytes, limits::LOG_HELD_BYTES_MAX);
                 purge(&member, &holds, recorded.index, keep_bytes, held_bytes).await;
                 if now.saturating_sub(seen.1.max(trimmed)) > TRIM_AFTER {
@@ -165,7 +165,7 @@ pub(crate) async fn keep(
                         of.catalog().forget_cached_hashes();
                     };
                     member.env().executor.blocking(free_caches).await;
-                    if let Some(needless) = needless_entries(&member, recorded.index).await {
+                    if let Some(needless) = purgeable_index(&member, recorded.index).await {
                         purge(&member, &holds, needless, 0, held_bytes).await;
                     }
                 }
@@ -179,8 +179,8 @@ pub(crate) async fn keep(
 
         let old = now.saturating_sub(checkpointed) > limits::CHECKPOINT_EVERY;
         let has_waited = now.saturating_sub(last_attempt) >= record_wait(databases);
-        let is_welcome = (idle || has_dropped) && has_waited;
-        if !is_welcome && !short && !due && !old && !failures.is_retry_due(now) {
+        let is_good_time = (idle || has_dropped) && has_waited;
+        if !is_good_time && !short && !due && !old && !failures.is_retry_due(now) {
             continue;
         }
 
@@ -227,7 +227,7 @@ fn record_wait(databases: usize) -> Duration {
 fn is_due(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> bool {
     let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_reclaimable());
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
-    let from = member.catalog().recorded().last.max(tried).map_or(0, |last| last.index + 1);
+    let from = member.catalog().checkpointed().last.max(tried).map_or(0, |last| last.index + 1);
     heap > overlay.checkpoint_bytes
         || spilled > limits::SPILLED_BEFORE_CHECKPOINT_BYTES_MAX
         || member.log().bytes_since(from) > overlay.log_bytes
@@ -235,7 +235,7 @@ fn is_due(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> bool
 
 /// Returns the last index that the checkpoints of all members cover. No member needs an entry up to
 /// there, not even to repair its log. `None` if a member does not answer, or a purge frees no file.
-async fn needless_entries(member: &Member, covered: u64) -> Option<u64> {
+async fn purgeable_index(member: &Member, covered: u64) -> Option<u64> {
     let first = member.log().state().purged.map_or(0, |purged| purged.index + 1);
     // A log that fills less than a quarter of a segment has no second file.
     if member.log().bytes_since(first) <= member.config().limits.log_segment_bytes / 4 {
@@ -272,7 +272,7 @@ async fn purge(
     let held_bytes_max = keep_bytes + held_bytes;
     let bounded = |held: &u64| log.bytes_since(held + 1) <= held_bytes_max;
     let mut covered = covered.min(holds.lowest().filter(bounded).unwrap_or(u64::MAX));
-    let archived = member.archiving().needs().saturating_sub(1);
+    let archived = member.archiving().needed_index().saturating_sub(1);
     if archived < covered && held_bytes > 0 {
         let times = limits::ARCHIVE_LOG_TIMES;
         purge_to(member, covered, member.config().limits.log_keep_bytes.saturating_mul(times))

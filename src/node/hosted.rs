@@ -37,7 +37,7 @@ const DATA: &str = "quire";
 const MEMBERS_FILE: &str = "cluster.yaml";
 
 /// Transaction timeout that never expires in practice: host programs do not retry an aborted one.
-const PATIENCE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The clients of a host program all come from one address: its own.
 const CONNECTIONS_MAX: u32 = 8192;
@@ -87,7 +87,7 @@ impl HostDir {
             ..Config::default()
         };
         config.roles.automatic = false;
-        (config.timeouts.idle_writer, config.timeouts.transaction) = (PATIENCE, PATIENCE);
+        (config.timeouts.idle_writer, config.timeouts.transaction) = (NO_TIMEOUT, NO_TIMEOUT);
         config.limits.connections = CONNECTIONS_MAX;
         config.limits.connections_per_address = CONNECTIONS_MAX;
         config.limits.databases = DATABASES_MAX;
@@ -166,7 +166,7 @@ impl HostDir {
 
     /// Makes `members` the cluster from the next start on.
     pub fn recover(&self, members: &[MemberInfo]) -> Result<(), NodeError> {
-        reconfigure::ask(&self.at_rest()?, members)
+        reconfigure::schedule(&self.at_rest()?, members)
     }
 
     /// Returns the last entry of the log. Writes nothing into a directory without data.
@@ -177,7 +177,7 @@ impl HostDir {
         }
         let disk = self.at_rest()?;
         let has_cluster = StoredIdentity::load(&*disk)?.is_some_and(|it| it.cluster.is_some());
-        Ok(has_cluster.then(|| OfflineNode::look_at(disk)).transpose()?.and_then(|it| it.last()))
+        Ok(has_cluster.then(|| OfflineNode::from_disk(disk)).transpose()?.and_then(|it| it.last()))
     }
 
     /// Returns the log's last entry as the next start would leave it. A recovery appends one.
@@ -196,7 +196,7 @@ impl HostDir {
         if let Some((pending, members)) = reconfigure::pending(&*disk)? {
             return Ok((pending.cluster, members));
         }
-        let offline = OfflineNode::look_at(disk)?;
+        let offline = OfflineNode::from_disk(disk)?;
         Ok((offline.cluster(), offline.listed))
     }
 

@@ -37,7 +37,7 @@ use crate::access::Access;
 use crate::backup::history::finish::finish as finish_archives;
 use crate::backup::schedule;
 use crate::member::{DiskWatch, Member, MemberParts};
-use crate::raft::clusters::SoughtCluster;
+use crate::raft::clusters::JoinTarget;
 use crate::raft::config::{RaftTimeouts, raft_config};
 use crate::raft::connection::{LocalIdentity, MemberDial, NodeDial};
 use crate::raft::holds::PurgeHolds;
@@ -261,12 +261,12 @@ impl Node {
         // recovery changes `node.toml`, so the file is read twice.
         StoredIdentity::load(&*disk)?;
         refuse_newer_formats(&*disk)?;
-        reconfigure::carry_out(&disk, &config)?;
+        reconfigure::apply_pending(&disk, &config)?;
         let known = StoredIdentity::load(&*disk)?;
         losses::refuse_marked(&*disk)?;
         let is_new = known.is_none();
-        if let Some(goes_on) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
-            return Err(NodeError::Configuration(ended::ended_message(goes_on)));
+        if let Some(successor) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
+            return Err(NodeError::Configuration(ended::ended_message(successor)));
         }
         if let Some(known) = &known {
             check_id(&config, known)?;
@@ -274,7 +274,7 @@ impl Node {
         }
         if let Some(tls) = &tls {
             let is_member = known.as_ref().is_some_and(|it| it.cluster.is_some() && !it.founding);
-            tls.recall_marks(&disk, is_member).map_err(failed(marks::FILE))?;
+            tls.load_marks(&disk, is_member).map_err(failed(marks::FILE))?;
         }
 
         // Before the log is opened, other nodes are asked: this directory must not be the copy of a
@@ -321,7 +321,7 @@ impl Node {
             purge_log(&log, covered).map_err(failed("the log"))?;
         }
         check_log_reaches(&log, &catalog)?;
-        let recorded = catalog.recorded().last.map(|last| last.index);
+        let recorded = catalog.checkpointed().last.map(|last| last.index);
         log.set_purge_limit(recorded);
         let first = recorded.map_or(0, |index| index + 1);
         tracing::info!(
@@ -336,14 +336,14 @@ impl Node {
             marks::store(&*disk, tls.as_deref()).map_err(failed(marks::FILE))?;
         }
         stored.store(&*disk).map_err(failed("node.toml"))?;
-        moves::settle(&*disk)?;
+        moves::pin_address(&*disk)?;
         outdated::record_start(&*disk)?;
 
         // Peers learn from the identity whether this node may vote, so it is complete before
         // consensus runs.
         let identity = LocalIdentity::new(stored.id, stored.cluster_id());
         if !config.known_addresses().is_empty() {
-            identity.other_clusters().seek(SoughtCluster::NotFound);
+            identity.other_clusters().set_join_target(JoinTarget::NotFound);
         }
         if let Some(names) = names.clone() {
             identity.set_names(names);
@@ -399,8 +399,8 @@ impl Node {
         let machine = Machine::new(of, log.clone(), holds.clone(), env.executor, notify);
         let machine = machine.map_err(failed("the apply thread"))?;
         let core = build(&stored, &timeouts, &network, &log, &machine, &env).await?;
-        machine.open_views();
-        let space = TempSpace::beside(catalog.spill_space(), disk.clone(), limits::TEMP_BYTES_MAX);
+        machine.enable_views();
+        let space = TempSpace::with_spill_space(catalog.spill_space(), disk.clone(), limits::TEMP_BYTES_MAX);
         let parts = MemberParts {
             id: stored.id,
             env: env.clone(),
@@ -460,7 +460,7 @@ impl Node {
 
         // From here on, the node accepts connections.
         let (stopping, _) = watch::channel(false);
-        let is_secure = !config.insecure && tls.as_ref().is_some_and(|tls| tls.demands_peers());
+        let is_secure = !config.insecure && tls.as_ref().is_some_and(|tls| tls.requires_peer_tls());
         let access = Access::open(member.clone(), tls.clone(), is_secure).await;
         security::warn_if_open(&config, &access);
         let context = ConnectionContext {
@@ -470,7 +470,7 @@ impl Node {
             allows_plain_text: !is_secure,
             names: security::names(&config).into(),
             peers,
-            members,
+            member_dialer: members,
             schema: gate.as_ref().map(|gate| gate.reporter()),
             sessions: SessionRecords::new(&member, config.log.slow_statement),
             sockets: Sockets::new(
@@ -478,10 +478,10 @@ impl Node {
                 size(config.limits.connections_per_address),
             ),
             closings: Arc::default(),
-            changes: Arc::new(Semaphore::new(limits::CHANGE_REQUESTS_MAX)),
+            membership_permits: Arc::new(Semaphore::new(limits::CHANGE_REQUESTS_MAX)),
             frame_bytes_max: size(config.limits.frame_bytes),
             frame_timeout: config.timeouts.frame,
-            clients: clients.clone(),
+            client_runtime: clients.clone(),
         };
         let (in_process, arriving) = InProcess::new(&config);
         // Only a listener that the node has bound itself follows its host name to a new IP address.
@@ -498,8 +498,8 @@ impl Node {
         }
 
         // Background tasks. A panic in any of them ends the node.
-        let checkpoints = checkpoints::keep(member.clone(), holds, overlay, stopping.subscribe());
-        let high_water_marks = recovering::keep_high_water_marks(
+        let checkpoints = checkpoints::run(member.clone(), holds, overlay, stopping.subscribe());
+        let high_water_marks = recovering::persist_high_water_marks(
             disk.clone(),
             identity.clone(),
             env.executor,
@@ -517,7 +517,7 @@ impl Node {
         }
         if is_hosted {
             founder::call(&member).await;
-            tasks.push(tokio::spawn(founder::keep_calling(member.clone())));
+            tasks.push(tokio::spawn(founder::ping_periodically(member.clone())));
             tasks.push(tokio::spawn(emptied::invite(member.clone())));
         }
         let verification = CopyVerification {
@@ -527,12 +527,12 @@ impl Node {
             hooks: hooks.clone(),
             disk: disk.clone(),
         };
-        tasks.push(tokio::spawn(verification.keep(stopping.subscribe())));
-        tasks.push(tokio::spawn(ended::listen(hooks.clone(), member.clone())));
+        tasks.push(tokio::spawn(verification.run(stopping.subscribe())));
+        tasks.push(tokio::spawn(ended::stop_when_replaced(hooks.clone(), member.clone())));
         let telling =
             ended::notify_old_members(hooks.clone(), member.clone(), stopping.subscribe());
         tasks.push(tokio::spawn(telling));
-        tasks.push(tokio::spawn(outdated::keep(member.clone())));
+        tasks.push(tokio::spawn(outdated::run(member.clone())));
         let address = config.address.clone();
         // These are recorded so that members who join later can tell an old member that its cluster
         // has ended. In libdqlite, an old member has no list that could lead it to them.
@@ -546,25 +546,25 @@ impl Node {
             member: member.clone(),
             hooks,
         };
-        tasks.push(tokio::spawn(registration.keep(stopping.subscribe())));
+        tasks.push(tokio::spawn(registration.run(stopping.subscribe())));
         {
             // The tasks of the gate and of the backups query databases. The consensus thread must
             // not do that, so they run on the clients' runtime.
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
             tasks.push(tokio::spawn(schedule::run_schedules(member.clone())));
-            tasks.push(tokio::spawn(crate::backup::history::watch::keep(member.clone())));
-            tasks.push(tokio::spawn(crate::member::builds::keep(member.clone())));
+            tasks.push(tokio::spawn(crate::backup::history::watch::supervise_archivers(member.clone())));
+            tasks.push(tokio::spawn(crate::member::builds::run(member.clone())));
             tasks.push(tokio::spawn(crate::member::supervisors::setting::report_alerts(
                 member.clone(),
             )));
             let may_have_founded = founding::founds_alone(&config);
             let of = member.clone();
             let watch = LossWatch { member: of, history, disk: disk.clone(), may_have_founded };
-            tasks.push(tokio::spawn(watch.keep()));
-            tasks.push(tokio::spawn(ancestry::keep(member.clone(), replaced)));
-            tasks.push(tokio::spawn(access.keep(disk.clone())));
-            let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));
+            tasks.push(tokio::spawn(watch.run()));
+            tasks.push(tokio::spawn(ancestry::run(member.clone(), replaced)));
+            tasks.push(tokio::spawn(access.run(disk.clone())));
+            let reloading = tls.clone().map(|tls| security::reload_periodically(tls, member.clone()));
             tasks.extend(reloading.map(tokio::spawn));
         }
 

@@ -47,7 +47,7 @@ pub(super) async fn check(start: Startup<'_>, stored: &StoredIdentity) -> Result
         return Ok(());
     }
     // A new directory lists no members, and a damaged log is repaired later.
-    let Ok(OfflineNode { mut listed, .. }) = OfflineNode::look_at(disk.clone()) else {
+    let Ok(OfflineNode { mut listed, .. }) = OfflineNode::from_disk(disk.clone()) else {
         return Ok(());
     };
     listed.retain(|member| member.id != stored.id);
@@ -67,7 +67,7 @@ pub(super) fn record_start(disk: &dyn Disk) -> Result<(), NodeError> {
 }
 
 /// Keeps [`Alarm::Release`] up to date. A member is asked until it has shown a current release.
-pub(super) async fn keep(member: Arc<Member>) {
+pub(super) async fn run(member: Arc<Member>) {
     let identity = member.network().identity();
     let mut current = BTreeSet::from([identity.node()]);
     loop {

@@ -100,7 +100,7 @@ pub(super) async fn with_secret(
     if !disk.exists(SECRET_FILE).map_err(failed(SECRET_FILE))? {
         let secret = match &config.invite_file {
             Some(file) => fetch_secret(&config, file, names).await?,
-            None if generates_secret(&config) => Secret::draw(),
+            None if generates_secret(&config) => Secret::generate(),
             None => return Ok(config),
         };
         quire_disk::replace(disk, SECRET_FILE, secret.as_bytes()).map_err(failed(SECRET_FILE))?;
@@ -129,7 +129,7 @@ async fn fetch_secret(
     let (mut known, mut leader, mut said) = (others.cycle(), None, String::new());
     while let Some(address) = leader.take().or_else(|| known.next().cloned()) {
         let asked =
-            tokio::time::timeout(limits::JOIN_TIMEOUT, join::ask(&dialer, &address, &request));
+            tokio::time::timeout(limits::JOIN_TIMEOUT, join::request_secret(&dialer, &address, &request));
         match asked.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(JoinReply::Secret(secret)) => {
                 return Secret::parse(&secret).map(|_| secret).map_err(wrong);
@@ -181,7 +181,7 @@ pub(super) fn load(config: &Config) -> Result<Option<Arc<Tls>>, NodeError> {
 /// Reads the files of TLS again, and logs the result. Blocks.
 pub(super) fn reload(tls: &Tls, member: &Member) {
     if member.leadership().leader.is_some() {
-        tls.settle_marks();
+        tls.finalize_marks();
     }
     match tls.reload() {
         Ok(true) => {
@@ -197,7 +197,7 @@ pub(super) fn reload(tls: &Tls, member: &Member) {
     member.alarms().report(Alarm::Certificates, tls.alarm());
 }
 
-pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {
+pub(super) async fn reload_periodically(tls: Arc<Tls>, member: Arc<Member>) {
     loop {
         let (tls, of) = (tls.clone(), member.clone());
         member.env().executor.blocking(move || reload(&tls, &of)).await;

@@ -38,7 +38,7 @@ use quire_base::{Fate, MemberInfo, NodeId, Role, address, limits};
 const COMMIT_MAX: Duration = Duration::from_secs(30);
 
 /// Longest wait for the previous change.
-const TURN_MAX: Duration = Duration::from_secs(30);
+const LOCK_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The wait for a member to catch up fails if the member does not answer for this long.
 const UNRESPONSIVE_MAX: Duration = Duration::from_secs(10);
@@ -124,18 +124,18 @@ type MembershipResult = Result<(), ChangeFailure>;
 
 /// Behaviour of a new change while another change is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChangeTurn {
+pub enum IfBusy {
     /// The new change is refused.
-    Now,
-    /// The new change waits for the running change, for at most `TURN_MAX`.
+    Refuse,
+    /// The new change waits for the running change, for at most `LOCK_WAIT_MAX`.
     Wait,
 }
 
 impl Core {
     /// Adds a member as a spare.
-    pub async fn add(&self, id: NodeId, address: &str, turn: ChangeTurn) -> MembershipResult {
+    pub async fn add(&self, id: NodeId, address: &str, if_busy: IfBusy) -> MembershipResult {
         let address = address.to_owned();
-        self.in_turn(turn, move |core| async move {
+        self.run_exclusive(if_busy, move |core| async move {
             core.check_address_free(id, &address)?;
             if core.member(id).is_some() {
                 return Err(ChangeFailure::IdInUse);
@@ -148,14 +148,14 @@ impl Core {
 
     /// Gives a member another role. A member catches up before it gets a vote, and other changes
     /// may run meanwhile.
-    pub async fn assign(&self, id: NodeId, role: Role, turn: ChangeTurn) -> MembershipResult {
+    pub async fn assign(&self, id: NodeId, role: Role, if_busy: IfBusy) -> MembershipResult {
         if role == Role::Voter {
             self.leading()?;
-            self.member_without(role, id)?;
+            self.member_not_in_role(role, id)?;
             self.catch_up(id).await?;
         }
-        self.in_turn(turn, move |core| async move {
-            let member = core.member_without(role, id)?;
+        self.run_exclusive(if_busy, move |core| async move {
+            let member = core.member_not_in_role(role, id)?;
             if role == Role::Voter {
                 // The member must also get the entries that the leader has appended while this
                 // change waited for the lock.
@@ -171,13 +171,13 @@ impl Core {
 
     /// Gives `new` a vote and makes the voter `old` a spare, in one change of the voters. Two
     /// changes would leave one voter too few or too many in between.
-    pub async fn swap(&self, old: NodeId, new: NodeId, turn: ChangeTurn) -> MembershipResult {
+    pub async fn swap(&self, old: NodeId, new: NodeId, if_busy: IfBusy) -> MembershipResult {
         self.leading()?;
-        self.member_without(Role::Voter, new)?;
+        self.member_not_in_role(Role::Voter, new)?;
         self.catch_up(new).await?;
-        self.in_turn(turn, move |core| async move {
+        self.run_exclusive(if_busy, move |core| async move {
             let address = core.member(old).ok_or(ChangeFailure::NotFound)?.address;
-            core.member_without(Role::Voter, new)?;
+            core.member_not_in_role(Role::Voter, new)?;
             core.catch_up_to(new, core.leading()?, core.progress().0, UNRESPONSIVE_MAX).await?;
             let changes = vec![
                 MembershipChange::SetNodes(BTreeMap::from([(old, Peer::spare(&address))])),
@@ -196,20 +196,20 @@ impl Core {
             return self.change(set, true).await;
         }
         self.check_not_last(member.id)?;
-        self.check_rest_answers(member.id).await?;
+        self.check_remaining_quorum(member.id).await?;
         let remove = MembershipChange::RemoveVoters(BTreeSet::from([member.id]));
         self.change(MembershipChange::Batch(vec![set, remove]), true).await
     }
 
-    pub async fn remove(&self, id: NodeId, turn: ChangeTurn) -> MembershipResult {
-        self.in_turn(turn, move |core| async move {
+    pub async fn remove(&self, id: NodeId, if_busy: IfBusy) -> MembershipResult {
+        self.run_exclusive(if_busy, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
             let only = BTreeSet::from([id]);
             if !member.votes() {
                 return core.change(MembershipChange::RemoveNodes(only), true).await;
             }
             core.check_not_last(id)?;
-            core.check_rest_answers(id).await?;
+            core.check_remaining_quorum(id).await?;
             core.change(MembershipChange::RemoveVoters(only), false).await
         })
         .await
@@ -221,7 +221,7 @@ impl Core {
     /// lost entries.
     pub(crate) async fn remove_vote(&self, id: NodeId, address: &str) -> MembershipResult {
         let peer = Peer::spare(address);
-        self.in_turn(ChangeTurn::Wait, move |core| async move {
+        self.run_exclusive(IfBusy::Wait, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
             core.demote(&member, peer).await
         })
@@ -233,7 +233,7 @@ impl Core {
     /// have swapped addresses, and they are updated one at a time.
     pub(crate) async fn set_address(&self, id: NodeId, address: &str) -> MembershipResult {
         let address = address.to_owned();
-        self.in_turn(ChangeTurn::Wait, move |core| async move {
+        self.run_exclusive(IfBusy::Wait, move |core| async move {
             let role = match core.member(id).ok_or(ChangeFailure::IdNotValid)?.role {
                 Role::Standby => Role::Standby,
                 Role::Voter | Role::Spare => Role::Spare,
@@ -249,7 +249,7 @@ impl Core {
         if !self.is_joint() {
             return Ok(());
         }
-        self.in_turn(ChangeTurn::Now, |_| async { Ok(()) }).await
+        self.run_exclusive(IfBusy::Refuse, |_| async { Ok(()) }).await
     }
 
     /// Number of entries that each member lacks, the leader included. Contains only members that
@@ -274,16 +274,16 @@ impl Core {
 
     /// Runs `change` to its end while no other change runs. First ends a joint membership, if there
     /// is any.
-    async fn in_turn<F>(&self, turn: ChangeTurn, change: impl FnOnce(Core) -> F) -> MembershipResult
+    async fn run_exclusive<F>(&self, if_busy: IfBusy, change: impl FnOnce(Core) -> F) -> MembershipResult
     where
         F: Future<Output = MembershipResult> + Send + 'static,
     {
-        let alone = self.take_turn(turn).await?;
+        let lock_guard = self.lock_changes(if_busy).await?;
         let core = self.clone();
         let change = change(core.clone());
         // A separate task runs the change, so it is finished even if the caller stops waiting.
         let task = self.runtime.spawn(async move {
-            let _alone = alone;
+            let _lock_guard = lock_guard;
             if core.is_joint() {
                 core.change(JointChange::finish().0, true).await?;
             }
@@ -293,13 +293,13 @@ impl Core {
         task.await.unwrap_or_else(stopping)
     }
 
-    async fn take_turn(&self, turn: ChangeTurn) -> Result<OwnedMutexGuard<()>, ChangeFailure> {
+    async fn lock_changes(&self, if_busy: IfBusy) -> Result<OwnedMutexGuard<()>, ChangeFailure> {
         self.leading()?;
         let changes = self.changes.clone();
-        match turn {
-            ChangeTurn::Now => changes.try_lock_owned().map_err(|_| ChangeFailure::InProgress),
-            ChangeTurn::Wait => {
-                let waited = tokio::time::timeout(TURN_MAX, changes.lock_owned()).await;
+        match if_busy {
+            IfBusy::Refuse => changes.try_lock_owned().map_err(|_| ChangeFailure::InProgress),
+            IfBusy::Wait => {
+                let waited = tokio::time::timeout(LOCK_WAIT_MAX, changes.lock_owned()).await;
                 waited.map_err(|_| ChangeFailure::InProgress)
             }
         }
@@ -314,7 +314,7 @@ impl Core {
     }
 
     /// Returns the member `id`. Fails if it already has `role`.
-    fn member_without(&self, role: Role, id: NodeId) -> Result<MemberInfo, ChangeFailure> {
+    fn member_not_in_role(&self, role: Role, id: NodeId) -> Result<MemberInfo, ChangeFailure> {
         let member = self.member(id).ok_or(ChangeFailure::NotFound)?;
         if member.role == role { Err(ChangeFailure::RoleNotValid) } else { Ok(member) }
     }
@@ -340,7 +340,7 @@ impl Core {
 
     /// Checks that a majority of the voters other than `id` answers. Without such a majority, the
     /// removal of the vote of `id` could be neither committed nor undone.
-    pub(crate) async fn check_rest_answers(&self, id: NodeId) -> MembershipResult {
+    pub(crate) async fn check_remaining_quorum(&self, id: NodeId) -> MembershipResult {
         if planted(Bug::MajorityUnchecked) {
             return Ok(());
         }

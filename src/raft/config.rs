@@ -85,7 +85,7 @@ impl RaftTimeouts {
     }
 
     /// Time that a restarted node stays out of elections: one lease plus the clock drift.
-    pub(crate) fn lease_guard(&self) -> Duration {
+    pub(crate) fn restart_wait(&self) -> Duration {
         self.lease() + self.lease() / LEASE_DRIFT_PARTS
     }
 

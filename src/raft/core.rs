@@ -69,7 +69,7 @@ impl PendingWrite {
     }
 
     /// True if openraft has refused the command already, because the lease has lapsed.
-    async fn has_met_lapse(&mut self) -> bool {
+    async fn was_refused_for_lease(&mut self) -> bool {
         let _ = futures::poll!(tokio::task::unconstrained(&mut self.0));
         matches!(&self.0, MaybeDone::Done(Ok(Err(error))) if is_lapse(error))
     }
@@ -129,17 +129,17 @@ pub struct Core {
 #[derive(Default)]
 struct CampaignBlocks {
     /// Set while another node should lead, for example because a database is damaged here.
-    steps_back: bool,
+    is_ineligible: bool,
     /// Length that the applied part of the log must reach before this node may campaign. `None`
     /// after this node has caught up.
-    lacks: Option<u64>,
+    entries_needed: Option<u64>,
     /// Set while the log may be older than what this node has acknowledged ([`super::trust`]).
     is_unverified: bool,
 }
 
 impl CampaignBlocks {
     fn any(&self) -> bool {
-        self.steps_back || self.lacks.is_some() || self.is_unverified
+        self.is_ineligible || self.entries_needed.is_some() || self.is_unverified
     }
 }
 
@@ -179,7 +179,7 @@ impl Core {
                 let mut written = self.submit(command.clone(), term).await?;
                 // openraft handles requests in order, so it has decided when it answers this one.
                 let _ = self.raft.with_raft_state(|_| ()).await;
-                if !written.has_met_lapse().await || !self.wait_for_lease(term).await {
+                if !written.was_refused_for_lease().await || !self.wait_for_lease(term).await {
                     return Ok(written);
                 }
             }
@@ -218,7 +218,7 @@ impl Core {
 
     /// Other voters that acknowledged a message of this leader within `age`. Empty if this node
     /// does not lead.
-    pub(crate) fn heard_lately(&self, age: Duration) -> Vec<NodeId> {
+    pub(crate) fn voters_acked_within(&self, age: Duration) -> Vec<NodeId> {
         let metrics = self.metrics.borrow_watched();
         let Some(heartbeat) = &metrics.heartbeat else { return Vec::new() };
         let voters = metrics.membership_config.membership().voter_ids();
@@ -281,12 +281,12 @@ impl Core {
     pub(crate) fn watch_view(&self) -> (CoreView, impl Future<Output = bool> + use<>) {
         let mut server = self.server.clone();
         let seen = server.borrow_and_update().clone();
-        let essence = |it: &ServerMetrics| {
+        let leadership_state = |it: &ServerMetrics| {
             (it.vote, it.state, it.current_leader, *it.membership_config.log_id())
         };
         (self.view_of(&seen), async move {
             while server.changed().await.is_ok() {
-                if essence(&server.borrow_watched()) != essence(&seen) {
+                if leadership_state(&server.borrow_watched()) != leadership_state(&seen) {
                     return true;
                 }
             }
@@ -406,8 +406,8 @@ impl Core {
     }
 
     /// Allows or forbids campaigns of this node. The node votes in both cases.
-    pub fn set_candidate(&self, candidate: bool) {
-        self.update_blocks(|blocks| blocks.steps_back = !candidate);
+    pub fn set_may_campaign(&self, candidate: bool) {
+        self.update_blocks(|blocks| blocks.is_ineligible = !candidate);
     }
 
     /// Forbids campaigns until this node has applied the log up to index `entries - 1`. `None`
@@ -416,7 +416,7 @@ impl Core {
     /// The ban is for a node that is new or has lost entries. While that node catches up, its log
     /// may end at an old membership. If the node is the only voter there, it could elect itself.
     pub(crate) fn set_entries_needed(&self, entries: Option<u64>) {
-        self.update_blocks(|blocks| blocks.lacks = entries);
+        self.update_blocks(|blocks| blocks.entries_needed = entries);
         let Some(entries) = entries else { return };
         let core = self.clone();
         // This task allows campaigns again once the entries are applied. It also ends when the core
@@ -424,11 +424,11 @@ impl Core {
         self.runtime.spawn(async move {
             let mut metrics = core.metrics.clone();
             while core.applied_index() < Some(entries.saturating_sub(1)) {
-                if metrics.changed().await.is_err() || core.blocks.lock().lacks != Some(entries) {
+                if metrics.changed().await.is_err() || core.blocks.lock().entries_needed != Some(entries) {
                     return;
                 }
             }
-            core.update_blocks(|blocks| blocks.lacks = blocks.lacks.filter(|now| *now != entries));
+            core.update_blocks(|blocks| blocks.entries_needed = blocks.entries_needed.filter(|now| *now != entries));
         });
     }
 

@@ -31,7 +31,7 @@ const SPANS_MAX: usize = 1000;
 const CLAIMED_SPANS_MAX: usize = 24;
 
 /// The first command of a term is looked for among this many entries after the term's first one.
-const OPENING_WITHIN: u64 = 16;
+const FIRST_COMMAND_WITHIN: u64 = 16;
 
 /// Placeholder for the checksum of an entry that is purged or not in memory.
 const UNKNOWN: u32 = 0;
@@ -57,14 +57,14 @@ struct TermSpan {
     first: u64,
     last: u64,
     /// Checksum of the term's first command.
-    opening: u32,
+    first_command_crc: u32,
 }
 
 impl TermSpan {
     const BYTES: usize = 28;
 
     fn of(id: LogId) -> TermSpan {
-        TermSpan { term: id.term, first: id.index, last: id.index, opening: UNKNOWN }
+        TermSpan { term: id.term, first: id.index, last: id.index, first_command_crc: UNKNOWN }
     }
 
     /// True if no log can have both spans.
@@ -72,7 +72,7 @@ impl TermSpan {
         match self.term.cmp(&other.term) {
             Ordering::Less => self.last >= other.first,
             Ordering::Greater => other.last >= self.first,
-            Ordering::Equal => differ(self.opening, other.opening),
+            Ordering::Equal => differ(self.first_command_crc, other.first_command_crc),
         }
     }
 }
@@ -80,16 +80,16 @@ impl TermSpan {
 fn put_spans(out: &mut Vec<u8>, spans: &[TermSpan]) {
     for span in spans {
         [span.term, span.first, span.last].into_iter().for_each(|number| out.put_u64_le(number));
-        out.put_u32_le(span.opening);
+        out.put_u32_le(span.first_command_crc);
     }
 }
 
-fn take_spans(bytes: &[u8]) -> Vec<TermSpan> {
+fn decode_spans(bytes: &[u8]) -> Vec<TermSpan> {
     let span = |mut bytes: &[u8]| TermSpan {
         term: bytes.get_u64_le(),
         first: bytes.get_u64_le(),
         last: bytes.get_u64_le(),
-        opening: bytes.get_u32_le(),
+        first_command_crc: bytes.get_u32_le(),
     };
     bytes.chunks_exact(TermSpan::BYTES).map(span).collect()
 }
@@ -109,7 +109,7 @@ impl CommitClaim {
     fn decode(bytes: Bytes) -> Result<CommitClaim, Malformed> {
         let mut reader = Reader::shared(bytes);
         let (term, committed, sum) = (reader.u64()?, reader.log_id()?, reader.u32()?);
-        Ok(CommitClaim { term, committed, sum, spans: take_spans(&reader.rest()) })
+        Ok(CommitClaim { term, committed, sum, spans: decode_spans(&reader.rest()) })
     }
 }
 
@@ -138,12 +138,12 @@ impl TermHistory {
         let (spans, suspects) = (Mutex::default(), Mutex::default());
         let history = TermHistory { log, executor, spans, at_start: None, suspects };
         let Some(committed) = history.committed() else { return history };
-        let mut spans = take_spans(stored);
+        let mut spans = decode_spans(stored);
         spans.retain(|span| span.first <= committed.index && span.term <= committed.term);
         if let Some(span) = spans.last_mut().filter(|span| span.last > committed.index) {
             span.last = committed.index;
-            if span.last - span.first < OPENING_WITHIN {
-                span.opening = UNKNOWN;
+            if span.last - span.first < FIRST_COMMAND_WITHIN {
+                span.first_command_crc = UNKNOWN;
             }
         }
         let sum = history.entry(committed.index).map_or(UNKNOWN, |entry| checksum(&entry));
@@ -169,10 +169,10 @@ impl TermHistory {
 
     /// Extends the spans up to the last committed entry. Returns true if they should be saved. A
     /// last span that only grew need not be: a restart recomputes it from the log. Blocks.
-    pub(crate) fn learn(&self) -> io::Result<bool> {
+    pub(crate) fn extend_spans(&self) -> io::Result<bool> {
         let Some(committed) = self.committed() else { return Ok(false) };
         let mut spans = self.spans.lock().clone();
-        let shape = |spans: &[TermSpan]| spans.last().map(|span| (span.term, span.opening));
+        let shape = |spans: &[TermSpan]| spans.last().map(|span| (span.term, span.first_command_crc));
         let before = shape(&spans);
         let extend = |spans: &mut Vec<TermSpan>, first: LogId, last: u64| match spans.last_mut() {
             Some(span) if span.term == first.term => span.last = last,
@@ -192,10 +192,10 @@ impl TermHistory {
             let last = self.end_of_term(first, committed)?;
             extend(&mut spans, first, last);
             if let Some(span) = spans.last_mut()
-                && span.opening == UNKNOWN
-                && next - span.first <= OPENING_WITHIN
+                && span.first_command_crc == UNKNOWN
+                && next - span.first <= FIRST_COMMAND_WITHIN
             {
-                span.opening = self.opening_of(span).unwrap_or(UNKNOWN);
+                span.first_command_crc = self.first_command_crc_of(span).unwrap_or(UNKNOWN);
             }
             next = last + 1;
         }
@@ -222,10 +222,10 @@ impl TermHistory {
         Ok(inside)
     }
 
-    fn opening_of(&self, span: &TermSpan) -> Option<u32> {
+    fn first_command_crc_of(&self, span: &TermSpan) -> Option<u32> {
         // Only a leader's first entry is blank. Without it, earlier commands may be missing.
         self.entry(span.first).ok().filter(|entry| entry.kind == EntryKind::Blank)?;
-        let indices = span.first + 1..=span.last.min(span.first + OPENING_WITHIN);
+        let indices = span.first + 1..=span.last.min(span.first + FIRST_COMMAND_WITHIN);
         let mut entries = indices.map_while(|index| self.entry(index).ok());
         entries.find(|entry| entry.kind == EntryKind::Command).map(|entry| checksum(&entry))
     }
@@ -322,7 +322,7 @@ mod tests {
             log.save_committed(Some(id));
         }
         let history = TermHistory::open(log, Executor::Inline, &[]);
-        assert!(history.learn().unwrap() && !history.learn().unwrap());
+        assert!(history.extend_spans().unwrap() && !history.extend_spans().unwrap());
         history
     }
 

@@ -119,7 +119,7 @@ impl HighWaterMarks {
     }
 
     /// Updates the list of voters. Forgets members that were removed or lost their vote.
-    pub fn learn(&self, members: &[MemberInfo]) {
+    pub fn set_members(&self, members: &[MemberInfo]) {
         if members.is_empty() {
             return;
         }
@@ -179,7 +179,7 @@ impl HighWaterMarks {
 
     /// Checks `remembered`, the mark that a peer remembers of this node. This node begins
     /// recovering if its own log is below that mark. Fails while this node is recovering.
-    pub fn compare_own(
+    pub fn check_own_mark(
         &self,
         own: NodeId,
         remembered: HighWaterMark,

@@ -46,7 +46,7 @@ impl LeaseGuard {
         uninitialised: bool,
     ) -> LeaseGuard {
         let free = uninitialised || planted(Bug::LeaseForgotten);
-        let wait = if free { Duration::ZERO } else { timeouts.lease_guard() };
+        let wait = if free { Duration::ZERO } else { timeouts.restart_wait() };
         let until = clock.monotonic() + wait;
         LeaseGuard { clock, until }
     }

@@ -55,7 +55,7 @@ impl LogStore {
     }
 
     /// Reads the first entries of `from..to`. Returns at least one entry if the range has any.
-    async fn page(&self, from: u64, to: u64) -> io::Result<Vec<RaftEntry>> {
+    async fn batch(&self, from: u64, to: u64) -> io::Result<Vec<RaftEntry>> {
         let bytes_max = limits::LOG_READ_BYTES_MAX;
         let entries = match self.log.read_cached(from, to, bytes_max) {
             Some(entries) => entries,
@@ -91,8 +91,8 @@ impl LogStore {
 
     /// Makes a call to the log and waits until its effect is durable.
     async fn durable(&self, call: impl FnOnce(&Log, LogCallback)) -> io::Result<()> {
-        let (tell, receiver) = oneshot::channel();
-        call(&self.log, Box::new(move |result| drop(tell.send(result))));
+        let (notify, receiver) = oneshot::channel();
+        call(&self.log, Box::new(move |result| drop(notify.send(result))));
         receiver.await.unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
     }
 
@@ -116,7 +116,7 @@ fn end_of(range: &impl RangeBounds<u64>) -> u64 {
 
 struct LogCursor {
     store: LogStore,
-    page: std::vec::IntoIter<RaftEntry>,
+    batch: std::vec::IntoIter<RaftEntry>,
     next: u64,
     end: u64,
 }
@@ -124,7 +124,7 @@ struct LogCursor {
 impl LogCursor {
     fn new(store: &LogStore, range: &impl RangeBounds<u64>) -> LogCursor {
         let (next, end) = store.clamp(range);
-        LogCursor { store: store.clone(), page: Vec::new().into_iter(), next, end }
+        LogCursor { store: store.clone(), batch: Vec::new().into_iter(), next, end }
     }
 
     /// Returns the next entry; `None` at the end of the range or of the log. If `leader` is given,
@@ -134,7 +134,7 @@ impl LogCursor {
         &mut self,
         leader: Option<&RaftLeaderId>,
     ) -> Result<Option<RaftEntry>, LeaderBoundedStreamError<TypeConfig>> {
-        if let Some(entry) = self.page.next() {
+        if let Some(entry) = self.batch.next() {
             return Ok(Some(entry));
         }
         if self.next >= self.end {
@@ -142,11 +142,11 @@ impl LogCursor {
         }
         let check = || leader.map_or(Ok(()), |leader| self.store.check_leader(leader));
         check()?;
-        let page = self.store.page(self.next, self.end).await?;
+        let batch = self.store.batch(self.next, self.end).await?;
         check()?;
-        self.next += page.len() as u64;
-        self.page = page.into_iter();
-        Ok(self.page.next())
+        self.next += batch.len() as u64;
+        self.batch = batch.into_iter();
+        Ok(self.batch.next())
     }
 }
 
@@ -200,12 +200,12 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let (mut next, end) = self.clamp(&range);
         let mut entries = Vec::new();
         while next < end {
-            let page = self.page(next, end).await?;
-            if page.is_empty() {
+            let batch = self.batch(next, end).await?;
+            if batch.is_empty() {
                 break;
             }
-            next += page.len() as u64;
-            entries.extend(page);
+            next += batch.len() as u64;
+            entries.extend(batch);
         }
         Ok(entries)
     }
@@ -219,7 +219,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> io::Result<Vec<RaftEntry>> {
-        self.page(start, end).await
+        self.batch(start, end).await
     }
 }
 
@@ -228,7 +228,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
 struct FlushCallback(Option<IOFlushed<TypeConfig>>);
 
 impl FlushCallback {
-    fn tell(mut self, result: io::Result<()>) {
+    fn notify(mut self, result: io::Result<()>) {
         if let Some(flushed) = self.0.take() {
             flushed.io_completed(result);
         }
@@ -282,7 +282,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries = entries.into_iter().map(log_entry).collect();
         let flushed = FlushCallback(Some(flushed));
-        self.log.append(entries, Box::new(move |result| flushed.tell(result)));
+        self.log.append(entries, Box::new(move |result| flushed.notify(result)));
         Ok(())
     }
 
@@ -308,8 +308,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// undo a purge, which only leaves unneeded entries. If the log fails, the next append returns
     /// the error.
     async fn purge(&mut self, upto: RaftLogId) -> io::Result<()> {
-        let (tell, mut receiver) = oneshot::channel();
-        self.log.purge(log_id(&upto), Box::new(move |result| drop(tell.send(result))));
+        let (notify, mut receiver) = oneshot::channel();
+        self.log.purge(log_id(&upto), Box::new(move |result| drop(notify.send(result))));
         receiver.try_recv().unwrap_or(Ok(()))
     }
 }

@@ -30,7 +30,7 @@ use quire_store::pages::{
     EndOnPanic, LogPosition, PagesError, ReadyTransfer, Store,
 };
 
-use super::codec::command::{DecodedCommand, STAMP, decode};
+use super::codec::command::{DecodedCommand, TIMESTAMP_ID, decode};
 use super::codec::membership::{decode_stored_membership, put_stored_membership};
 use super::core::members_of;
 use super::snapshot::holds::PurgeHolds;
@@ -52,8 +52,8 @@ pub struct Machine {
     executor: Executor,
     worker: Worker,
     /// Notified when applying a delta has closed a write slot, or when a repair has ended.
-    disturbed: Arc<Notify>,
-    views: Arc<AtomicBool>,
+    slot_changed: Arc<Notify>,
+    serves_views: Arc<AtomicBool>,
 }
 
 impl Machine {
@@ -67,10 +67,10 @@ impl Machine {
         log: Log,
         holds: PurgeHolds,
         executor: Executor,
-        disturbed: Arc<Notify>,
+        slot_changed: Arc<Notify>,
     ) -> io::Result<Machine> {
         let (worker, views) = (executor.worker("quire-apply")?, Arc::default());
-        Ok(Machine { catalog, log, holds, executor, worker, disturbed, views })
+        Ok(Machine { catalog, log, holds, executor, worker, slot_changed, serves_views: views })
     }
 
     /// Returns the apply worker. Opening and closing write slots runs there too, because that takes
@@ -83,20 +83,20 @@ impl Machine {
     /// databases as they are at the last applied entry. Called after openraft has started. During
     /// its start, openraft gets only a description of the last checkpoint, because it then needs
     /// the state that is durable.
-    pub(crate) fn open_views(&self) {
-        self.views.store(true, Ordering::Release);
+    pub(crate) fn enable_views(&self) {
+        self.serves_views.store(true, Ordering::Release);
     }
 
-    /// Returns the snapshot for openraft: a view of all databases (see `open_views`). If a database
+    /// Returns the snapshot for openraft: a view of all databases (see `enable_views`). If a database
     /// is damaged here, returns a snapshot without data, which cannot be sent. The attempt to send
     /// it gives openraft a network error, and openraft asks again.
     fn current_snapshot(&self) -> io::Result<Option<Snapshot>> {
-        let recorded = self.catalog.recorded();
+        let recorded = self.catalog.checkpointed();
         let record = |state: &AppliedState| {
             let meta = meta_of(state)?;
-            Ok(state.last.map(|_| Snapshot { meta, snapshot: SnapshotHandle::Record }))
+            Ok(state.last.map(|_| Snapshot { meta, snapshot: SnapshotHandle::MetadataOnly }))
         };
-        if !self.views.load(Ordering::Acquire) {
+        if !self.serves_views.load(Ordering::Acquire) {
             return record(&recorded);
         }
         let view = match self.catalog.view(None) {
@@ -147,7 +147,7 @@ impl Machine {
                     // the last part, it replays the log from `before`. So `before` must be earlier
                     // than the first part. The checkpoint record is early enough, because it does
                     // not advance while a database is damaged or catching up.
-                    let before = self.catalog.recorded();
+                    let before = self.catalog.checkpointed();
                     catch_up_command(store, &entry.payload, entry.id.index, &before)?;
                 }
             }
@@ -167,7 +167,7 @@ impl Machine {
             machine.catch_up(&store)?;
             if last_step {
                 store.finish_catching_up();
-                machine.disturbed.notify_one();
+                machine.slot_changed.notify_one();
             }
             Ok(())
         };
@@ -177,7 +177,7 @@ impl Machine {
 
     /// Applies an entry of small deltas that this node made itself, if that needs no waiting.
     /// Otherwise changes nothing and returns `None`.
-    fn apply_at_once(&self, entry: &RaftEntry) -> Option<EntryOutcomes> {
+    fn try_apply_inline(&self, entry: &RaftEntry) -> Option<EntryOutcomes> {
         let _guard = EndOnPanic(self.catalog.node_end());
         let EntryPayload::Normal(command) = &entry.payload else { return None };
         let id = log_id(&entry.log_id());
@@ -187,7 +187,7 @@ impl Machine {
         }
         let deltas = match decode(&command.0).ok()? {
             DecodedCommand::Deltas(deltas) => deltas,
-            DecodedCommand::Discard { database: STAMP, .. } => {
+            DecodedCommand::Discard { database: TIMESTAMP_ID, .. } => {
                 applied.last = Some(id);
                 return Some(vec![CommandOutcome::Applied]);
             }
@@ -198,7 +198,7 @@ impl Machine {
         let database = headers.first()?.database;
         let store = self.catalog.by_id(database)?;
         let same = headers.iter().all(|header| header.database == database);
-        if !same || !store.advance_own_at_once(&headers, id.index) {
+        if !same || !store.try_advance_own(&headers, id.index) {
             return None;
         }
         applied.last = Some(id);
@@ -226,7 +226,7 @@ impl Machine {
     pub(super) fn apply_entry(&self, entry: &RaftEntry) -> io::Result<EntryOutcomes> {
         let id = log_id(&entry.log_id());
         let mut applied = self.catalog.applied();
-        self.end_other_terms(&applied, id);
+        self.rewind_on_new_term(&applied, id);
         let outcomes = match &entry.payload {
             EntryPayload::Blank => Vec::new(),
             EntryPayload::Normal(command) => self.apply_command(&command.0, id, &applied)?,
@@ -243,7 +243,7 @@ impl Machine {
 
     /// Rewinds all databases at the first entry of a new term. Also discards each large delta of an
     /// older term that still waits for its last part.
-    fn end_other_terms(&self, applied: &AppliedState, id: LogId) {
+    fn rewind_on_new_term(&self, applied: &AppliedState, id: LogId) {
         if applied.last.is_none_or(|last| last.term < id.term) {
             self.catalog.discard_stages_before(id.term);
             if planted(Bug::AppliedByVersion) {
@@ -285,7 +285,7 @@ impl Machine {
             }
             DecodedCommand::Discard { database, id } => {
                 if let Some(store) = self.catalog.by_id(database)
-                    && !store.awaits_catching_up()
+                    && !store.is_catching_up()
                 {
                     store.discard_stage_of(id);
                 }
@@ -302,7 +302,7 @@ impl Machine {
             // replay of the log after a restart.
             return Ok(CommandOutcome::Applied);
         }
-        self.applied_to(&store, || store.apply(&store.decode_header(bytes)?, bytes, position))
+        self.apply_and_notify(&store, || store.apply(&store.decode_header(bytes)?, bytes, position))
     }
 
     fn apply_part(
@@ -317,10 +317,10 @@ impl Machine {
         if position <= store.log_position() {
             return Ok(CommandOutcome::Applied);
         }
-        self.applied_to(&store, || store.apply_part(part, position, before))
+        self.apply_and_notify(&store, || store.apply_part(part, position, before))
     }
 
-    fn applied_to(
+    fn apply_and_notify(
         &self,
         store: &Store,
         apply: impl FnOnce() -> Result<ApplyOutcome, PagesError>,
@@ -328,7 +328,7 @@ impl Machine {
         let open_before = store.open_term();
         let applied = apply();
         if store.open_term() != open_before {
-            self.disturbed.notify_one();
+            self.slot_changed.notify_one();
         }
         outcome_of(applied)
     }
@@ -399,7 +399,7 @@ fn catch_up_command(
 /// Applies an entry without consensus, for a salvage: reading what is left in the data directory of
 /// a stopped node. Skips damaged databases.
 pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
-    let (index, before) = (entry.id.index, catalog.recorded());
+    let (index, before) = (entry.id.index, catalog.checkpointed());
     if entry.kind != log::EntryKind::Command {
         return Ok(());
     }
@@ -432,8 +432,8 @@ pub(crate) fn block_on_log(
     log: &Log,
     call: impl FnOnce(quire_store::log::LogCallback),
 ) -> io::Result<()> {
-    let (tell, receiver) = mpsc::sync_channel(1);
-    call(Box::new(move |result| drop(tell.send(result))));
+    let (sender, receiver) = mpsc::sync_channel(1);
+    call(Box::new(move |result| drop(sender.send(result))));
     // Releases calls that a simulated slow disk holds back: no other thread could do so.
     log.hold_calls_after(None);
     receiver.recv().unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
@@ -441,8 +441,8 @@ pub(crate) fn block_on_log(
 
 /// Waits until the log has finished all earlier calls, or has failed. Blocks no thread.
 pub(crate) async fn log_written(log: &Log) {
-    let (tell, written) = tokio::sync::oneshot::channel();
-    log.append(Vec::new(), Box::new(move |result| drop(tell.send(result))));
+    let (sender, written) = tokio::sync::oneshot::channel();
+    log.append(Vec::new(), Box::new(move |result| drop(sender.send(result))));
     let _ = written.await;
 }
 
@@ -491,7 +491,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         // The inner loop may reach the end of the stream. `fuse` lets the outer loop poll it again.
         let mut entries = entries.fuse();
         while let Some((entry, responder)) = entries.try_next().await? {
-            if let Some(applied) = self.apply_at_once(&entry) {
+            if let Some(applied) = self.try_apply_inline(&entry) {
                 if let Some(responder) = responder {
                     responder.send(applied);
                 }
@@ -553,7 +553,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
     /// Returns a snapshot without data, which only names the last entry that the durable checkpoint
     /// record covers. openraft allows purging the log up to that entry.
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        let meta = meta_of(&self.catalog.recorded())?;
-        Ok(Snapshot { meta, snapshot: SnapshotHandle::Record })
+        let meta = meta_of(&self.catalog.checkpointed())?;
+        Ok(Snapshot { meta, snapshot: SnapshotHandle::MetadataOnly })
     }
 }

@@ -44,7 +44,7 @@ pub(crate) mod trust;
 pub(crate) mod types;
 
 pub(crate) use self::changes::ChangeFailure;
-pub use self::changes::ChangeTurn;
+pub use self::changes::IfBusy;
 pub use self::core::WriteFailure;
 pub(crate) use self::core::{Core, CoreView, Raft};
 pub use codec::{command, frames, membership, messages};

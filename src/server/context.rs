@@ -29,18 +29,18 @@ pub(crate) struct ConnectionContext {
     /// Handler for the peers' connections.
     pub peers: Arc<PeerHandler>,
     /// Connects to another member as a trusted client.
-    pub members: Arc<dyn Dial>,
+    pub member_dialer: Arc<dyn Dial>,
     /// Reports about the schema gate (migration at startup), if the node has one.
     pub schema: Option<Arc<SchemaReporter>>,
     pub sessions: Arc<SessionRecords>,
     pub sockets: Arc<Sockets>,
     pub closings: Arc<CloseLog>,
     /// Limits how many requests to change the cluster's members run at a time.
-    pub changes: Arc<Semaphore>,
+    pub membership_permits: Arc<Semaphore>,
     /// Size limit of a frame after the client's Open request, and of the body of an HTTP request.
     pub frame_bytes_max: usize,
     /// Time in which a frame must be complete or have grown by `limits::FRAME_PROGRESS_BYTES`.
     pub frame_timeout: Duration,
     /// Runtime for clients' statements. `None`: the runtime that accepts connections.
-    pub clients: Option<Handle>,
+    pub client_runtime: Option<Handle>,
 }

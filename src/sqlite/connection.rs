@@ -143,7 +143,7 @@ pub struct Connection {
     /// A schema version, and true if that schema has the conflict rule FAIL.
     fail_in_schema: Cell<Option<(i64, bool)>>,
     /// Set once the node has turned `PRAGMA secure_delete` on.
-    zeroes_freed: Cell<bool>,
+    has_secure_delete: Cell<bool>,
     key_rules: RefCell<Option<KeyRules>>,
     lost_rows: LostRows,
     client_functions: RefCell<Vec<client_functions::Signature>>,
@@ -195,7 +195,7 @@ impl Connection {
     /// connections together use too much memory.
     pub(crate) fn mark_idle(&self) {
         self.heap.charge(self.idle.as_ref());
-        if self.idle.as_ref().is_some_and(|idle| idle.is_beyond_idle()) {
+        if self.idle.as_ref().is_some_and(|idle| idle.exceeds_idle_share()) {
             self.release_cache();
         }
     }
@@ -235,8 +235,8 @@ impl Connection {
         self.guard.has_client_state()
     }
 
-    pub fn take_seen(&self) -> Option<ReadVersion> {
-        self.link.take_seen()
+    pub fn take_read_version(&self) -> Option<ReadVersion> {
+        self.link.take_read_version()
     }
 
     pub fn take_published(&self) -> Vec<PublishedDelta> {
@@ -254,7 +254,7 @@ impl Connection {
         with: impl FnOnce(&mut Statement) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         let mut prepared = self.prepare(sql)?;
-        let acts_when_prepared = self.guard.keeps_connection();
+        let acts_when_prepared = self.guard.pins_connection();
         let result = with(&mut prepared.statement);
         if !acts_when_prepared {
             self.statements.borrow_mut().put(prepared);
@@ -310,19 +310,19 @@ impl Connection {
 
         // After a rewind, SQLite may have cached an uncommitted schema. The read is recorded first,
         // so a rewind either fails the check or drops the version that the answer waits for.
-        self.link.read_schema_for(sql);
+        self.link.record_schema_read(sql);
         self.check_valid()?;
         if self.is_autocommit() {
             self.numbering.mark_schema_settled();
         }
-        self.follow_statistics()?;
-        self.follow_schema(sql)?;
+        self.refresh_statistics()?;
+        self.refresh_schema(sql)?;
         self.watch_lost_rows(sql)?;
 
         if sql.verb == Verb::Select {
             return Ok(Cow::Borrowed(sql.text));
         }
-        self.follow_recording(sql)?;
+        self.update_capture_hook(sql)?;
         self.check_and_rewrite(sql)
     }
 
@@ -367,7 +367,7 @@ impl Connection {
         if let Some(widened) = self.widen_optimize(text)? {
             return Ok(Cow::Owned(widened));
         }
-        if let Some(instead) = self.follow_secure_delete(text) {
+        if let Some(instead) = self.handle_secure_delete(text) {
             return Ok(Cow::Borrowed(instead));
         }
         let Some(replaced) = pragma::replace(text) else { return Ok(Cow::Borrowed(text)) };
@@ -436,12 +436,12 @@ impl Connection {
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: ExtraParams,
+        extra_params: ExtraParams,
         sink: &mut dyn RowSink,
     ) -> Result<ExecSummary, SqlError> {
         check_may_block();
-        let ran = self.step_numbered(sql, params, surplus, sink);
-        self.follow_transaction();
+        let ran = self.step_numbered(sql, params, extra_params, sink);
+        self.clean_up_if_autocommit();
 
         let ran = ran.map_err(|error| self.add_details(error));
         if ran.as_ref().is_err_and(|error| error.primary() == ffi::SQLITE_FULL) {
@@ -466,7 +466,7 @@ impl Connection {
     }
 
     /// If no transaction is open, drops the transcript and the reserved rowids of the last one.
-    pub(crate) fn follow_transaction(&self) {
+    pub(crate) fn clean_up_if_autocommit(&self) {
         if self.is_autocommit() {
             self.end_transcript();
             self.numbering.end_transaction();
@@ -479,24 +479,24 @@ impl Connection {
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: ExtraParams,
+        extra_params: ExtraParams,
         sink: &mut dyn RowSink,
     ) -> Result<ExecSummary, SqlError> {
         let mut numbered = self.assign_rowids(sql, params)?;
-        let is_recorded = self.transcriber.add_step(sql, params, surplus, numbered.as_mut());
+        let is_recorded = self.transcriber.add_step(sql, params, extra_params, numbered.as_mut());
         let sql = numbered.as_ref().map_or(sql, |numbered| SqlText::new(&numbered.sql));
 
         if is_recorded {
             // The transcript supplies the rowids, with the statement's other inputs.
             let step =
-                |sink: &mut dyn RowSink| self.step_text(sql, params, surplus, sink).map(Some);
+                |sink: &mut dyn RowSink| self.step_text(sql, params, extra_params, sink).map(Some);
             let ran = self.transcriber.run_step(sink, self, step)?;
             Ok(ran.unwrap_or_default())
         } else if let Some(numbered) = &numbered {
             let mut inputs = Inputs::new(Some(numbered.first_rowid));
-            inputs.supply(|| self.step_text(sql, params, surplus, sink))
+            inputs.supply(|| self.step_text(sql, params, extra_params, sink))
         } else {
-            self.step_text(sql, params, surplus, sink)
+            self.step_text(sql, params, extra_params, sink)
         }
     }
 
@@ -505,15 +505,15 @@ impl Connection {
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: ExtraParams,
+        extra_params: ExtraParams,
         sink: &mut dyn RowSink,
     ) -> Result<ExecSummary, SqlError> {
-        let step = |statement: &mut Statement| self.step(sql, statement, params, surplus, sink);
+        let step = |statement: &mut Statement| self.step(sql, statement, params, extra_params, sink);
         if sql.control().is_some() {
             // A client that has used up its memory must still be able to end its transaction.
             heap::unlimited(|| self.with_prepared(sql, step))
         } else {
-            self.keeping_children(sql, || self.with_prepared(sql, step))
+            self.protecting_child_rows(sql, || self.with_prepared(sql, step))
         }
     }
 
@@ -523,11 +523,11 @@ impl Connection {
         sql: SqlText<'_>,
         statement: &mut Statement,
         params: &[Value],
-        surplus: ExtraParams,
+        extra_params: ExtraParams,
         sink: &mut dyn RowSink,
     ) -> Result<ExecSummary, SqlError> {
         let parameters = statement.parameters();
-        if surplus == ExtraParams::Refused && params.len() > parameters {
+        if extra_params == ExtraParams::Refused && params.len() > parameters {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
         }
 
@@ -559,29 +559,29 @@ impl Connection {
     ) -> Result<ExecSummary, SqlError> {
         if statement.is_readonly() {
             // SQLite counts COMMIT as read-only, so this branch can commit a transaction too.
-            let (columns, rows) = self.unless_committed(step_all(statement, sink))?;
+            let (columns, rows) = self.ok_if_committed(step_all(statement, sink))?;
             return Ok(ExecSummary { columns, rows, ..ExecSummary::default() });
         }
 
         if !sql.verb.counts_changes() && sql.verb != Verb::Begin {
             self.numbering.mark_schema_changed();
         }
-        self.protect_keys(sql)?;
+        self.ensure_secure_delete(sql)?;
         let step = || {
-            if self.records(sql) {
+            if self.is_captured(sql) {
                 self.step_recorded(sql, statement, sink)
             } else {
                 self.step_writing(sql, statement, sink)
             }
         };
-        self.following_lost_rows(sql, || self.refusing_uncertain_actions(sql.text, step))
+        self.tracking_lost_rows(sql, || self.refusing_uncertain_actions(sql.text, step))
     }
 
     /// Turns an error after the commit into success. SQLite can run out of memory or temporary
     /// space after the VFS has published the transaction. The error does not undo the commit.
-    fn unless_committed<T: Default>(&self, stepped: Result<T, SqlError>) -> Result<T, SqlError> {
+    fn ok_if_committed<T: Default>(&self, stepped: Result<T, SqlError>) -> Result<T, SqlError> {
         match stepped {
-            Err(error) if error.undoes() && self.link.has_committed() => {
+            Err(error) if error.may_roll_back() && self.link.has_committed() => {
                 tracing::debug!(%error,
                     "SQLite failed after a commit; the transaction is committed");
                 Ok(T::default())
@@ -632,7 +632,7 @@ impl Connection {
         {
             tracing::debug!(%error, "a rollback failed");
         }
-        self.follow_transaction();
+        self.clean_up_if_autocommit();
     }
 
     /// Adds details to `error`: the database file's error, the exceeded memory limit, or the action

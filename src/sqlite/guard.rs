@@ -30,12 +30,12 @@ use quire_base::sql::{self, Verb};
 
 /// Findings of the authorizer about the statement that SQLite prepares. A statement from the cache
 /// is not prepared again, so the authorizer finds nothing. Statements that are denied or that set
-/// `keeps_connection` are never cached.
+/// `pins_connection` are never cached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthorizerFindings {
     pub needs_own_connection: bool,
     /// True when the statement changes state that outlives the transaction, such as a temp table.
-    pub keeps_connection: bool,
+    pub pins_connection: bool,
     /// Description of the refused action, for the client's error message and the node's log.
     pub denied: Option<String>,
     /// Value of `PRAGMA busy_timeout = N`: the longest time the session waits for the write slot.
@@ -49,7 +49,7 @@ const SESSION_FUNCTIONS: &[&str] = &["last_insert_rowid", "changes", "total_chan
 
 const DENIED_FUNCTIONS: &[&str] = &["load_extension", "fts3_tokenizer"];
 
-fn judge(action: &AuthAction<'_>, shared: bool) -> ActionVerdict {
+fn verdict_for(action: &AuthAction<'_>, shared: bool) -> ActionVerdict {
     match action {
         // SQLite passes no name unless it is a literal.
         AuthAction::Unknown { code: SQLITE_ATTACH, .. } => ActionVerdict::Deny(
@@ -58,23 +58,23 @@ fn judge(action: &AuthAction<'_>, shared: bool) -> ActionVerdict {
                 .to_owned(),
         ),
         AuthAction::Unknown { code, .. } => ActionVerdict::Deny(format!("action {code}")),
-        AuthAction::Attach { filename: "" | ":memory:" } => ActionVerdict::Own { keeps: true },
+        AuthAction::Attach { filename: "" | ":memory:" } => ActionVerdict::NeedsOwnConnection { pins: true },
         // The reason is logged, and a file's name may hold a key. VACUUM INTO attaches its target.
         AuthAction::Attach { .. } => ActionVerdict::Deny(
             "ATTACH or VACUUM INTO a file: for a copy of the database, run `quire dump`".to_owned(),
         ),
-        AuthAction::Detach { .. } => ActionVerdict::Own { keeps: true },
+        AuthAction::Detach { .. } => ActionVerdict::NeedsOwnConnection { pins: true },
         AuthAction::Transaction { .. } | AuthAction::Savepoint { .. } => {
-            ActionVerdict::Own { keeps: false }
+            ActionVerdict::NeedsOwnConnection { pins: false }
         }
         AuthAction::CreateTempTable { .. }
         | AuthAction::CreateTempView { .. }
         | AuthAction::CreateTempTrigger { .. }
-        | AuthAction::CreateTempIndex { .. } => ActionVerdict::Own { keeps: true },
+        | AuthAction::CreateTempIndex { .. } => ActionVerdict::NeedsOwnConnection { pins: true },
         AuthAction::Pragma { pragma_name, pragma_value } => {
-            pragma::judge(pragma_name, *pragma_value, shared)
+            pragma::verdict_for(pragma_name, *pragma_value, shared)
         }
-        AuthAction::Function { function_name } => judge_function(function_name),
+        AuthAction::Function { function_name } => verdict_for_function(function_name),
         _ => ActionVerdict::Allow,
     }
 }
@@ -194,12 +194,12 @@ fn creates(action: &AuthAction<'_>) -> bool {
     )
 }
 
-fn judge_function(name: &str) -> ActionVerdict {
+fn verdict_for_function(name: &str) -> ActionVerdict {
     let is = |list: &[&str]| is_any(name, list);
     if is(DENIED_FUNCTIONS) {
         ActionVerdict::Deny(format!("function {name}"))
     } else if is(SESSION_FUNCTIONS) {
-        ActionVerdict::Own { keeps: false }
+        ActionVerdict::NeedsOwnConnection { pins: false }
     } else {
         ActionVerdict::Allow
     }
@@ -328,8 +328,8 @@ impl Guard {
 
     /// True when the prepared statement changes state that outlives the transaction.
     #[inline]
-    pub(crate) fn keeps_connection(&self) -> bool {
-        self.has_findings() && self.findings().keeps_connection
+    pub(crate) fn pins_connection(&self) -> bool {
+        self.has_findings() && self.findings().pins_connection
     }
 
     pub(crate) fn has_client_state(&self) -> bool {
@@ -390,7 +390,7 @@ impl Guard {
             self.writes_keys.fetch_or(is_key_table(table), Ordering::Relaxed);
         }
 
-        let verdict = match judge(&context.action, self.shared) {
+        let verdict = match verdict_for(&context.action, self.shared) {
             _ if super::heap::is_stack_too_deep() => {
                 ActionVerdict::Deny("a statement that is nested this deeply".to_owned())
             }
@@ -402,14 +402,14 @@ impl Guard {
             ActionVerdict::Allow
                 if context.database_name == Some("temp") && creates(&context.action) =>
             {
-                ActionVerdict::Own { keeps: true }
+                ActionVerdict::NeedsOwnConnection { pins: true }
             }
             verdict => verdict,
         };
         match verdict {
             ActionVerdict::Allow => Authorization::Allow,
             ActionVerdict::Ignore => Authorization::Ignore,
-            ActionVerdict::Own { keeps } => self.require_own_connection(keeps),
+            ActionVerdict::NeedsOwnConnection { pins } => self.require_own_connection(pins),
             ActionVerdict::Deny(what) => {
                 self.record_denial(&what);
                 Authorization::Deny
@@ -440,15 +440,15 @@ impl Guard {
             if self.findings().unanalyzed.iter().any(|it| it == table_name))
     }
 
-    pub(super) fn require_own_connection(&self, keeps: bool) -> Authorization {
+    pub(super) fn require_own_connection(&self, pins: bool) -> Authorization {
         self.update_findings(|findings| {
             findings.needs_own_connection = true;
-            findings.keeps_connection |= keeps;
+            findings.pins_connection |= pins;
         });
         if self.shared {
             return Authorization::Deny;
         }
-        self.has_client_state.fetch_or(keeps, Ordering::Relaxed);
+        self.has_client_state.fetch_or(pins, Ordering::Relaxed);
         Authorization::Allow
     }
 }
@@ -459,11 +459,11 @@ mod tests {
 
     #[test]
     fn only_nameless_databases_are_attached() {
-        let attach = |filename| judge(&AuthAction::Attach { filename }, true);
-        assert_eq!(attach(":memory:"), ActionVerdict::Own { keeps: true });
+        let attach = |filename| verdict_for(&AuthAction::Attach { filename }, true);
+        assert_eq!(attach(":memory:"), ActionVerdict::NeedsOwnConnection { pins: true });
         assert!(matches!(attach("x.db"), ActionVerdict::Deny(_)));
         let unknown = AuthAction::Unknown { code: 24, arg1: None, arg2: None };
-        assert!(matches!(judge(&unknown, true), ActionVerdict::Deny(_)));
+        assert!(matches!(verdict_for(&unknown, true), ActionVerdict::Deny(_)));
     }
     #[test]
     fn reserved_names_in_definitions() {

@@ -160,7 +160,7 @@ impl Heap {
             current.stack_top.set(current.stack_top.get().max(stack_address()));
             if current.usage.get() != own_usage {
                 self.usage().used.fetch_add(1, Ordering::Relaxed);
-                current.leave(own_usage);
+                current.switch_to(own_usage);
             }
         });
     }
@@ -209,7 +209,7 @@ impl Drop for Heap {
 impl ThreadHeap {
     /// Switches this thread to the counters `to`, and releases the previous counters. Unless `to`
     /// is null, the caller must already have added 1 to its `used` for this thread.
-    fn leave(&self, to: *const HeapUsage) {
+    fn switch_to(&self, to: *const HeapUsage) {
         let before = self.usage.replace(to);
         // SAFETY: `Heap::enter` added 1 to `used` for this thread.
         unsafe { remove(before, 1) };
@@ -238,7 +238,7 @@ pub(crate) fn is_stack_too_deep() -> bool {
 
 impl Drop for ThreadHeap {
     fn drop(&mut self) {
-        self.leave(ptr::null());
+        self.switch_to(ptr::null());
     }
 }
 

@@ -52,9 +52,9 @@ pub struct PublishedDelta {
 
 #[derive(Default)]
 struct VfsLinkState {
-    /// Newest version that was read since [`VfsLink::take_seen`]. A replay can return to an older one.
-    seen: Option<ReadVersion>,
-    /// Last version that the connection held. Unlike `seen`, this field is never cleared.
+    /// Newest version that was read since [`VfsLink::take_read_version`]. A replay can return to an older one.
+    read_version: Option<ReadVersion>,
+    /// Last version that the connection held. Unlike `read_version`, this field is never cleared.
     held: Option<ReadVersion>,
     /// Version for which the connection's cached schema is valid.
     schema: Option<ReadVersion>,
@@ -95,7 +95,7 @@ impl VfsLink {
     /// Creates a link to `store`. The link may write only after [`VfsLink::allow_write`].
     pub fn new(store: Arc<Store>, view: DatabaseView, transaction_bytes_max: u64) -> Arc<VfsLink> {
         Arc::new(VfsLink {
-            names_lost: store.names_lost(),
+            names_lost: store.name_changes(),
             store,
             view,
             may_write: AtomicBool::new(false),
@@ -121,7 +121,7 @@ impl VfsLink {
     /// renamed.
     #[inline]
     pub(crate) fn is_ended(&self) -> bool {
-        self.store.node_end().has_ended() || self.store.names_lost() != self.names_lost
+        self.store.node_end().has_ended() || self.store.name_changes() != self.names_lost
     }
 
     pub fn view(&self) -> DatabaseView {
@@ -182,7 +182,7 @@ impl VfsLink {
     }
 
     /// Runs `end`, which ends the transaction. Returns the snapshot that the transaction had.
-    pub(super) fn taking_snapshot(&self, end: impl FnOnce()) -> Option<Snapshot> {
+    pub(super) fn detach_snapshot(&self, end: impl FnOnce()) -> Option<Snapshot> {
         self.moves_snapshot.store(true, Ordering::Relaxed);
         end();
         self.moves_snapshot.store(false, Ordering::Relaxed);
@@ -190,7 +190,7 @@ impl VfsLink {
     }
 
     /// Runs `read`, the first read of a transaction. The transaction gets `snapshot`.
-    pub(super) fn beginning_on<T>(
+    pub(super) fn begin_on_snapshot<T>(
         &self,
         snapshot: Option<Snapshot>,
         read: impl FnOnce() -> T,
@@ -198,11 +198,11 @@ impl VfsLink {
         self.state.lock().moved = snapshot;
         self.moves_snapshot.store(true, Ordering::Relaxed);
         let done = read();
-        self.taking_snapshot(|| ());
+        self.detach_snapshot(|| ());
         done
     }
 
-    /// While [`VfsLink::taking_snapshot`] or [`VfsLink::beginning_on`] runs, swaps the file's snapshot
+    /// While [`VfsLink::detach_snapshot`] or [`VfsLink::begin_on_snapshot`] runs, swaps the file's snapshot
     /// with the one that they move.
     #[inline]
     pub(super) fn move_snapshot(&self, of_file: Option<Snapshot>) -> Option<Snapshot> {
@@ -219,14 +219,14 @@ impl VfsLink {
     /// Counts the version that `sql` is about to begin on as read. SQLite can answer from its
     /// cached schema alone, with an error, a plan or a description, and then takes no snapshot.
     #[inline]
-    pub(super) fn read_schema_for(&self, sql: SqlText<'_>) {
+    pub(super) fn record_schema_read(&self, sql: SqlText<'_>) {
         // A snapshot was recorded when it was taken, and a reader has only applied versions.
         if self.view == DatabaseView::Applied || self.holds_version() || sql.control().is_some() {
             return;
         }
-        let newest = Some(self.newest()).filter(|_| !planted(Bug::CachedSchemaUnread));
+        let newest = Some(self.newest()).filter(|_| !planted(Bug::SchemaDependencyMissed));
         let mut state = self.state.lock();
-        state.seen = state.seen.max(newest);
+        state.read_version = state.read_version.max(newest);
     }
 
     pub(crate) fn record_published(&self, snapshot: &Snapshot, waiting: VersionWait) {
@@ -249,7 +249,7 @@ impl VfsLink {
     }
 
     fn hold(&self, state: &mut VfsLinkState, seen: ReadVersion) {
-        state.seen = state.seen.max(Some(seen));
+        state.read_version = state.read_version.max(Some(seen));
         state.held = Some(seen);
         self.holds.store(true, Ordering::Relaxed);
         self.held_epoch.store(seen.epoch, Ordering::Relaxed);
@@ -272,7 +272,7 @@ impl VfsLink {
 
     /// True if this connection has the view `Head` but now reads the applied version, and the
     /// head's schema cookie may differ from `cookie`.
-    pub(super) fn has_schema_beyond(&self, cookie: i64) -> bool {
+    pub(super) fn head_schema_differs(&self, cookie: i64) -> bool {
         let of_head = || self.store.snapshot_head().and_then(|head| schema_cookie(&head));
         self.view == DatabaseView::Head && !self.reads_head() && of_head().ok() != Some(cookie)
     }
@@ -307,14 +307,14 @@ impl VfsLink {
         self.failed.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the newest version that was read since [`VfsLink::take_seen`] was called.
-    pub fn seen(&self) -> Option<ReadVersion> {
-        self.state.lock().seen
+    /// Returns the newest version that was read since [`VfsLink::take_read_version`] was called.
+    pub fn read_version(&self) -> Option<ReadVersion> {
+        self.state.lock().read_version
     }
 
     /// Returns the newest version that was read since the previous call.
-    pub fn take_seen(&self) -> Option<ReadVersion> {
-        self.state.lock().seen.take()
+    pub fn take_read_version(&self) -> Option<ReadVersion> {
+        self.state.lock().read_version.take()
     }
 
     /// Returns the last version that the connection held. The connection loaded its schema from

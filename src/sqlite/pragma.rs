@@ -7,7 +7,7 @@
 //! Many PRAGMAs take effect while they are *prepared*, so skipping their execution is not enough.
 //! The node disables a PRAGMA in one of two ways. If SQLite would answer the PRAGMA with a row,
 //! [`replace`] turns the PRAGMA into a query that returns the current value. Otherwise the
-//! authorizer tells SQLite to ignore the PRAGMA ([`judge`]).
+//! authorizer tells SQLite to ignore the PRAGMA ([`verdict_for`]).
 //!
 //! *Invariant*: the functions are pure. Unknown PRAGMAs are denied.
 
@@ -22,7 +22,7 @@ use quire_base::sql::Verb;
 use quire_base::sql::pragma::Pragma;
 
 /// PRAGMAs that only read, with or without an argument.
-const INFORMING: &[&str] = &[
+const INTROSPECTION: &[&str] = &[
     "table_info",
     "table_xinfo",
     "table_list",
@@ -49,7 +49,7 @@ const WRITING: &[&str] = &["user_version", "application_id", "incremental_vacuum
 
 /// Settings that the node decides, each with the query for its current value. The query is empty
 /// where setting the PRAGMA returns no row in SQLite.
-const DECIDED: &[(&str, &str)] = &[
+const NODE_CONTROLLED: &[(&str, &str)] = &[
     ("analysis_limit", "PRAGMA analysis_limit"),
     ("automatic_index", ""),
     ("cache_size", ""),
@@ -112,15 +112,15 @@ fn find<T: Copy>(list: &[(&str, T)], name: &str) -> Option<T> {
 }
 
 /// Returns the authorizer's verdict on a PRAGMA. `shared`: several sessions use the connection.
-pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> ActionVerdict {
+pub(super) fn verdict_for(name: &str, value: Option<&str>, shared: bool) -> ActionVerdict {
     let is = |list: &[&str]| is_any(name, list);
     let deny = || ActionVerdict::Deny(format!("PRAGMA {}", name.to_ascii_lowercase()));
-    if is(INFORMING) || is(WRITING) {
+    if is(INTROSPECTION) || is(WRITING) {
         return ActionVerdict::Allow;
     }
     if name.eq_ignore_ascii_case("auto_vacuum") {
         return if value.is_some() {
-            ActionVerdict::Own { keeps: true }
+            ActionVerdict::NeedsOwnConnection { pins: true }
         } else {
             ActionVerdict::Allow
         };
@@ -132,21 +132,21 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> ActionVerd
         return if value.is_some() {
             ActionVerdict::Ignore
         } else {
-            ActionVerdict::Own { keeps: false }
+            ActionVerdict::NeedsOwnConnection { pins: false }
         };
     }
     let (decided, fixed, session) =
-        (find(DECIDED, name).is_some(), find(FIXED, name), find(SESSION, name));
+        (find(NODE_CONTROLLED, name).is_some(), find(FIXED, name), find(SESSION, name));
     let Some(value) = value else {
         let known = decided || fixed.is_some() || session.is_some() || is(READ_ONLY);
         return if known { ActionVerdict::Allow } else { deny() };
     };
     match (fixed, session) {
-        (Some(position), _) if switch(value) == Some(position) => ActionVerdict::Ignore,
-        (_, Some(position)) if shared && switch(value) == Some(position) => ActionVerdict::Ignore,
-        (_, Some(_)) => ActionVerdict::Own { keeps: true },
+        (Some(position), _) if parse_boolean(value) == Some(position) => ActionVerdict::Ignore,
+        (_, Some(position)) if shared && parse_boolean(value) == Some(position) => ActionVerdict::Ignore,
+        (_, Some(_)) => ActionVerdict::NeedsOwnConnection { pins: true },
         _ if !shared && name.eq_ignore_ascii_case("cache_size") && is_small_cache(value) => {
-            ActionVerdict::Own { keeps: true }
+            ActionVerdict::NeedsOwnConnection { pins: true }
         }
         _ if decided => ActionVerdict::Ignore,
         _ => deny(),
@@ -158,12 +158,12 @@ pub(super) fn needs_schema_role(name: &str, value: Option<&str>) -> bool {
     let is = |list: &[&str]| is_any(name, list);
     is(&["optimize", "incremental_vacuum"])
         || value.is_some() && is(&["user_version", "application_id", "auto_vacuum"])
-        || is(&["ignore_check_constraints"]) && value.is_some_and(|it| switch(it) != Some(false))
+        || is(&["ignore_check_constraints"]) && value.is_some_and(|it| parse_boolean(it) != Some(false))
 }
 
 /// Reads the argument of a boolean PRAGMA for the authorizer. Returns `None` for rare spellings,
 /// such as `0x1`, so that they get the more cautious verdict.
-fn switch(value: &str) -> Option<bool> {
+fn parse_boolean(value: &str) -> Option<bool> {
     let on = [("1", true), ("on", true), ("yes", true), ("true", true)];
     let off = [("0", false), ("off", false), ("no", false), ("false", false)];
     find(&on, value).or(find(&off, value))
@@ -195,7 +195,7 @@ pub(crate) fn replace(sql: &str) -> Option<PragmaRewrite> {
         let sql = Cow::Owned(format!("SELECT {} AS timeout", timeout.as_millis()));
         return Some(PragmaRewrite { sql, busy_timeout: Some(timeout) });
     }
-    let question = find(DECIDED, pragma.name).filter(|question| !question.is_empty())?;
+    let question = find(NODE_CONTROLLED, pragma.name).filter(|question| !question.is_empty())?;
     Some(PragmaRewrite { sql: Cow::Borrowed(question), busy_timeout: None })
 }
 
@@ -256,7 +256,7 @@ pub(crate) fn writes(sql: &str) -> bool {
 }
 
 /// True when `statement` is dqlite's `PRAGMA delete_database`, which takes no argument. SQLite does
-/// not know it, so [`judge`] denies it.
+/// not know it, so [`verdict_for`] denies it.
 pub(crate) fn deletes_database(statement: &str) -> bool {
     let Some(pragma) = Pragma::parse_exact(statement) else { return false };
 
@@ -323,7 +323,7 @@ pub(crate) fn auto_vacuum(sql: &str) -> Option<i64> {
 pub(crate) fn is_harmless(sql: &str) -> bool {
     let Some(pragma) = Pragma::parse(sql) else { return false };
 
-    let is_harmless_name = find(DECIDED, pragma.name).is_some()
+    let is_harmless_name = find(NODE_CONTROLLED, pragma.name).is_some()
         || find(FIXED, pragma.name).is_some()
         || pragma.is("busy_timeout");
     is_harmless_name && pragma.argument.is_some()
@@ -355,7 +355,7 @@ mod tests {
             ("foreign_keys", None),
             ("auto_vacuum", None),
         ] {
-            assert_eq!(judge(name, value, true), ActionVerdict::Allow, "{name}");
+            assert_eq!(verdict_for(name, value, true), ActionVerdict::Allow, "{name}");
         }
     }
 
@@ -369,8 +369,8 @@ mod tests {
             ("no_such_pragma", None),
         ] {
             let denied = ActionVerdict::Deny(format!("PRAGMA {name}"));
-            assert_eq!(judge(name, value, true), denied);
-            assert_eq!(judge(name, value, false), denied);
+            assert_eq!(verdict_for(name, value, true), denied);
+            assert_eq!(verdict_for(name, value, false), denied);
         }
     }
 
@@ -383,22 +383,22 @@ mod tests {
             ("trusted_schema", "off"),
             ("cell_size_check", "1"),
         ] {
-            assert_eq!(judge(name, Some(value), true), ActionVerdict::Ignore, "{name}");
-            assert_eq!(judge(name, Some(value), false), ActionVerdict::Ignore, "{name}");
+            assert_eq!(verdict_for(name, Some(value), true), ActionVerdict::Ignore, "{name}");
+            assert_eq!(verdict_for(name, Some(value), false), ActionVerdict::Ignore, "{name}");
         }
     }
 
     #[test]
     fn session_state_goes_to_a_connection_of_the_sessions_own() {
-        let own = ActionVerdict::Own { keeps: true };
+        let own = ActionVerdict::NeedsOwnConnection { pins: true };
         for off in ["0", "OFF", "no", "what"] {
-            assert_eq!(judge("foreign_keys", Some(off), true), own, "{off}");
+            assert_eq!(verdict_for("foreign_keys", Some(off), true), own, "{off}");
         }
         // Foreign keys are already on in a shared connection.
-        assert_eq!(judge("foreign_keys", Some("ON"), true), ActionVerdict::Ignore);
-        assert_eq!(judge("foreign_keys", Some("ON"), false), own);
-        assert_eq!(judge("cache_size", Some("-2000"), true), ActionVerdict::Ignore);
-        assert_eq!(judge("cache_size", Some("-2000"), false), own);
+        assert_eq!(verdict_for("foreign_keys", Some("ON"), true), ActionVerdict::Ignore);
+        assert_eq!(verdict_for("foreign_keys", Some("ON"), false), own);
+        assert_eq!(verdict_for("cache_size", Some("-2000"), true), ActionVerdict::Ignore);
+        assert_eq!(verdict_for("cache_size", Some("-2000"), false), own);
     }
 
     #[test]

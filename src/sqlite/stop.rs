@@ -1,7 +1,7 @@
 //! Reasons to stop a running statement: a client's [`Cancel`], a time limit, or a budget of steps.
 //! SQLite's progress handler checks them from time to time.
 //!
-//! *Invariant*: a *short* statement, one that runs in [`StopCheck::quickly`], ends within its
+//! *Invariant*: a *short* statement, one that runs in [`StopCheck::with_short_budget`], ends within its
 //! budget of steps. All others are checked for cancellation and timeout from start to end.
 
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use quire_base::Clock;
 pub(crate) const STEPS_BETWEEN_CHECKS: i32 = 1000;
 
 /// Budget of a short statement, in calls of the progress handler: well below a millisecond of work.
-const QUICK_CHECKS_MAX: i64 = 8;
+const SHORT_CHECKS_MAX: i64 = 8;
 
-const NOT_QUICK: i64 = i64::MAX;
+const NO_BUDGET: i64 = i64::MAX;
 
 /// Handle that asks a running statement to stop. All clones share the same state.
 #[derive(Clone, Debug, Default)]
@@ -80,7 +80,7 @@ struct WatchedStatement {
 /// the connection, so only one thread at a time uses this state.
 pub(crate) struct StopCheck {
     limit: Option<TimeLimit>,
-    /// Remaining budget of a short statement, in checks. `NOT_QUICK`: no budget applies.
+    /// Remaining budget of a short statement, in checks. `NO_BUDGET`: no budget applies.
     checks_left: AtomicI64,
     /// Number of all checks so far.
     checks: AtomicU64,
@@ -92,7 +92,7 @@ impl StopCheck {
     pub(crate) fn new(limit: Option<TimeLimit>) -> Arc<StopCheck> {
         Arc::new(StopCheck {
             limit,
-            checks_left: AtomicI64::new(NOT_QUICK),
+            checks_left: AtomicI64::new(NO_BUDGET),
             checks: AtomicU64::new(0),
             watched: Mutex::default(),
             timed_out: AtomicBool::new(false),
@@ -119,16 +119,16 @@ impl StopCheck {
     }
 
     /// Runs a statement that stops when its budget of steps is used up.
-    pub(crate) fn quickly<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.checks_left.store(QUICK_CHECKS_MAX, Ordering::Relaxed);
+    pub(crate) fn with_short_budget<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.checks_left.store(SHORT_CHECKS_MAX, Ordering::Relaxed);
         let result = work();
-        self.checks_left.store(NOT_QUICK, Ordering::Relaxed);
+        self.checks_left.store(NO_BUDGET, Ordering::Relaxed);
         result
     }
 
     /// Runs `work` without counting its steps against the budget of a short statement.
     pub(crate) fn uncounted<T>(&self, work: impl FnOnce() -> T) -> T {
-        let left = self.checks_left.swap(NOT_QUICK, Ordering::Relaxed);
+        let left = self.checks_left.swap(NO_BUDGET, Ordering::Relaxed);
         let result = work();
         self.checks_left.store(left, Ordering::Relaxed);
         result
@@ -140,10 +140,10 @@ impl StopCheck {
     }
 
     /// Answers SQLite's progress handler: true when the running statement must stop.
-    pub(crate) fn is_due(&self) -> bool {
+    pub(crate) fn should_stop(&self) -> bool {
         self.checks.fetch_add(1, Ordering::Relaxed);
         let left = self.checks_left.load(Ordering::Relaxed);
-        if left != NOT_QUICK {
+        if left != NO_BUDGET {
             self.checks_left.store(left - 1, Ordering::Relaxed);
             return left <= 0;
         }

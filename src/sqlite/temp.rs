@@ -57,7 +57,7 @@ impl TempSpace {
 
     /// Creates the space of a node that holds its page images in `pages`. It writes no files while
     /// `pages` reports low disk space.
-    pub(crate) fn beside(
+    pub(crate) fn with_spill_space(
         pages: &Arc<SpillSpace>,
         disk: Arc<dyn Disk>,
         bytes_max: u64,
@@ -92,7 +92,7 @@ impl TempSpace {
     fn is_disk_full(&self) -> bool {
         let mut measured = self.measured.lock();
         let (free_bytes, used_bytes) =
-            (self.room.beyond_bytes(), self.used_bytes.load(Ordering::Relaxed));
+            (self.room.bytes_above_reserve(), self.used_bytes.load(Ordering::Relaxed));
         if measured.free_bytes != free_bytes {
             *measured = SpaceMeasurement { free_bytes, used_bytes };
         }
@@ -249,7 +249,7 @@ mod tests {
         let disk = quire_disk::RealDisk::open(dir.path()).unwrap();
         let pages = SpillSpace::new(disk.clone(), Arc::default(), 0);
         pages.set_heap_bytes_max(5 * MIB);
-        let space = TempSpace::beside(&pages, disk, u64::MAX);
+        let space = TempSpace::with_spill_space(&pages, disk, u64::MAX);
         space.enter();
 
         let mut journal = TempFile::journal();
@@ -267,7 +267,7 @@ mod tests {
         let (dir, room) = (tempfile::tempdir().unwrap(), Arc::new(DiskRoom::default()));
         let disk = quire_disk::RealDisk::open(dir.path()).unwrap();
         let space =
-            TempSpace::beside(&SpillSpace::new(disk.clone(), room.clone(), 0), disk, u64::MAX);
+            TempSpace::with_spill_space(&SpillSpace::new(disk.clone(), room.clone(), 0), disk, u64::MAX);
         space.enter();
         room.set(110_000, 100_000, 0);
         let mut file = TempFile::new(0);

@@ -5,10 +5,10 @@ pub(super) enum ActionVerdict {
     Allow,
     /// The statement runs without effect.
     Ignore,
-    /// The statement needs an unshared connection. If `keeps` is true, the session keeps that
+    /// The statement needs an unshared connection. If `pins` is true, the session keeps that
     /// connection even after the transaction ends.
-    Own {
-        keeps: bool,
+    NeedsOwnConnection {
+        pins: bool,
     },
     Deny(String),
 }

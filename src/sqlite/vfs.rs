@@ -438,7 +438,7 @@ unsafe fn file<'a>(raw: *mut ffi::sqlite3_file) -> &'a mut File {
     unsafe { &mut *(*raw.cast::<RawFile>()).file }
 }
 
-fn guard(call: impl FnOnce() -> Code) -> c_int {
+fn catch_panic(call: impl FnOnce() -> Code) -> c_int {
     match catch_unwind(AssertUnwindSafe(call)) {
         Ok(Ok(())) => ffi::SQLITE_OK,
         Ok(Err(code)) => code,
@@ -461,7 +461,7 @@ unsafe extern "C" fn x_open(
     // SAFETY: SQLite passes szOsFile bytes for `raw`, a null or NUL-terminated `name`, and a null
     // or valid `flags_out`. A null pMethods tells SQLite not to close a file that did not open.
     unsafe { (*raw).pMethods = std::ptr::null() };
-    guard(|| {
+    catch_panic(|| {
         let opened = if flags & ffi::SQLITE_OPEN_MAIN_DB != 0 && !name.is_null() {
             let link = OPENING.take();
             File::Main(Box::new(MainFile::new(link.ok_or(ffi::SQLITE_CANTOPEN)?)))
@@ -486,7 +486,7 @@ unsafe extern "C" fn x_open(
 }
 
 unsafe extern "C" fn x_close(raw: *mut ffi::sqlite3_file) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         // SAFETY: this is the box of x_open, and it is freed once.
         unsafe {
             drop(Box::from_raw((*raw.cast::<RawFile>()).file));
@@ -502,7 +502,7 @@ unsafe extern "C" fn x_read(
     amount: c_int,
     offset: i64,
 ) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         let len = usize::try_from(amount).map_err(|_| ffi::SQLITE_IOERR_READ)?;
         // SAFETY: SQLite's buffer has `amount` bytes; the file is open.
         let (out, file) =
@@ -521,7 +521,7 @@ unsafe extern "C" fn x_write(
     amount: c_int,
     offset: i64,
 ) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         let len = usize::try_from(amount).map_err(|_| ffi::SQLITE_IOERR_WRITE)?;
         // SAFETY: SQLite's buffer has `amount` bytes; the file is open.
         let (data, file) =
@@ -535,7 +535,7 @@ unsafe extern "C" fn x_write(
 
 unsafe extern "C" fn x_truncate(raw: *mut ffi::sqlite3_file, size: i64) -> c_int {
     // SAFETY: the file is open.
-    guard(|| match unsafe { file(raw) } {
+    catch_panic(|| match unsafe { file(raw) } {
         File::Main(main) => main.truncate(size),
         File::Temp(temp) => temp.truncate(size),
     })
@@ -547,7 +547,7 @@ unsafe extern "C" fn x_sync(_: *mut ffi::sqlite3_file, _: c_int) -> c_int {
 }
 
 unsafe extern "C" fn x_file_size(raw: *mut ffi::sqlite3_file, out: *mut i64) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         // SAFETY: the file is open.
         let size = match unsafe { file(raw) } {
             File::Main(main) => i64::from(main.page_count()?) * main.page_size(),
@@ -561,14 +561,14 @@ unsafe extern "C" fn x_file_size(raw: *mut ffi::sqlite3_file, out: *mut i64) -> 
 
 unsafe extern "C" fn x_lock(raw: *mut ffi::sqlite3_file, level: c_int) -> c_int {
     // SAFETY: the file is open.
-    guard(|| match unsafe { file(raw) } {
+    catch_panic(|| match unsafe { file(raw) } {
         File::Main(main) => main.lock(level),
         File::Temp(_) => Ok(()),
     })
 }
 
 unsafe extern "C" fn x_unlock(raw: *mut ffi::sqlite3_file, level: c_int) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         // SAFETY: the file is open.
         if let File::Main(main) = unsafe { file(raw) } {
             main.unlock(level);
@@ -578,7 +578,7 @@ unsafe extern "C" fn x_unlock(raw: *mut ffi::sqlite3_file, level: c_int) -> c_in
 }
 
 unsafe extern "C" fn x_check_reserved_lock(raw: *mut ffi::sqlite3_file, out: *mut c_int) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         // SQLite asks this when it looks for a journal that a crash left behind. This VFS never
         // leaves such a journal.
         // SAFETY: the file is open and SQLite's pointer is valid.
@@ -597,7 +597,7 @@ unsafe extern "C" fn x_file_control(
     operation: c_int,
     _: *mut c_void,
 ) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         // SAFETY: the file is open.
         let File::Main(main) = (unsafe { file(raw) }) else {
             return Err(ffi::SQLITE_NOTFOUND);
@@ -672,7 +672,7 @@ unsafe extern "C" fn x_full_pathname(
     size: c_int,
     out: *mut c_char,
 ) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         let size = usize::try_from(size).map_err(|_| ffi::SQLITE_CANTOPEN)?;
         // SAFETY: `name` is NUL-terminated and `out` has `size` bytes.
         unsafe {
@@ -707,7 +707,7 @@ unsafe extern "C" fn x_current_time_int64(
     _: *mut ffi::sqlite3_vfs,
     out: *mut ffi::sqlite3_int64,
 ) -> c_int {
-    guard(|| {
+    catch_panic(|| {
         let since_epoch = unix_millis();
         // SAFETY: SQLite passes a valid pointer for the time.
         unsafe { *out = EPOCH_JULIAN_MS + since_epoch };

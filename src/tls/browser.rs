@@ -206,7 +206,7 @@ mod tests {
         let marked = format!("\u{feff}{line}");
         let expected = "9f62f402a668835c8dd358bfa8c55033";
         assert_eq!(key_of(&line, &[]), expected);
-        assert_eq!(key_of(&format!("{line}\n{}", Secret::draw()), &[]), expected);
+        assert_eq!(key_of(&format!("{line}\n{}", Secret::generate()), &[]), expected);
         assert_eq!(key_of(&marked, &[]), expected);
         assert_ne!(key_of(&marked, &Secret::parse(&marked).unwrap().marked()), expected);
     }
@@ -214,7 +214,7 @@ mod tests {
     /// Whoever has the secret must not be able to pose as any site to the team's browsers.
     #[test]
     fn a_root_is_valid_only_for_its_hosts() {
-        let authority = BrowserAuthority::of(&Secret::parse(&Secret::draw()).unwrap()).unwrap();
+        let authority = BrowserAuthority::of(&Secret::parse(&Secret::generate()).unwrap()).unwrap();
         let hosts = ["db1", "DB.Example.org.", "10.1.2.3/24"].map(|text| text.parse().unwrap());
         let root = authority.root_pem(&hosts).unwrap();
         let only_loopback = authority.root_pem(&[]).unwrap();
@@ -233,7 +233,7 @@ mod tests {
     /// The cluster's CA certifies this CA, and members trust the cluster's CA.
     #[test]
     fn its_certificates_admit_no_member_and_no_user() {
-        let secret = Secret::parse(&Secret::draw()).unwrap();
+        let secret = Secret::parse(&Secret::generate()).unwrap();
         let authority = BrowserAuthority::of(&secret).unwrap();
         let root = secret.authorities_pem();
         assert!(can_serve(&authority, &root, "db1"));

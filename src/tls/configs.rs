@@ -72,19 +72,19 @@ impl TlsContents {
 }
 
 impl TlsFile {
-    pub(super) fn wrong(&self, why: impl std::fmt::Display) -> String {
+    pub(super) fn error_message(&self, why: impl std::fmt::Display) -> String {
         format!("{}: {why}", self.name)
     }
 
     pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.bytes).collect();
         let all = all.ok().filter(|all| !all.is_empty());
-        all.ok_or_else(|| self.wrong("it has no certificate in PEM form"))
+        all.ok_or_else(|| self.error_message("it has no certificate in PEM form"))
     }
 
     pub(super) fn add_to(&self, roots: &mut RootCertStore) -> Result<(), String> {
         let mut all = self.certificates()?.into_iter();
-        all.try_for_each(|certificate| roots.add(certificate)).map_err(|error| self.wrong(error))
+        all.try_for_each(|certificate| roots.add(certificate)).map_err(|error| self.error_message(error))
     }
 }
 
@@ -135,7 +135,7 @@ impl Configs {
         kept: &[String],
     ) -> Result<Configs, String> {
         let [secret, cert, key, trusted_ca, peer_cert, peer_key, peer_trusted_ca] = &contents.0;
-        let parse = |file: &TlsFile| Secret::read(&file.bytes, kept).map_err(|why| file.wrong(why));
+        let parse = |file: &TlsFile| Secret::read(&file.bytes, kept).map_err(|why| file.error_message(why));
         let secret = secret.as_ref().map(parse).transpose()?;
         let issued = secret.as_ref().map(|secret| issue(secret, hosts)).transpose()?;
         let mut roots = RootCertStore::empty();
@@ -146,7 +146,7 @@ impl Configs {
         let peers = match (&given_peer, peer_cert.as_ref().zip(peer_trusted_ca.as_ref()), &issued) {
             (Some(own), Some((file, trusted)), _) => {
                 let name = own.cert.first().and_then(names::host);
-                let name = name.ok_or_else(|| file.wrong("it has no DNS name"))?;
+                let name = name.ok_or_else(|| file.error_message("it has no DNS name"))?;
                 let mut roots = RootCertStore::empty();
                 trusted.add_to(&mut roots)?;
                 Some(PeerConfigs::new(own, roots, Some(name))?)
@@ -162,9 +162,9 @@ impl Configs {
         let for_clients = for_clients.ok_or("there is neither a certificate nor a secret")?;
         trusted_ca.iter().try_for_each(|trusted| trusted.add_to(&mut roots))?;
         let none = WebPkiClientVerifier::no_client_auth;
-        let asks = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+        let optional_verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
         // Without any CA, no certificate of a client could be accepted.
-        let asks = asks.allow_unauthenticated().build().unwrap_or_else(|_| none());
+        let optional_verifier = optional_verifier.allow_unauthenticated().build().unwrap_or_else(|_| none());
 
         let end = |(name, own): (_, Option<&Arc<CertifiedKey>>)| {
             Some((name, names::expiry(own?.cert.first()?)?))
@@ -176,8 +176,8 @@ impl Configs {
             _ => BrowserConfigs::new(),
         };
         Ok(Configs {
-            clients: ClientConfigs::new(for_clients, &asks)?,
-            without_cert_file: replaced.map(|own| ClientConfigs::new(own, &asks)).transpose()?,
+            clients: ClientConfigs::new(for_clients, &optional_verifier)?,
+            without_cert_file: replaced.map(|own| ClientConfigs::new(own, &optional_verifier)).transpose()?,
             browsers,
             joiners: issued.as_ref().map(|own| server(own, none(), &[ALPN_JOIN])).transpose()?,
             expiries: uses.into_iter().filter_map(end).collect(),
@@ -212,11 +212,11 @@ impl Configs {
 impl ClientConfigs {
     fn new(
         own: &Arc<CertifiedKey>,
-        asks: &Arc<dyn ClientCertVerifier>,
+        optional_verifier: &Arc<dyn ClientCertVerifier>,
     ) -> Result<ClientConfigs, String> {
         Ok(ClientConfigs {
             http: http_server(own)?,
-            binary: server(own, asks.clone(), &[ALPN_BINARY])?,
+            binary: server(own, optional_verifier.clone(), &[ALPN_BINARY])?,
         })
     }
 }
@@ -228,8 +228,8 @@ impl PeerConfigs {
         own_name: Option<String>,
     ) -> Result<PeerConfigs, String> {
         let roots = Arc::new(roots);
-        let demands = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
-        let server = server(own, demands.build().map_err(failed)?, &[ALPN_PEER])?;
+        let required_verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
+        let server = server(own, required_verifier.build().map_err(failed)?, &[ALPN_PEER])?;
         let client = ClientConfig::builder_with_provider(provider());
         let client = client.with_protocol_versions(&[&rustls::version::TLS13]).map_err(failed)?;
         let own = Arc::new(SingleCertAndKey::from(own.clone()));
@@ -282,10 +282,10 @@ fn certified(
 ) -> Result<Option<Arc<CertifiedKey>>, String> {
     let (Some(certificate), Some(key)) = (certificate, key) else { return Ok(None) };
     let private = PrivateKeyDer::from_pem_slice(&key.bytes);
-    let private = private.map_err(|_| key.wrong("it has no private key in PEM form"))?;
+    let private = private.map_err(|_| key.error_message("it has no private key in PEM form"))?;
     match CertifiedKey::from_der(certificate.certificates()?, private, &provider()) {
         Ok(certified) => Ok(Some(Arc::new(certified))),
-        Err(error) => Err(key.wrong(format!("it does not fit {} ({error})", certificate.name))),
+        Err(error) => Err(key.error_message(format!("it does not fit {} ({error})", certificate.name))),
     }
 }
 

@@ -58,7 +58,7 @@ fn find(contents: &TlsContents, now: SystemTime) -> [Option<Flaw>; 4] {
         let (own, trusted) = peer_cert.as_ref().zip(peer_trusted_ca.as_ref())?;
         let error = refusal(own, trusted, now)?;
         let why = format!("members with {} would refuse it ({error})", trusted.name);
-        Some(Flaw { severity: FlawSeverity::Untrusted, text: own.wrong(why) })
+        Some(Flaw { severity: FlawSeverity::Untrusted, text: own.error_message(why) })
     };
     [
         cert.as_ref().and_then(|file| in_chain(file, now)),
@@ -89,14 +89,14 @@ fn in_chain(file: &TlsFile, now: UnixTime) -> Option<Flaw> {
     let chain = fields_in(file);
     let (mut last, others) = chain.split_first()?;
     if let Some(why) = why_invalid(last, now) {
-        let text = file.wrong(format!("its certificate {why}"));
+        let text = file.error_message(format!("its certificate {why}"));
         return Some(Flaw { severity: FlawSeverity::NotValid, text });
     }
     for _ in others {
         let issuers = others.iter().filter(|other| other.subject == last.issuer);
         last = issuers.min_by_key(|issuer| why_invalid(issuer, now).is_some())?;
         if let Some(why) = why_invalid(last, now) {
-            let text = file.wrong(format!("a CA in its chain {why}"));
+            let text = file.error_message(format!("a CA in its chain {why}"));
             return Some(Flaw { severity: FlawSeverity::Issuer, text });
         }
     }
@@ -106,7 +106,7 @@ fn in_chain(file: &TlsFile, now: UnixTime) -> Option<Flaw> {
 /// Checks that one CA of the file is valid. A bundle of CAs often has some old ones too.
 fn in_authorities(file: &TlsFile, now: UnixTime) -> Option<Flaw> {
     let all: Option<Vec<String>> = fields_in(file).iter().map(|it| why_invalid(it, now)).collect();
-    let text = file.wrong(format!("it has no valid CA: one {}", all?.first()?));
+    let text = file.error_message(format!("it has no valid CA: one {}", all?.first()?));
     Some(Flaw { severity: FlawSeverity::NotValid, text })
 }
 

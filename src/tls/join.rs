@@ -44,7 +44,7 @@ pub(crate) enum JoinReply {
 }
 
 /// Asks the member at `address` for the secret. The caller limits the time.
-pub(crate) async fn ask(
+pub(crate) async fn request_secret(
     dialer: &dyn Dial,
     address: &str,
     request: &JoinRequest,

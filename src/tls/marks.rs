@@ -51,7 +51,7 @@ pub(crate) fn store(disk: &dyn Disk, tls: Option<&Tls>) -> io::Result<()> {
 
 impl Tls {
     /// Chooses the CA at the start, before the first handshake.
-    pub(crate) fn recall_marks(&self, disk: &Arc<dyn Disk>, is_member: bool) -> io::Result<()> {
+    pub(crate) fn load_marks(&self, disk: &Arc<dyn Disk>, is_member: bool) -> io::Result<()> {
         let Some(secret) = self.secret() else { return Ok(()) };
         let kept = match disk.exists(FILE)? {
             true => decode(&quire_disk::read_all(&**disk, FILE)?)?,
@@ -78,7 +78,7 @@ impl Tls {
     }
 
     /// Makes the choice final. The node has joined its cluster, so clients may rely on its CA.
-    pub(crate) fn settle_marks(&self) {
+    pub(crate) fn finalize_marks(&self) {
         self.marks.lock().learning = None;
     }
 

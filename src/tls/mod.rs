@@ -55,7 +55,7 @@ pub struct Tls {
     /// Host names and addresses for a certificate that the node issues to itself.
     names: Vec<String>,
     /// False while peers may also use plain text, during a rolling change to TLS.
-    demands_peers: bool,
+    requires_peer_tls: bool,
     pub(crate) is_cert_only_for_browsers: bool,
     configs: RwLock<Arc<Configs>>,
     /// Locked while `configs` is replaced, and while [`marks::FILE`] is written.
@@ -79,13 +79,13 @@ pub(crate) enum Visitor {
 impl Tls {
     /// Reads the files. The error names the file that is wrong. An expired certificate is no error
     /// here: the node has no better one, and the clock may be wrong.
-    pub fn load(files: TlsFiles, names: Vec<String>, demands_peers: bool) -> Result<Tls, String> {
+    pub fn load(files: TlsFiles, names: Vec<String>, requires_peer_tls: bool) -> Result<Tls, String> {
         let configs = RwLock::new(Arc::new(Configs::new(TlsContents::read(&files)?, &names, &[])?));
         let (last_error, last_flaw) = (RwLock::default(), RwLock::default());
         Ok(Tls {
             files,
             names,
-            demands_peers,
+            requires_peer_tls,
             is_cert_only_for_browsers: false,
             configs,
             marks: Arc::default(),
@@ -137,8 +137,8 @@ impl Tls {
     }
 
     /// True when a peer without a certificate is refused.
-    pub(crate) fn demands_peers(&self) -> bool {
-        self.demands_peers && self.configs.read().peers.is_some()
+    pub(crate) fn requires_peer_tls(&self) -> bool {
+        self.requires_peer_tls && self.configs.read().peers.is_some()
     }
 
     pub(crate) fn secret(&self) -> Option<Secret> {
@@ -152,7 +152,7 @@ impl Tls {
             return;
         };
         tracing::info!(fingerprints = secret.fingerprints().join(","), "the CAs of the secret");
-        secret.warnings().iter().for_each(|warning| tracing::warn!("{}", file.wrong(warning)));
+        secret.warnings().iter().for_each(|warning| tracing::warn!("{}", file.error_message(warning)));
     }
 
     /// Returns the name that peers see in this node's certificate: see [`Visitor::Peer`].
@@ -221,7 +221,7 @@ impl Dial for PeerTlsDial {
                     self.tls.learn_marks(stream.get_ref().1.peer_certificates()).await?;
                     Ok(Box::new(stream) as Box<dyn Stream>)
                 }
-                Err(_) if !self.tls.demands_peers => self.plain.dial(address).await,
+                Err(_) if !self.tls.requires_peer_tls => self.plain.dial(address).await,
                 Err(error) => Err(io::Error::other(format!(
                     "TLS failed ({error}): both nodes need the same secret, or valid certificates \
                      of one CA"
@@ -239,7 +239,7 @@ mod tests {
     #[test]
     fn an_old_certificate_is_renewed_even_if_the_files_are_wrong() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, Secret::draw()).unwrap();
+        std::fs::write(&file, Secret::generate()).unwrap();
         let files = TlsFiles { secret: Some(file.path().to_owned()), ..TlsFiles::default() };
         let tls = Tls::load(files, Vec::new(), true).unwrap();
         let grow_old = || Arc::get_mut(&mut tls.configs.write()).unwrap().made -= 2 * RENEW_AFTER;

@@ -26,7 +26,7 @@ pub(super) const MEMBER_NAME: &str = "member.quire.invalid";
 /// Shortest line of a secret.
 const LINE_BYTES_MIN: usize = 32;
 
-const DRAWN_BYTES: usize = 32;
+const GENERATED_BYTES: usize = 32;
 
 pub(super) const MEMBER_VALID_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
 
@@ -75,8 +75,8 @@ pub(super) fn fingerprint(certificate: &[u8]) -> String {
 
 impl Secret {
     /// Returns the content of a new secret's file.
-    pub fn draw() -> String {
-        random_text(DRAWN_BYTES) + "\n"
+    pub fn generate() -> String {
+        random_text(GENERATED_BYTES) + "\n"
     }
 
     /// Parses the content of a secret's file.
@@ -138,7 +138,7 @@ impl Secret {
 
     /// Describes each line that `quire cert secret` would not write, without showing the line.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let warning = |line: &SecretLine| Some(format!("line {} {}", line.number, line.oddity()?));
+        let warning = |line: &SecretLine| Some(format!("line {} {}", line.number, line.format_warning()?));
         self.lines.iter().filter_map(warning).collect()
     }
 
@@ -209,12 +209,12 @@ impl SecretLine {
         Ok(SecretLine { number, text, authority, twin: Some(twin), keeps_marks })
     }
 
-    fn oddity(&self) -> Option<&'static str> {
+    fn format_warning(&self) -> Option<&'static str> {
         let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         Some(if self.keeps_marks {
             "has an invisible character, which is part of this cluster's CA: see \
              docs/compatibility.md before you remove it"
-        } else if self.text.len() != 2 * DRAWN_BYTES || !self.text.bytes().all(is_digit) {
+        } else if self.text.len() != 2 * GENERATED_BYTES || !self.text.bytes().all(is_digit) {
             "is not the 64 digits (0-9, a-f) that `quire cert secret` writes: quotes, a prefix, a \
              cut or a line break give another CA"
         } else if self.twin.is_some() {
@@ -307,7 +307,7 @@ mod tests {
 
     #[test]
     fn certificates_carry_their_names_and_end() {
-        let secret = Secret::parse(&Secret::draw()).unwrap();
+        let secret = Secret::parse(&Secret::generate()).unwrap();
         let der =
             |it: IssuedCert| CertificateDer::from_pem_slice(it.certificate.as_bytes()).unwrap();
         let member = der(secret.issue_member(&["db1".into(), "::1".into()]).unwrap());

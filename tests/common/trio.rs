@@ -291,7 +291,7 @@ impl Trio {
     /// Cuts the leader off, and keeps the others from electing a successor.
     pub fn isolate(&self, leader: NodeId) {
         for id in self.nodes.keys().filter(|id| **id != leader) {
-            self.member(*id).core().set_candidate(false);
+            self.member(*id).core().set_may_campaign(false);
         }
         self.net.cut(&address(leader));
     }

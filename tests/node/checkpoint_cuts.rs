@@ -86,7 +86,7 @@ fn check_cut(run: &Run, calls: u64, seed: u64) {
     let point = store.verify().expect(&what);
     assert!(point.version >= durable, "{what}: at {} below {durable}", point.version);
     assert_eq!(point.digest, run.digests[point.version as usize], "{what}");
-    let recorded = catalog.recorded().last.expect(&what).index;
+    let recorded = catalog.checkpointed().last.expect(&what).index;
     assert!(recorded <= store.log_position().index.max(1), "{what}: the record claims too much");
     // Replays the entries after the checkpoint record, except those that the database already has.
     for (index, outgoing) in run.log.range(recorded + 1..) {

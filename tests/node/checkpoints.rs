@@ -202,7 +202,7 @@ fn a_catalog_opened_again_is_where_it_was() {
         "the entry of the checkpointed delta"
     );
     assert_eq!(
-        (again.catalog.recorded(), again.catalog.applied().clone()),
+        (again.catalog.checkpointed(), again.catalog.applied().clone()),
         (covered.clone(), covered)
     );
     assert_eq!(again.store.verify().unwrap(), point);

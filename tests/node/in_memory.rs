@@ -24,7 +24,7 @@ use crate::trio::{Net, Trio, address, shop, until};
 use bytes::BytesMut;
 use futures::FutureExt;
 use quire::internal::member::{Failure, Member, Session};
-use quire::internal::raft::{ChangeTurn, CommandOutcome, WriteFailure, command};
+use quire::internal::raft::{IfBusy, CommandOutcome, WriteFailure, command};
 use quire::internal::sqlite::{
     Cancel, Connection, ConnectionOptions, DatabaseView, ExecSummary, TempSpace,
 };
@@ -93,7 +93,7 @@ async fn a_leader_that_has_lost_its_vote_hands_over() {
     let trio = Trio::start().await;
     trio.client().database("shop").execute("CREATE TABLE t(x)", vec![]).await.unwrap();
     let old = trio.leader().await;
-    trio.member(old).core().assign(old, Role::Spare, ChangeTurn::Wait).await.unwrap();
+    trio.member(old).core().assign(old, Role::Spare, IfBusy::Wait).await.unwrap();
 
     let leads = |id: &NodeId| *id != old && trio.member(*id).leading_term().is_ok();
     let new = trio.member(until("another leader", || (1..=3).find(leads)).await);

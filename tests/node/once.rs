@@ -210,14 +210,14 @@ fn a_repeat_has_seen_what_it_was_answered_from() {
     once(&shared, &again(1), "INSERT INTO t(b) VALUES(1)").unwrap();
     let head = replicas.leader.store.head().version;
     assert!(replicas.leader.store.applied().version < head);
-    assert_eq!(shared.take_seen().unwrap().version, head);
+    assert_eq!(shared.take_read_version().unwrap().version, head);
     assert!(shared.take_published().is_empty());
 }
 
 fn commit_once(connection: &Connection, request: &OnceRequest, outcome: &[u8]) {
     let outcome = outcome.to_vec();
     let stored = StoredResult::Transaction { last_insert_rowid: 4, changes: 2, outcome };
-    connection.remember_transaction(request, &stored).unwrap();
+    connection.store_transaction_result(request, &stored).unwrap();
     run(connection, "COMMIT");
 }
 
@@ -233,9 +233,9 @@ fn a_transaction_is_remembered_by_its_commit() {
     run(&writer, "PRAGMA defer_foreign_keys = ON; CREATE TABLE c(a REFERENCES t(a))");
     run(&writer, "INSERT INTO c VALUES(3)");
     let stored = StoredResult::Transaction { last_insert_rowid: 0, changes: 0, outcome: vec![] };
-    writer.remember_transaction(&first(1), &stored).unwrap();
+    writer.store_transaction_result(&first(1), &stored).unwrap();
     fails(&writer, "COMMIT");
-    writer.forget_transaction();
+    writer.undo_transaction_result();
     run(&writer, "INSERT INTO t VALUES(3, 3)");
     commit_once(&writer, &first(1), b"fine");
     replicas.replicate();
@@ -643,7 +643,7 @@ fn what_the_file_says_is_known_of_the_nodes_own_statements_too() {
     run(&writer, "BEGIN IMMEDIATE; INSERT INTO t(b) VALUES(2)");
     (0..10_000).for_each(|read| replicas.leader.disk.fail_read(read));
     let stored = StoredResult::Transaction { last_insert_rowid: 0, changes: 0, outcome: vec![] };
-    let error = writer.remember_transaction(&first(2), &stored).unwrap_err();
+    let error = writer.store_transaction_result(&first(2), &stored).unwrap_err();
     replicas.leader.disk.heal();
     assert!(matches!(error.cause.as_deref(), Some(PagesError::Io(_))), "{error:?}");
     assert!(writer.is_autocommit(), "SQLite ends a transaction if it cannot read the pages");

@@ -170,7 +170,7 @@ impl World {
         self.readers[1].clear();
         let cut = PowerCut::from_seed(self.rng.below(12));
         let member = Member::open(self.replicas.follower.disk.cut(cut));
-        let from = member.catalog.recorded().last.unwrap().index + 1;
+        let from = member.catalog.checkpointed().last.unwrap().index + 1;
         for (index, outgoing) in self.log.range(from..) {
             if *index > member.store.log_position().index {
                 assert_eq!(apply(&member.store, outgoing, *index), ApplyOutcome::Applied);
@@ -202,7 +202,7 @@ impl World {
             }
             13..15 => self.read(),
             15 => self.rewind(),
-            16 if self.replicas.follower.catalog.recorded().last.is_some() => {
+            16 if self.replicas.follower.catalog.checkpointed().last.is_some() => {
                 self.restart_follower();
             }
             17 => drop(self.replicas.leader.checkpoint()),

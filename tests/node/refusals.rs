@@ -208,7 +208,7 @@ fn pragmas_act_every_time() {
         // statements again, which would hide a PRAGMA that does nothing.
         for size in ["10", "-500", "10", "-500"] {
             run(&own, &format!("PRAGMA cache_size={size}"));
-            assert!(own.findings().keeps_connection);
+            assert!(own.findings().pins_connection);
             assert_eq!(one(&own, "PRAGMA cache_size"), size);
             let timeout = size.trim_start_matches('-');
             run(&own, &format!("PRAGMA busy_timeout={timeout}"));

@@ -64,7 +64,7 @@ pub struct Secure {
 
 impl Secure {
     pub async fn start(mut options: Options) -> Result<Secure> {
-        let (files, text) = (tempfile::tempdir()?, Secret::draw());
+        let (files, text) = (tempfile::tempdir()?, Secret::generate());
         let secret = Secret::parse(&text).map_err(anyhow::Error::msg)?;
         std::fs::write(files.path().join("secret"), text)?;
         std::fs::write(files.path().join("ca.pem"), secret.authorities_pem())?;

@@ -66,9 +66,9 @@ pub fn requests() -> Vec<(String, RequestCounts)> {
 
 #[derive(Clone)]
 pub(crate) struct Clients {
-    /// Fails fast, for the first request. `patient` retries for up to [`RETRY_FOR`].
-    pub hasty: Arc<AmazonS3>,
-    pub patient: Arc<AmazonS3>,
+    /// Fails fast, for the first request. `retrying` retries for up to [`RETRY_FOR`].
+    pub fail_fast: Arc<AmazonS3>,
+    pub retrying: Arc<AmazonS3>,
 }
 
 impl Clients {
@@ -105,8 +105,8 @@ fn connect(bucket: &Bucket) -> Result<Clients> {
     };
     let backoff = BackoffConfig { max_backoff: RETRY_PAUSE_MAX, ..BackoffConfig::default() };
     Ok(Clients {
-        hasty: build(RetryConfig { max_retries: FIRST_RETRIES, ..RetryConfig::default() })?,
-        patient: build(RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: RETRY_FOR })?,
+        fail_fast: build(RetryConfig { max_retries: FIRST_RETRIES, ..RetryConfig::default() })?,
+        retrying: build(RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: RETRY_FOR })?,
     })
 }
 

@@ -87,7 +87,7 @@ impl Recipients {
 
     /// True when the file with `size` bytes says that it is encrypted for exactly these keys. The
     /// stanzas of `age` do not show that, and files of 0.15 do not say it.
-    pub(super) async fn are_those_of(&self, file: &StoragePath, size: u64) -> Result<bool> {
+    pub(super) async fn match_file(&self, file: &StoragePath, size: u64) -> Result<bool> {
         let stanza = format!("-> {TAG} {FINGERPRINT}{}\n", self.fingerprint);
         let expected = [MAGIC, stanza.as_bytes()].concat();
         Ok(file.read(0..size.min(expected.len() as u64)).await? == expected)
@@ -352,9 +352,9 @@ mod tests {
         let size = file.size().await?.context("no sample")?;
 
         let mut keys = vec![public];
-        assert!(Recipients::parse(&keys)?.are_those_of(&file, size).await?);
+        assert!(Recipients::parse(&keys)?.match_file(&file, size).await?);
         keys.push(Identities::generate().1);
-        assert!(!Recipients::parse(&keys)?.are_those_of(&file, size).await?);
+        assert!(!Recipients::parse(&keys)?.match_file(&file, size).await?);
         let reader = crate::BackupReader::open(&file, &Identities::parse(&private)?).await?;
         reader.verify().await.map(drop)
     }

@@ -114,7 +114,7 @@ impl SavedState {
 
     /// Returns how many of the erasures after this state `live` has. `is_own` is true for the
     /// running cluster, and for those that it was recovered from.
-    pub fn known_to(
+    pub fn coverage_in(
         &self,
         live: &LiveDatabase<'_>,
         is_own: impl Fn(&str) -> bool,
@@ -153,7 +153,7 @@ impl SavedState {
         subjects: &mut Vec<String>,
     ) -> Result<bool> {
         if let Some(StateOrigin { cluster, id, .. }) = &self.source
-            && let Some(error) = survey.unread_directories.get(&format!("{cluster}-{id}"))
+            && let Some(error) = survey.unreadable_directories.get(&format!("{cluster}-{id}"))
         {
             bail!("{error:#}");
         }
@@ -198,11 +198,11 @@ impl SavedState {
                 timeline.id() > source.id
                     && (timeline.lineage() == source.lineage || has_taken_over)
             } else {
-                let has_yielded = |it: &Timeline| {
+                let was_succeeded = |it: &Timeline| {
                     it.cluster() == source.cluster && it.succeeded_ms(cluster).is_some()
                 };
                 timeline.lineage() == source.lineage
-                    && (cluster == own || survey.timelines.iter().any(has_yielded))
+                    && (cluster == own || survey.timelines.iter().any(was_succeeded))
             };
             if has_same_ids && timeline.id() == source.id && !is_other_copy {
                 same.insert(cluster, timeline);
@@ -228,7 +228,7 @@ impl SavedState {
             if self
                 .source
                 .as_ref()
-                .is_some_and(|it| it.has(timeline.cluster(), timeline.id(), version))
+                .is_some_and(|it| it.includes(timeline.cluster(), timeline.id(), version))
             {
                 return Ok(Vec::new());
             }
@@ -270,7 +270,7 @@ impl SavedState {
 
 impl StateOrigin {
     /// True if this state is of the same database, at `version` or later.
-    fn has(&self, cluster: &str, id: DatabaseId, version: u64) -> bool {
+    fn includes(&self, cluster: &str, id: DatabaseId, version: u64) -> bool {
         self.cluster == cluster && self.id == id && self.version >= version
     }
 }

@@ -98,7 +98,7 @@ pub async fn is_unchanged(found: &ListedBackup, header: &Header, to: &Recipients
     let has_same_keys = if to.is_empty() {
         !file.to_string().ends_with(encryption::SUFFIX)
     } else {
-        to.are_those_of(file, *bytes).await?
+        to.match_file(file, *bytes).await?
     };
     Ok(has_same_keys && super::is_sound(file).await?)
 }
@@ -131,7 +131,7 @@ async fn name_next(
     suffix: &str,
 ) -> Result<StoragePath> {
     let headers: Vec<&Header> = earlier.iter().filter_map(|it| it.header.as_ref().ok()).collect();
-    header.foreign_until = header.find_foreign(&headers);
+    header.foreign_until = header.find_foreign_until(&headers);
     let database = DatabaseName::new(&header.database)?;
     // Versions begin again after an import, so only the time tells backups apart and orders them.
     let present = backups(archive, &database).await?;

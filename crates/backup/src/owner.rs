@@ -57,7 +57,7 @@ impl Header {
 
     /// Returns the time of the newest unnamed backup that is not of this backup's cluster. No older
     /// unnamed backup is of that cluster either. `earlier` has the oldest backup first.
-    pub(super) fn find_foreign(&self, earlier: &[&Header]) -> Option<String> {
+    pub(super) fn find_foreign_until(&self, earlier: &[&Header]) -> Option<String> {
         // What an earlier header has recorded still holds. It cannot be found again later, because
         // the growing version of this database makes any unnamed backup look like its past.
         let own = earlier.iter().copied().filter(|it| it.cluster == self.cluster).chain([self]);
@@ -102,7 +102,7 @@ fn is_one_history(headers: &[&Header], named: usize, unnamed: usize) -> bool {
     if named < unnamed {
         return headers[named].may_precede(headers[unnamed]);
     }
-    let foreign_until = headers[named].find_foreign(&headers[..named]);
+    let foreign_until = headers[named].find_foreign_until(&headers[..named]);
     foreign_until.is_none_or(|until| until < headers[unnamed].taken)
 }
 
@@ -127,7 +127,7 @@ mod tests {
     /// Returns the versions of the backups that the last one owns.
     fn owned(mut all: Vec<Header>) -> Vec<u64> {
         let mut last = all.pop().unwrap();
-        last.foreign_until = last.find_foreign(&all.iter().collect::<Vec<_>>());
+        last.foreign_until = last.find_foreign_until(&all.iter().collect::<Vec<_>>());
         all.iter().filter(|it| last.owns(it)).map(|it| it.version).collect()
     }
 

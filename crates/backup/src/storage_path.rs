@@ -118,7 +118,7 @@ impl StoragePath {
             }
             let key = Key::parse(key).map_err(|error| anyhow!("{text}: {error}"))?;
             let clients = Clients::of(bucket).await.map_err(|error| anyhow!("{text}: {error}"))?;
-            let Clients { hasty, patient } = clients;
+            let Clients { fail_fast: hasty, retrying: patient } = clients;
             let inside = key.clone().join(".quire-probe");
             let parsed = StoragePath::Bucket { store: patient, bucket: bucket.to_owned(), key };
             // A wrong address or missing credentials must show at once. Any answer will do.
@@ -128,7 +128,7 @@ impl StoragePath {
                     _ => Ok(()),
                 }
             };
-            parsed.within(contact).await?;
+            parsed.with_timeout(contact).await?;
             Ok(parsed)
         })
     }
@@ -168,7 +168,7 @@ impl StoragePath {
     }
 
     /// Waits for `call` at most [`limits::BACKUP_STALL_MAX`]. An error names this path.
-    async fn within<T, E: Into<anyhow::Error>>(
+    async fn with_timeout<T, E: Into<anyhow::Error>>(
         &self,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T> {
@@ -192,7 +192,7 @@ impl StoragePath {
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> Result<T> {
         let path = path.to_owned();
-        self.within(blocking(move || work(&path).map_err(owners::explain(&path)))).await
+        self.with_timeout(blocking(move || work(&path).map_err(owners::explain(&path)))).await
     }
 
     /// Returns the size of this file, or `None` if there is no such file.
@@ -221,7 +221,7 @@ impl StoragePath {
                         found => found.map(|found| Some(found.size)),
                     }
                 };
-                self.within(size).await
+                self.with_timeout(size).await
             }
         }
     }
@@ -246,7 +246,7 @@ impl StoragePath {
                 self.on_disk(path, read).await
             }
             StoragePath::Bucket { store, key, .. } => {
-                self.within(store.get_range(key, range)).await
+                self.with_timeout(store.get_range(key, range)).await
             }
         }
     }
@@ -256,7 +256,7 @@ impl StoragePath {
         match self {
             StoragePath::Local { path, .. } => self.on_disk(path, list_directory).await,
             StoragePath::Bucket { store, key, .. } => {
-                let found = self.within(store.list_with_delimiter(Some(key))).await?;
+                let found = self.with_timeout(store.list_with_delimiter(Some(key))).await?;
                 let files = found.objects.into_iter();
                 let files = files.map(|it| (it.location, Some((it.size, it.last_modified.into()))));
                 let all = files.chain(found.common_prefixes.into_iter().map(|key| (key, None)));
@@ -275,7 +275,7 @@ impl StoragePath {
             StoragePath::Local { path, .. } => {
                 self.on_disk(path, |path| fs::remove_file(path)).await
             }
-            StoragePath::Bucket { store, key, .. } => self.within(store.delete(key)).await,
+            StoragePath::Bucket { store, key, .. } => self.with_timeout(store.delete(key)).await,
         };
         removed
             .or_else(|error| if DestinationError::is_missing(&error) { Ok(()) } else { Err(error) })
@@ -302,7 +302,7 @@ impl StoragePath {
                 self.on_disk(path, put).await
             }
             StoragePath::Bucket { store, key, .. } => {
-                self.within(store.put(key, bytes.into())).await.map(drop)
+                self.with_timeout(store.put(key, bytes.into())).await.map(drop)
             }
         }
     }
@@ -316,7 +316,7 @@ impl StoragePath {
                 UploadSink::Local(Arc::new(self.on_disk(path, create).await?), path.clone())
             }
             StoragePath::Bucket { store, key, .. } => {
-                let upload = self.within(store.put_multipart(key)).await?;
+                let upload = self.with_timeout(store.put_multipart(key)).await?;
                 UploadSink::Bucket(WriteMultipart::new_with_chunk_size(upload, UPLOAD_PART_BYTES))
             }
         };
@@ -334,10 +334,10 @@ impl Upload {
         match &mut self.sink {
             UploadSink::Local(file, _) => {
                 let file = file.clone();
-                self.file.within(blocking(move || file.as_file().write_all(&bytes))).await
+                self.file.with_timeout(blocking(move || file.as_file().write_all(&bytes))).await
             }
             UploadSink::Bucket(parts) => {
-                self.file.within(parts.wait_for_capacity(UPLOAD_PARTS_MAX)).await?;
+                self.file.with_timeout(parts.wait_for_capacity(UPLOAD_PARTS_MAX)).await?;
                 parts.put(bytes.into());
                 Ok(())
             }
@@ -355,14 +355,14 @@ impl Upload {
                 };
                 self.file.on_disk(&path, finish).await
             }
-            UploadSink::Bucket(parts) => self.file.within(parts.finish()).await.map(drop),
+            UploadSink::Bucket(parts) => self.file.with_timeout(parts.finish()).await.map(drop),
         }
     }
 
     /// Removes what was written. An error is ignored, because the file has no name yet.
     pub(super) async fn abort(self) {
         if let UploadSink::Bucket(parts) = self.sink {
-            let _ = self.file.within(parts.abort()).await;
+            let _ = self.file.with_timeout(parts.abort()).await;
         }
     }
 }

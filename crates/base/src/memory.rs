@@ -119,7 +119,7 @@ impl Account {
 
     /// True when the account uses more than the part of the budget that idle SQLite connections may
     /// keep.
-    pub fn is_beyond_idle(&self) -> bool {
+    pub fn exceeds_idle_share(&self) -> bool {
         self.used_bytes() > self.memory.bytes_max / IDLE_SHARE
     }
 
@@ -129,13 +129,13 @@ impl Account {
     }
 
     /// Takes `bytes` until the returned value is dropped.
-    pub fn hold(self: &Arc<Account>, bytes: u64) -> Result<Reservation, MemoryExhausted> {
+    pub fn reserve(self: &Arc<Account>, bytes: u64) -> Result<Reservation, MemoryExhausted> {
         self.take(bytes)?;
         Ok(Reservation { account: self.clone(), bytes })
     }
 
     /// Returns a value that holds 0 bytes and can grow.
-    pub fn hold_nothing(self: &Arc<Account>) -> Reservation {
+    pub fn empty_reservation(self: &Arc<Account>) -> Reservation {
         Reservation { account: self.clone(), bytes: 0 }
     }
 
@@ -212,12 +212,12 @@ mod tests {
     fn the_greedy_account_is_refused_and_the_others_are_not() {
         let memory = Memory::new(1000);
         let (greedy, modest) = (memory.open_account(), memory.open_account());
-        let mut held = greedy.hold(400).unwrap();
+        let mut held = greedy.reserve(400).unwrap();
         assert_eq!(held.resize(501), Err(MemoryExhausted { bytes_max: 1000 }));
         assert_eq!(held.resize(500), Ok(()));
         assert!(modest.take(375).is_ok() && modest.take(1).is_err());
         let small = memory.open_account();
-        assert!(small.hold(62).is_ok(), "two large accounts leave memory for others");
+        assert!(small.reserve(62).is_ok(), "two large accounts leave memory for others");
         drop(held);
         assert_eq!((memory.used_bytes(), greedy.used_bytes(), modest.used_bytes()), (375, 0, 375));
         modest.give_back(375);
@@ -228,7 +228,7 @@ mod tests {
     fn requests_that_arrive_leave_a_quarter_to_statements() {
         let memory = Memory::new(1000);
         let accounts = [(); 3].map(|()| memory.open_account());
-        let mut held = accounts.each_ref().map(|account| account.hold(0).unwrap());
+        let mut held = accounts.each_ref().map(|account| account.reserve(0).unwrap());
         assert_eq!(held[0].resize_arriving(400), Ok(()));
         assert_eq!(held[1].resize_arriving(350), Ok(()));
         assert_eq!(held[2].resize_arriving(1), Err(MemoryExhausted { bytes_max: 1000 }));

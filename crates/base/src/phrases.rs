@@ -61,7 +61,7 @@ pub const NOT_REMOVED: &str = "old backups cannot be removed";
 
 /// True for the error of a statement that has reached a limit of the node's settings. It would
 /// reach that limit again.
-pub fn names_limit(message: &str) -> bool {
+pub fn is_limit_error(message: &str) -> bool {
     [OUT_OF_MEMORY, TOO_SLOW, TOO_LARGE].iter().any(|limit| message.contains(limit))
 }
 

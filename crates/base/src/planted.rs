@@ -52,11 +52,11 @@ bugs! {
     /// A page of the base is overwritten only when its new image is durable elsewhere.
     CheckpointFileUnsynced = "checkpoint-file-unsynced",
     /// The checkpoint record is written only when the checkpoints of all databases have ended.
-    RecordBeforeFolds = "record-before-folds",
+    RecordBeforeBases = "record-before-folds",
     /// Only applied versions reach the base file.
-    FoldOfHead = "fold-of-head",
+    CheckpointOfHead = "fold-of-head",
     /// A reader of an older version keeps seeing that version while a checkpoint overwrites pages.
-    FoldOverReaders = "fold-over-readers",
+    CheckpointOverReaders = "fold-over-readers",
     /// The base file serves a page only when the page matches its hash.
     PageHashIgnored = "page-hash-ignored",
     /// A cached hash is forgotten when a checkpoint overwrites its page.
@@ -79,7 +79,7 @@ bugs! {
     /// Pending versions are dropped when another term begins. The bug breaks both rules.
     AppliedByVersion = "applied-by-version",
     /// A rewind removes all page images of the versions that it drops.
-    SpeculationKept = "speculation-kept",
+    RewoundPagesKept = "speculation-kept",
     /// A connection that has seen a dropped version is never used again.
     ConnectionReused = "connection-reused",
 
@@ -100,17 +100,17 @@ bugs! {
     /// A lease read relies on no short lease that was not renewed in time.
     ShortLeaseOutlived = "short-lease-outlived",
     /// An answer is sent only when every version that it depends on is applied.
-    AnswerBeforeDebt = "answer-before-debt",
+    AnswerBeforeApply = "answer-before-debt",
     /// The same holds for an answer that is buffered until the COMMIT in the same request.
     HeldAnswerSent = "held-answer-sent",
     /// A check of the read level serves only the transaction for which it was made.
-    LevelOutlived = "level-outlived",
+    ReadCheckReused = "level-outlived",
     /// That check serves later requests only if the transaction had its snapshot by then.
     CheckWithoutSnapshot = "check-without-snapshot",
     /// A buffered answer keeps the versions that it depends on after its connection is released.
     DependenciesDropped = "dependencies-dropped",
     /// An answer from the cached schema depends on the version of that schema.
-    CachedSchemaUnread = "cached-schema-unread",
+    SchemaDependencyMissed = "cached-schema-unread",
     /// A reader begins on the applied version, never on the head.
     HeadServed = "head-served",
     /// A request with an id is executed only once, because its transaction also stores the id.
@@ -130,7 +130,7 @@ bugs! {
 
     // The schema gate, which keeps clients out until all members have the same schema.
     /// A node's gate opens only when every row of `quire_nodes` has this node's schema level.
-    GateAlone = "gate-alone",
+    GateOpensEarly = "gate-alone",
     /// A schema update that fails in its dry run on a private copy stops the rollout.
     RehearsalIgnored = "rehearsal-ignored",
 }

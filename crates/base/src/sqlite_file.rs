@@ -13,7 +13,7 @@ const RESERVED_AT: usize = 20;
 const CHANGE_COUNTER_AT: usize = 24;
 pub const PAGE_COUNT_AT: usize = 28;
 const SCHEMA_FORMAT_AT: usize = 44;
-const COUNTED_AT_CHANGE_AT: usize = 92;
+const VERSION_VALID_FOR_AT: usize = 92;
 
 /// Two bytes that are 2 in a file with a WAL, and 1 in the cluster.
 pub const VERSIONS: Range<usize> = 18..20;
@@ -46,7 +46,7 @@ impl FileHeader {
                 "has a newer format than SQLite {version} can read: import a `.dump` of it"
             ));
         }
-        let is_counted = number(CHANGE_COUNTER_AT) == number(COUNTED_AT_CHANGE_AT);
+        let is_counted = number(CHANGE_COUNTER_AT) == number(VERSION_VALID_FOR_AT);
         Ok(FileHeader {
             page_size: match number(PAGE_SIZE_AT) >> 16 {
                 1 => 1 << 16,

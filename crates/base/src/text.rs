@@ -82,7 +82,7 @@ pub struct LineCounter {
 
 impl LineCounter {
     #[inline]
-    pub fn pass(&mut self, bytes: &[u8]) {
+    pub fn advance(&mut self, bytes: &[u8]) {
         let [first, rest @ ..] = bytes else { return };
         // Without a branch, many bytes are compared at once.
         let ends_line =
@@ -150,7 +150,7 @@ impl<R: Read> Reader<R> {
             &mut self.text,
             self.has_ended,
         );
-        self.line.pass(self.text.as_bytes());
+        self.line.advance(self.text.as_bytes());
 
         // ASCII in UTF-16 is valid UTF-8. SQLite would stop at its first NUL, without an error.
         if is_first && self.text.chars().take(2).any(|c| c == '\0') {

@@ -154,13 +154,13 @@ impl Drop for EndingGuard {
 }
 
 /// Closure that runs when no task of the node is left.
-type LastWork = Box<dyn FnOnce() + Send>;
+type AfterShutdown = Box<dyn FnOnce() + Send>;
 
 /// Runtimes of one node. Dropping `Threads` starts their shutdown and does not wait for it.
 pub struct Threads {
     consensus: Handle,
     clients: Handle,
-    end: Option<oneshot::Sender<LastWork>>,
+    end: Option<oneshot::Sender<AfterShutdown>>,
     thread: Option<JoinHandle<()>>,
     ended: Option<oneshot::Receiver<()>>,
 }
@@ -281,25 +281,25 @@ fn clients_runtime() -> io::Result<Runtime> {
     Ok(clients)
 }
 
-/// Interval at which [`relieve`] checks for threads that are busy for long.
-const RELIEF: Duration = Duration::from_millis(20);
+/// Interval at which [`watch_busy_threads`] checks for threads that are busy for long.
+const BUSY_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// [`rest`] blocks one thread of the clients' runtime as a reserve. A woken reserve thread works
+/// [`park_reserve`] blocks one thread of the clients' runtime as a reserve. A woken reserve thread works
 /// for this long. Then it is blocked again, unless it is still needed.
-const REST_AFTER: Duration = Duration::from_secs(10);
+const RESERVE_ACTIVE_FOR: Duration = Duration::from_secs(10);
 
 /// Wakes a sleeping thread of the clients' runtime when another thread is busy for long.
 ///
 /// In tokio, one thread waits for all sockets and then runs the work that arrives. If that work is
 /// a long step of SQLite, no thread watches the sockets. Spawning an empty task wakes a sleeping
-/// thread, which takes over the sockets. When at most one thread is free, the reserve ([`rest`]) is
+/// thread, which takes over the sockets. When at most one thread is free, the reserve ([`park_reserve`]) is
 /// woken too.
-async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
+async fn watch_busy_threads(clients: Handle, wake_reserve: SyncSender<()>) -> Infallible {
     let threads = clients.metrics();
     let mut seen = vec![0; threads.num_workers()];
     let mut busy_before = vec![false; seen.len()];
     loop {
-        tokio::time::sleep(RELIEF).await;
+        tokio::time::sleep(BUSY_CHECK_INTERVAL).await;
         let busy = seen.iter_mut().enumerate().map(|(thread, seen)| {
             let turns = threads.worker_park_unpark_count(thread);
             // The count grows by one at each sleep and at each wake, so an even count means awake.
@@ -307,40 +307,40 @@ async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
             std::mem::replace(seen, turns) == turns && turns.is_multiple_of(2)
         });
         let busy: Vec<bool> = busy.collect();
-        // The reserve thread counts as busy while `rest` blocks it.
+        // The reserve thread counts as busy while `park_reserve` blocks it.
         let count = busy.iter().filter(|busy| **busy).count();
         if count > 1 || busy != busy_before {
             clients.spawn(async {});
         }
         if count + 1 >= busy.len() {
             // A full channel means that a request to wake the reserve thread is already waiting.
-            let _ = resting.try_send(());
+            let _ = wake_reserve.try_send(());
         }
         busy_before = busy;
     }
 }
 
-/// Blocks one thread of the clients' runtime, the *reserve*, until [`relieve`] wakes it. Otherwise
+/// Blocks one thread of the clients' runtime, the *reserve*, until [`watch_busy_threads`] wakes it. Otherwise
 /// more threads than cores would be active, and short reads would lose a tenth of their speed.
-async fn rest(woken: Receiver<()>) {
+async fn park_reserve(woken: Receiver<()>) {
     // `recv` blocks the thread, and fails when the node shuts down. Each `await` frees the thread.
     while woken.recv().is_ok() {
-        tokio::time::sleep(REST_AFTER).await;
+        tokio::time::sleep(RESERVE_ACTIVE_FOR).await;
         while woken.try_recv().is_ok() {
-            tokio::time::sleep(REST_AFTER).await;
+            tokio::time::sleep(RESERVE_ACTIVE_FOR).await;
         }
     }
 }
 
 /// Runs consensus on this thread until the node ends, then ends everything.
-fn run(consensus: Runtime, clients: Runtime, end_requested: oneshot::Receiver<LastWork>) {
-    let (resting, woken) = sync_channel(1);
-    clients.spawn(rest(woken));
+fn run(consensus: Runtime, clients: Runtime, end_requested: oneshot::Receiver<AfterShutdown>) {
+    let (wake_reserve, woken) = sync_channel(1);
+    clients.spawn(park_reserve(woken));
     let last = consensus.block_on(async {
         tokio::select! {
             biased;
             last = end_requested => last,
-            never = relieve(clients.handle().clone(), resting) => match never {},
+            never = watch_busy_threads(clients.handle().clone(), wake_reserve) => match never {},
         }
     });
     // The shutdown drops tasks on this thread, and they may close files. `check_may_block` must not

@@ -38,7 +38,7 @@ impl Wake for OwnWaker {
 }
 
 /// Runs `future`, and polls it again at once if it was woken during its poll.
-pub async fn polled_again<F: Future>(mut future: Pin<&mut F>) -> F::Output {
+pub async fn repoll_on_self_wake<F: Future>(mut future: Pin<&mut F>) -> F::Output {
     let own = Arc::new(OwnWaker::default());
     let waker = Waker::from(own.clone());
     std::future::poll_fn(|task| {
@@ -87,7 +87,7 @@ mod tests {
             }));
             let wakes = Arc::new(Wakes::default());
             let polled =
-                pin!(polled_again(busy)).poll(&mut Context::from_waker(&wakes.clone().into()));
+                pin!(repoll_on_self_wake(busy)).poll(&mut Context::from_waker(&wakes.clone().into()));
             assert_eq!(
                 (polled.is_ready(), wakes.0.swap(0, AcqRel)),
                 (is_ready, usize::from(!is_ready))
@@ -105,7 +105,7 @@ mod tests {
         let patience = std::time::Duration::from_secs(60);
         let count = tokio::time::timeout(
             patience,
-            tokio::spawn(async { polled_again(pin!(numbers.count())).await }),
+            tokio::spawn(async { repoll_on_self_wake(pin!(numbers.count())).await }),
         );
         assert_eq!(count.await.unwrap().unwrap(), 20_000);
         thread.join().unwrap().unwrap();

@@ -45,8 +45,8 @@ const PROBE_OF_LEADER: &str = "/cluster?leader";
 const PROBE_OF_PLAIN_TEXT: &str = "/version";
 
 /// Interval and timeout of the liveness probes to a member that is working on a request.
-const WATCH_EVERY: Duration = Duration::from_secs(1);
-const WATCH_ANSWER_MAX: Duration = Duration::from_millis(2500);
+const LIVENESS_INTERVAL: Duration = Duration::from_secs(1);
+const LIVENESS_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// Header with the code of a node's error. Errors of probes and of proxies lack it. A member reads
 /// it when it forwards the answer.
@@ -81,7 +81,7 @@ enum RequestMiss {
     /// The member says that it has executed nothing, for example because it has no leader.
     Unavailable(String),
     /// The member may have executed the request.
-    Lost(String),
+    OutcomeUnknown(String),
 }
 
 /// The error of a request that no member has answered, as during an election. It has changed
@@ -153,7 +153,7 @@ impl Api {
         let ping = anonymous(PROBE_OF_MEMBER);
 
         // Only members of the cluster that most of the addresses belong to are tried.
-        ask::learn_any_name(&self.addresses).await;
+        ask::resolve_any_name(&self.addresses).await;
         let deadline = Instant::now() + self.timeout;
         let choice = cluster::choose(&self.addresses, deadline).await?;
         choice.add_header_to(&mut request);
@@ -178,16 +178,16 @@ impl Api {
                     wait_until_frozen(address, &ping).await;
                     // A read can go to another member at once. A change cannot be repeated, so it
                     // keeps waiting for a frozen member until the others serve without that member.
-                    let ask_other = |other| exchange(other, &probe, deadline);
+                    let ask_other = |other| send_guarded(other, &probe, deadline);
                     if is_read || ask::race(&untried, ask_other).await.winner.is_some() {
                         break;
                     }
                 }
             };
             let answer = tokio::select! {
-                answer = exchange(address, &request, deadline) => answer,
+                answer = send_guarded(address, &request, deadline) => answer,
                 () = given_up, if !untried.is_empty() => {
-                    Err(RequestMiss::Lost(format!("{address} has stopped answering")))
+                    Err(RequestMiss::OutcomeUnknown(format!("{address} has stopped answering")))
                 }
             };
             match answer {
@@ -196,11 +196,11 @@ impl Api {
                     return answer.into_body();
                 }
                 // Another member would make the change a second time.
-                Err(RequestMiss::Lost(why)) if !is_read => bail!("{why}. {OUTCOME_UNKNOWN}"),
+                Err(RequestMiss::OutcomeUnknown(why)) if !is_read => bail!("{why}. {OUTCOME_UNKNOWN}"),
                 Err(miss) => misses.push(miss),
             }
         }
-        cluster::forget();
+        cluster::clear_choice();
         Err(describe(&misses).into())
     }
 }
@@ -208,8 +208,8 @@ impl Api {
 /// Sends a probe, such as `/readyz`, to one member. The error has its address and its reason.
 pub(crate) async fn probe(address: &str, path: &'static str, within: Duration) -> Result<()> {
     let request = anonymous(path);
-    ask::learn_name(address).await;
-    match exchange(address, &request, Instant::now() + within).await {
+    ask::resolve_name(address).await;
+    match send_guarded(address, &request, Instant::now() + within).await {
         Ok(answer) => answer.into_body().map(drop).with_context(|| address.to_owned()),
         Err(miss) => bail!("{miss}"),
     }
@@ -238,7 +238,7 @@ async fn choose<'a>(
     deadline: Instant,
     misses: &mut Vec<RequestMiss>,
 ) -> Option<&'a str> {
-    let race = ask::race(untried, |address| exchange(address, probe, deadline)).await;
+    let race = ask::race(untried, |address| send_guarded(address, probe, deadline)).await;
     for (address, miss) in race.failures {
         untried.retain(|other| *other != address);
         misses.push(miss);
@@ -249,9 +249,9 @@ async fn choose<'a>(
 /// Waits until a member does not answer `probe` in time.
 async fn wait_until_frozen(address: &str, probe: &ApiRequest) {
     loop {
-        sleep(WATCH_EVERY).await;
-        let deadline = Instant::now() + WATCH_ANSWER_MAX;
-        let is_missed = exchange(address, probe, deadline).await.is_err();
+        sleep(LIVENESS_INTERVAL).await;
+        let deadline = Instant::now() + LIVENESS_TIMEOUT;
+        let is_missed = send_guarded(address, probe, deadline).await.is_err();
         // Only a timeout counts: an overloaded or stopping member may still finish the request.
         if is_missed && Instant::now() >= deadline {
             return;
@@ -261,7 +261,7 @@ async fn wait_until_frozen(address: &str, probe: &ApiRequest) {
 
 /// Sends one request to one member. A node that refuses plain text gets no token, and no body,
 /// which may hold a password.
-async fn exchange(
+async fn send_guarded(
     address: &str,
     request: &ApiRequest,
     deadline: Instant,
@@ -272,7 +272,7 @@ async fn exchange(
         match transmit(address, &anonymous(PROBE_OF_PLAIN_TEXT), deadline).await {
             Ok(answer) if answer.status == StatusCode::FORBIDDEN => return Ok(answer),
             Ok(_) => {}
-            Err(RequestMiss::Lost(why)) => return Err(RequestMiss::NotSent(why)),
+            Err(RequestMiss::OutcomeUnknown(why)) => return Err(RequestMiss::NotSent(why)),
             Err(miss) => return Err(miss),
         }
     }
@@ -286,7 +286,7 @@ async fn transmit(
     deadline: Instant,
 ) -> Result<ApiResponse, RequestMiss> {
     let options = credentials::apply(Options::default());
-    if timeout_at(deadline, options.dial.learn_name(address)).await.is_err() {
+    if timeout_at(deadline, options.dial.prefetch_dns(address)).await.is_err() {
         return Err(RequestMiss::NotSent(format!("{address}: its name was not resolved in time")));
     }
     let dial_limit = options.dial_timeout.min(deadline.saturating_duration_since(Instant::now()));
@@ -309,11 +309,11 @@ async fn transmit(
         })
     };
     match timeout_at(deadline, talk).await {
-        Ok(Ok(answer)) => answer.unless_missed(address, request.method()),
+        Ok(Ok(answer)) => answer.check_server_error(address, request.method()),
         Ok(Err(error)) => {
-            Err(RequestMiss::Lost(format!("{address} did not answer (has it stopped?): {error}")))
+            Err(RequestMiss::OutcomeUnknown(format!("{address} did not answer (has it stopped?): {error}")))
         }
-        Err(_) => Err(RequestMiss::Lost(format!("{address} did not answer in time"))),
+        Err(_) => Err(RequestMiss::OutcomeUnknown(format!("{address} did not answer in time"))),
     }
 }
 
@@ -329,11 +329,11 @@ fn describe(misses: &[RequestMiss]) -> UnansweredRequest {
 
 impl ApiResponse {
     /// Turns a 503, or the server error of a proxy, into a [`RequestMiss`].
-    fn unless_missed(self, address: &str, method: &Method) -> Result<ApiResponse, RequestMiss> {
+    fn check_server_error(self, address: &str, method: &Method) -> Result<ApiResponse, RequestMiss> {
         // A proxy also sends 503 if the node has died after the change.
         let is_unexplained = self.status.is_server_error() && !self.has_code;
         if is_unexplained && *method != Method::GET {
-            return Err(RequestMiss::Lost(format!("{address}: a proxy answered {}", self.status)));
+            return Err(RequestMiss::OutcomeUnknown(format!("{address}: a proxy answered {}", self.status)));
         }
         if is_unexplained || self.status == StatusCode::SERVICE_UNAVAILABLE {
             return Err(RequestMiss::Unavailable(format!("{address}: {}", self.message())));

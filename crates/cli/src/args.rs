@@ -239,7 +239,7 @@ pub struct ServerArgs {
 impl ServerArgs {
     pub fn addresses(&self) -> Vec<String> {
         if self.server.is_empty() {
-            if !credentials::finds_control() {
+            if !credentials::uses_control_socket() {
                 let address = this_machines_node();
                 announce_node(&address, "the environment");
                 return vec![address];
@@ -262,7 +262,7 @@ impl ServerArgs {
         let addresses = self.addresses();
         let explain = async move {
             tokio::time::sleep(LEADER_WAIT_MAX / 2).await;
-            crate::ask::learn_any_name(&addresses).await;
+            crate::ask::resolve_any_name(&addresses).await;
             let mut answer = probe.ping().await;
             if answer.as_ref().is_err_and(|error| error.to_string().contains(MAJORITY_ADVICE)) {
                 tokio::time::sleep(ELECTION_PATIENCE).await;

@@ -24,44 +24,44 @@ pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
 const LOOKUP_MAX: Duration = Duration::from_secs(12);
 
 /// Time for which [`race`] waits for one address, before it also asks the next.
-const HEAD_START: Duration = Duration::from_millis(250);
+const HEDGE_DELAY: Duration = Duration::from_millis(250);
 
 /// Waits for the first DNS lookup of `address`. Call it before a short time limit begins: a slow
 /// name server must not make a healthy member look frozen.
-pub(crate) async fn learn_name(address: &str) {
+pub(crate) async fn resolve_name(address: &str) {
     let dial = super::credentials::apply(Options::default()).dial;
     // The connection reports a failure.
-    let _ = tokio::time::timeout(LOOKUP_MAX, dial.learn_name(address)).await;
+    let _ = tokio::time::timeout(LOOKUP_MAX, dial.prefetch_dns(address)).await;
 }
 
 /// Like [`learn_name`] for all addresses, but waits only for the quickest.
-pub(crate) async fn learn_any_name(addresses: &[String]) {
-    let mut lookups: FuturesUnordered<_> = addresses.iter().map(|it| learn_name(it)).collect();
+pub(crate) async fn resolve_any_name(addresses: &[String]) {
+    let mut lookups: FuturesUnordered<_> = addresses.iter().map(|it| resolve_name(it)).collect();
     lookups.next().await;
 }
 
 /// Returns the leader that the node at `address` knows, if any.
 pub async fn leader(address: &str, within: Duration) -> Result<Option<Leader>, DriverError> {
-    learn_name(address).await;
+    resolve_name(address).await;
     let leader = client(address, within, within)?.leader().await?;
     Ok(Some(leader).filter(|leader| !leader.address.is_empty()))
 }
 
 /// Returns the status of the node at `address`, with its leader and members.
 pub async fn status(address: &str, within: Duration) -> Result<Status, DriverError> {
-    learn_name(address).await;
+    resolve_name(address).await;
     client(address, within, within)?.status().await
 }
 
 /// Returns the members that the node at `address` knows.
 pub async fn members(address: &str, within: Duration) -> Result<Vec<NodeInfo>, DriverError> {
-    learn_name(address).await;
+    resolve_name(address).await;
     client(address, within, within)?.cluster().await
 }
 
 /// Fails unless the member at `address` answers soon. A request to a frozen member would wait for
 /// its whole time limit, and might take effect long after the command has failed.
-pub(crate) async fn check_answers(address: &str) -> anyhow::Result<()> {
+pub(crate) async fn check_responsive(address: &str) -> anyhow::Result<()> {
     match leader(address, ANSWER_MAX).await {
         Ok(_) => Ok(()),
         Err(error) => Err(anyhow!("the member at {address} does not answer ({error})")),
@@ -71,7 +71,7 @@ pub(crate) async fn check_answers(address: &str) -> anyhow::Result<()> {
 /// Returns the address at which a member of `client`'s cluster answers soon. From this machine, the
 /// address in the member list may lead nowhere, or into another cluster.
 pub(crate) async fn locate(client: &Client, id: u64, listed: &str) -> anyhow::Result<String> {
-    learn_name(listed).await;
+    resolve_name(listed).await;
     let located = client.locate(id, listed).await;
     located.map_err(|error| anyhow!("the member at {listed} does not answer ({error})"))
 }
@@ -97,7 +97,7 @@ pub(crate) async fn race<'a, T, E, F: Future<Output = Result<T, E>>>(
             let answer = question(address);
             asked.push(async move { (address, answer.await) });
         }
-        match tokio::time::timeout(HEAD_START, asked.next()).await {
+        match tokio::time::timeout(HEDGE_DELAY, asked.next()).await {
             Ok(Some((address, Ok(answer)))) => {
                 return Race { winner: Some((address, answer)), failures };
             }

@@ -112,7 +112,7 @@ pub(crate) fn read_password(path: &Path) -> anyhow::Result<String> {
 
 /// True if a command without `--server` goes through a control socket. Looks for one if the user
 /// has given no credentials.
-pub(crate) fn finds_control() -> bool {
+pub(crate) fn uses_control_socket() -> bool {
     let given = GIVEN.get_or_init(Credentials::default);
     let find = || {
         let named = std::env::var_os("QUIRE_DATA_DIR").map(PathBuf::from);
@@ -127,7 +127,7 @@ pub(crate) fn finds_control() -> bool {
         || given.token.is_none() && given.dial.is_none() && FOUND.get_or_init(find).is_some()
 }
 
-/// Returns the data directory in which [`finds_control`] has found a control socket.
+/// Returns the data directory in which [`uses_control_socket`] has found a control socket.
 pub(crate) fn found_dir() -> Option<&'static Path> {
     Some(&FOUND.get()?.as_ref()?.1)
 }

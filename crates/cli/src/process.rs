@@ -111,8 +111,8 @@ pub(crate) struct InterruptedError(&'static str);
 /// Resolves at the first Ctrl-C or SIGTERM, to "interrupted" or "terminated".
 type Interruption = Shared<BoxFuture<'static, &'static str>>;
 
-/// Set by [`remember_interruption`].
-static REMEMBERED: OnceLock<Interruption> = OnceLock::new();
+/// Set by [`latch_interruption`].
+static LATCHED: OnceLock<Interruption> = OnceLock::new();
 
 pub(crate) fn next_interruption() -> Result<Interruption> {
     let mut terminate = crate::signals::listen(SignalKind::terminate())?;
@@ -130,14 +130,14 @@ pub(crate) fn next_interruption() -> Result<Interruption> {
 /// miss a signal between two such steps, or in a step whose error it ignores.
 ///
 /// No signal kills the process any longer, so each change and each long wait must be such a step.
-pub(crate) fn remember_interruption() -> Result<()> {
-    let _ = REMEMBERED.set(next_interruption()?);
+pub(crate) fn latch_interruption() -> Result<()> {
+    let _ = LATCHED.set(next_interruption()?);
     Ok(())
 }
 
 /// Runs `work`. Ctrl-C and SIGTERM end it with an error, so that the caller can clean up.
 pub async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let interruption = REMEMBERED.get().cloned().map_or_else(next_interruption, Ok)?;
+    let interruption = LATCHED.get().cloned().map_or_else(next_interruption, Ok)?;
     tokio::select! {
         biased;
         word = interruption => Err(InterruptedError(word).into()),

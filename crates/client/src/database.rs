@@ -164,7 +164,7 @@ impl Database {
         op: &Op,
         shape: SqlShape,
     ) -> Result<ExecResult, DriverError> {
-        let id = self.own_id(sql, shape.effect);
+        let id = self.automatic_id(sql, shape.effect);
         let call = self.call(shape.effect, shape.controls).with_id(id.as_ref());
         let (_lent, response) = self.client.inner.run(call, op).await?;
         self.record_pragmas(sql, shape.effect, shape.controls);
@@ -184,7 +184,7 @@ impl Database {
     }
 
     async fn query_op(&self, sql: &str, op: &Op, effect: CallEffect) -> Result<Rows, DriverError> {
-        let id = self.own_id(sql, effect);
+        let id = self.automatic_id(sql, effect);
         let call = self.call(effect, false).with_id(id.as_ref());
         let rows = self.client.inner.collect(call, op).await?;
         self.record_pragmas(sql, effect, false);

@@ -53,7 +53,7 @@ impl WriteConnections {
         }
         for Piece { text, .. } in sql::pieces(text) {
             for (counter, on) in Counter::ALL.into_iter().zip([self.inserted_on, self.changed_on]) {
-                if on.is_some_and(|on| on != here) && counter.is_called_by(text) && !defers(text) {
+                if on.is_some_and(|on| on != here) && counter.is_called_by(text) && !only_stores_calls(text) {
                     let function = counter.function();
                     return Err(DriverError::Invalid(format!(
                         "{function}() is lost, because the session has moved to another \
@@ -74,7 +74,7 @@ impl WriteConnections {
 }
 
 /// True for CREATE TRIGGER and CREATE VIEW. They store their function calls and do not run them.
-fn defers(statement: &str) -> bool {
+fn only_stores_calls(statement: &str) -> bool {
     let stores = |word: &str| ["TRIGGER", "VIEW"].iter().any(|it| it.eq_ignore_ascii_case(word));
     Verb::of(statement) == Verb::Create && sql::words(statement).take(3).any(stores)
 }

@@ -83,7 +83,7 @@ impl Replica {
             let file = self.file.clone();
             match blocking(move || file.lock().apply(staging)).await? {
                 DownloadResult::Done => return Ok(synced),
-                DownloadResult::Forgotten(turn) => syncing = turn,
+                DownloadResult::NeedsAllPages(guard) => syncing = guard,
             }
         }
     }

@@ -77,7 +77,7 @@ impl OpenTransaction {
     }
 }
 
-/// Returns the transaction that is open after `sql`, which is a RELEASE or a ROLLBACK TO. `open`
+/// Returns the transaction that is open after `sql`, which is a RELEASE or a ROLLBACK TO. `pinned`
 /// lists the savepoints before that statement.
 fn released(mut open: Vec<String>, sql: &str) -> OpenTransaction {
     let name = sql::savepoint(sql);
@@ -116,7 +116,7 @@ pub struct Session {
     begun: OpenTransaction,
     /// Connection that the session keeps during a transaction, or while `has_state` is set. `None`
     /// at such a time means that the connection is lost.
-    open: Option<LentConnection>,
+    pinned: Option<LentConnection>,
     /// True after a statement that left state in the connection.
     has_state: bool,
     /// True while the transaction is known to be open on the server. False after a statement has
@@ -139,7 +139,7 @@ impl Database {
         Session {
             database,
             begun: OpenTransaction::No,
-            open: None,
+            pinned: None,
             has_state: false,
             certain: true,
             has_failed_commit: false,
@@ -173,19 +173,19 @@ impl Session {
 
     /// Returns true when the caller's transaction has ended on the server.
     pub fn is_lost(&self) -> bool {
-        self.in_transaction() && (self.open.is_none() || self.has_failed_commit)
+        self.in_transaction() && (self.pinned.is_none() || self.has_failed_commit)
     }
 
     /// Rolls an open transaction back by closing its connection.
     pub fn abandon(&mut self) {
-        (self.begun, self.open, self.has_failed_commit) = (OpenTransaction::No, None, false);
+        (self.begun, self.pinned, self.has_failed_commit) = (OpenTransaction::No, None, false);
     }
 
     /// Lets statements run again after the session has lost its connection, and with it its PRAGMAs
     /// and temporary tables. Returns true if there was such a loss. Does nothing during a
     /// transaction.
     pub fn accept_lost_state(&mut self) -> bool {
-        let is_lost = self.has_state && self.open.is_none() && !self.in_transaction();
+        let is_lost = self.has_state && self.pinned.is_none() && !self.in_transaction();
         self.has_state &= !is_lost;
         is_lost
     }
@@ -244,7 +244,7 @@ impl Session {
         }
         let first = self.on_own_connection(sql, &Op::Query(sql.into(), params)).await?;
         let timeout = self.database.call_timeout();
-        let Some(lent) = &mut self.open else { return Err(unexpected("no connection")) };
+        let Some(lent) = &mut self.pinned else { return Err(unexpected("no connection")) };
         RowStream::new(RowOrigin::Pinned(lent), &first, SqlShape::of(sql).effect, timeout)
     }
 
@@ -264,7 +264,7 @@ impl Session {
         let result = self.database.client().inner.run(call, op).await;
         let (lent, response) = result.inspect_err(|error| self.record_failed_begin(sql, error))?;
         (self.certain, self.has_state) = (true, leaves_state(sql));
-        self.keep(lent, OpenTransaction::No.after(sql));
+        self.pin_or_release(lent, OpenTransaction::No.after(sql));
         Ok(response)
     }
 
@@ -286,7 +286,7 @@ impl Session {
     async fn on_own_connection(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
         op.check()?;
         self.admit(op)?;
-        let Some(mut lent) = self.open.take() else { return Err(lost_state()) };
+        let Some(mut lent) = self.pinned.take() else { return Err(lost_state()) };
         if self.in_transaction() {
             self.has_state |= leaves_state(sql);
             return self.run_in_transaction(lent, sql, op).await;
@@ -296,7 +296,7 @@ impl Session {
             Ok(Response::Failure { code, message }) => classify_failure(effect, code, &message),
             Ok(response) => {
                 self.certain = true;
-                self.keep(lent, OpenTransaction::No.after(sql));
+                self.pin_or_release(lent, OpenTransaction::No.after(sql));
                 return Ok(response);
             }
             Err(fault) => classify_fault(effect, &fault),
@@ -312,7 +312,7 @@ impl Session {
         if matches!(error, DriverError::Sqlite { .. })
             && !(controls && effect == CallEffect::Script)
         {
-            self.open = Some(lent);
+            self.pinned = Some(lent);
         }
         Err(error)
     }
@@ -320,7 +320,7 @@ impl Session {
     /// Refuses `op` if it calls `last_insert_rowid()` or `changes()` for a write that the session
     /// made on another connection. Otherwise records the writes of `op`.
     fn admit(&mut self, op: &Op) -> Result<(), DriverError> {
-        match (&self.database.last_writes, self.open.as_mut().map(LentConnection::get)) {
+        match (&self.database.last_writes, self.pinned.as_mut().map(LentConnection::get)) {
             (Some(last_writes), Some(Ok(connection))) => last_writes.admit(op, connection),
             _ => Ok(()),
         }
@@ -343,14 +343,14 @@ impl Session {
         self.certain = true;
         let begun =
             if before.is_none() { OpenTransaction::No.after(sql) } else { OpenTransaction::No };
-        self.keep(lent, begun);
+        self.pin_or_release(lent, begun);
         Ok(before)
     }
 
     /// Saves `outcome` on the server with the open transaction. After the commit, `begin_once` with
     /// the same request id returns these bytes.
     pub(super) async fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), DriverError> {
-        let Some(lent) = self.open.take() else { return Ok(()) };
+        let Some(lent) = self.pinned.take() else { return Ok(()) };
         let outcome = outcome.to_vec().into();
         let op = Op::Plain(Request::Outcome { database: 0, outcome });
         self.run_in_transaction(lent, "", &op).await.map(drop)
@@ -371,16 +371,16 @@ impl Session {
         let op = Op::BatchRows(Request::Batch { database: 0, statements });
         let first = self.send_batch(&op, wire::EXTENSION_VERSION_WATCH).await?;
         let timeout = self.database.call_timeout();
-        let Some(lent) = &mut self.open else { return Err(unexpected("no connection")) };
+        let Some(lent) = &mut self.pinned else { return Err(unexpected("no connection")) };
         let rows = RowStream::new(RowOrigin::Pinned(lent), &first, CallEffect::Read, timeout)?;
         batch::results(&rows.collect(usize::MAX).await?)
     }
 
     async fn send_batch(&mut self, op: &Op, version_min: u64) -> Result<Response, DriverError> {
         self.admit(op)?;
-        let Some(mut lent) = self.open.take() else { return Err(unexpected("no connection")) };
+        let Some(mut lent) = self.pinned.take() else { return Err(unexpected("no connection")) };
         if lent.get().is_ok_and(|connection| !connection.supports_version(version_min)) {
-            self.open = Some(lent);
+            self.pinned = Some(lent);
             let text = "the server does not know batches within a transaction; nothing was sent";
             return Err(DriverError::Invalid(text.to_owned()));
         }
@@ -388,11 +388,11 @@ impl Session {
     }
 
     pub(super) async fn exempt(&mut self) -> Result<(), DriverError> {
-        let Some(mut lent) = self.open.take() else { return Ok(()) };
+        let Some(mut lent) = self.pinned.take() else { return Ok(()) };
         match lent.get().ok().and_then(|connection| connection.exemption()) {
             Some(request) => self.run_in_transaction(lent, "", &Op::Plain(request)).await.map(drop),
             None => {
-                self.open = Some(lent);
+                self.pinned = Some(lent);
                 Ok(())
             }
         }
@@ -420,11 +420,11 @@ impl Session {
         let (code, message) = match self.exchange(&mut lent, op).await {
             Ok(Response::Failure { code, message }) => (code, message),
             Ok(response) => {
-                self.keep(lent, after);
+                self.pin_or_release(lent, after);
                 return Ok(response);
             }
-            Err(SendFault::NotSent(cause)) => return Err(self.lose(self.certain, cause)),
-            Err(SendFault::Lost(cause)) => return Err(self.lose(self.certain && !commits(), cause)),
+            Err(SendFault::NotSent(cause)) => return Err(self.record_loss(self.certain, cause)),
+            Err(SendFault::Lost(cause)) => return Err(self.record_loss(self.certain && !commits(), cause)),
         };
 
         let is_single = SqlShape::of(sql).effect != CallEffect::Script;
@@ -432,16 +432,16 @@ impl Session {
             // The server can no longer run this transaction, for example because it does not lead.
             // If `sql` has several statements, a COMMIT among them may have run first.
             AttemptError::Again(_) => {
-                Err(self.lose(self.certain && (is_single || !commits()), message.to_string()))
+                Err(self.record_loss(self.certain && (is_single || !commits()), message.to_string()))
             }
             AttemptError::Fail(DriverError::OutcomeUnknown { cause }) => {
-                Err(self.lose(self.certain && !commits(), cause))
+                Err(self.record_loss(self.certain && !commits(), cause))
             }
             // The server had already rolled the transaction back when this request arrived.
             AttemptError::Fail(DriverError::Sqlite {
                 code: code::TRANSACTION_ENDED | code::ABORT_ROLLBACK,
                 message,
-            }) => Err(self.lose(true, message)),
+            }) => Err(self.record_loss(true, message)),
             AttemptError::Fail(error) => {
                 self.certain = false;
                 if ends && !commits() {
@@ -452,12 +452,12 @@ impl Session {
                     // session rolls it back.
                     let rollback = Op::Exec("ROLLBACK".into(), Params::default());
                     if self.exchange(&mut lent, &rollback).await.is_ok() {
-                        self.keep(lent, OpenTransaction::No);
+                        self.pin_or_release(lent, OpenTransaction::No);
                     }
                     (self.begun, self.has_failed_commit) = (before, true);
                     self.cause = format!("its COMMIT failed ({error})");
                 } else if is_single || (after == before && !commits()) {
-                    self.keep(lent, before);
+                    self.pin_or_release(lent, before);
                 } else {
                     // `sql` has several statements, and one of them controls the transaction. The
                     // session cannot tell which of them ran. So it drops the connection, and the
@@ -482,16 +482,16 @@ impl Session {
 
     /// Sets `self.begun`. Keeps the connection if it has an open transaction or state, and
     /// otherwise returns it to the pool.
-    fn keep(&mut self, mut lent: LentConnection, begun: OpenTransaction) {
+    fn pin_or_release(&mut self, mut lent: LentConnection, begun: OpenTransaction) {
         self.begun = begun;
         let open = self.in_transaction() || self.has_state;
         if let Ok(connection) = lent.get() {
             connection.set_in_transaction(open);
         }
-        self.open = open.then_some(lent);
+        self.pinned = open.then_some(lent);
     }
 
-    fn lose(&mut self, rolled_back: bool, cause: String) -> DriverError {
+    fn record_loss(&mut self, rolled_back: bool, cause: String) -> DriverError {
         self.cause.clone_from(&cause);
         if rolled_back {
             DriverError::TransactionLost { cause }

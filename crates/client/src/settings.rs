@@ -56,7 +56,7 @@ impl PoolPragmas {
 
     /// True when `connection` needs [`PoolPragmas::repeat_on`] before its next call.
     pub(super) fn are_newer_than(&self, connection: &Connection) -> bool {
-        connection.settings != self.generation.load(Ordering::Acquire)
+        connection.pragma_generation != self.generation.load(Ordering::Acquire)
     }
 
     pub(super) async fn repeat_on(
@@ -76,7 +76,7 @@ impl PoolPragmas {
                 return Err(classify_failure(CallEffect::Read, code, &message));
             }
         }
-        connection.settings = generation;
+        connection.pragma_generation = generation;
         Ok(())
     }
 }

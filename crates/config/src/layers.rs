@@ -44,7 +44,7 @@ impl Override {
             )));
         };
         let (key, origin) = (key.trim().to_owned(), format!("--set {}", key.trim()));
-        let known = known_value(&key, &origin)?;
+        let known = default_of(&key, &origin)?;
         let value = parse_like(known, value.trim(), &origin)?;
         Ok(Override { key, value, origin })
     }
@@ -114,7 +114,7 @@ pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Conf
     }
 
     for Override { key, value, origin } in values {
-        let known = known_value(&key, &origin)?;
+        let known = default_of(&key, &origin)?;
         let value = convert_like(known, value, &origin)?;
         let is_of_members = key == "cluster" || key == "join";
         set(&mut table, &key, if is_of_members { tidy_addresses(value) } else { value });
@@ -193,7 +193,7 @@ pub(crate) fn from_environment(
     let mut values = Vec::new();
     for (name, text) in environment {
         let Some(key) = key_of(&name) else { continue };
-        let known = known_value(&key, &name)?;
+        let known = default_of(&key, &name)?;
         let value = parse_like(known, &text, &name)?;
         values.push(Override { key, value, origin: name });
     }
@@ -242,7 +242,7 @@ fn kind(known: &Value) -> &'static str {
 }
 
 /// Returns the default of `key`. The error for an unknown key suggests the most similar known key.
-fn known_value(key: &str, origin: &str) -> Result<&'static Value, ConfigError> {
+fn default_of(key: &str, origin: &str) -> Result<&'static Value, ConfigError> {
     if let Some((_, value)) = SETTINGS.iter().find(|(known, _)| known == key) {
         return Ok(value);
     }

@@ -21,7 +21,7 @@ pub const DATA_DIR: &str = "QUIRE_DATA_DIR";
 pub const VOLUME: &str = "/data";
 
 /// Variables that the command line reads itself.
-const OF_COMMANDS: [&str; 8] = [
+const CLI_VARIABLES: [&str; 8] = [
     "QUIRE_CONFIG",
     "QUIRE_SERVER",
     "QUIRE_TOKEN_FILE",
@@ -39,7 +39,7 @@ pub(crate) fn key_of(name: &str) -> Option<String> {
         // A build that cannot plant the bug must refuse it, or its test would prove nothing.
         !cfg!(feature = "planted")
     } else {
-        !OF_COMMANDS.contains(&name)
+        !CLI_VARIABLES.contains(&name)
             && (SETTINGS.iter().any(|(known, _)| resembles(&key, known))
                 || is_typo_of(&key, "config"))
     };
@@ -53,7 +53,7 @@ pub fn parse_bool(text: &str) -> Option<bool> {
 
 /// True for a variable that has Quire's prefix, but no effect.
 pub fn is_ignored(name: &str) -> bool {
-    name.starts_with(PREFIX) && !OF_COMMANDS.contains(&name) && key_of(name).is_none()
+    name.starts_with(PREFIX) && !CLI_VARIABLES.contains(&name) && key_of(name).is_none()
 }
 
 fn resembles(key: &str, known: &str) -> bool {

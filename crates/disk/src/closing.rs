@@ -44,7 +44,7 @@ impl Deref for OpenFile {
 
 impl Drop for OpenFile {
     fn drop(&mut self) {
-        let Some(file) = self.0.take().filter(should_wait) else { return };
+        let Some(file) = self.0.take().filter(should_defer_close) else { return };
         let mut waiting = WAITING.lock();
         if waiting.is_none() {
             let thread = std::thread::Builder::new().name("quire-close".to_owned());
@@ -56,7 +56,7 @@ impl Drop for OpenFile {
     }
 }
 
-fn should_wait(file: &File) -> bool {
+fn should_defer_close(file: &File) -> bool {
     file.metadata().is_ok_and(|file| file.nlink() == 0 && file.len() >= LARGE_BYTES_MIN)
         && rustix::fs::fstatvfs(file)
             .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= FREE_BYTES_MIN)
@@ -91,7 +91,7 @@ mod tests {
             file.set_len(LARGE_BYTES_MIN).unwrap();
             file.lock().unwrap();
             let other = File::open(&path).unwrap();
-            assert!(!should_wait(&file));
+            assert!(!should_defer_close(&file));
             if is_removed {
                 std::fs::remove_file(&path).unwrap();
             }

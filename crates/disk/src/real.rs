@@ -103,7 +103,7 @@ impl RealDisk {
                 root: root.to_owned(),
                 bytes_max: AtomicU64::new(UNLIMITED),
                 growing: Mutex::new(()),
-                nameless: Mutex::default(),
+                temp_files: Mutex::default(),
             }),
             temp_count: AtomicU64::new(0),
         }
@@ -152,9 +152,9 @@ impl Disk for RealDisk {
         let file = new_file().open(&path)?;
         std::fs::remove_file(&path)?;
         let file = self.file(file, TEMP_CACHED_BYTES);
-        let mut nameless = self.budget.nameless.lock();
-        nameless.retain(|file| file.strong_count() > 0);
-        nameless.push(Arc::downgrade(&file));
+        let mut temp_files = self.budget.temp_files.lock();
+        temp_files.retain(|file| file.strong_count() > 0);
+        temp_files.push(Arc::downgrade(&file));
         Ok(file)
     }
 
@@ -361,7 +361,7 @@ struct DiskBudget {
     bytes_max: AtomicU64,
     growing: Mutex<()>,
     /// Temporary files. No listing of the directory shows them.
-    nameless: Mutex<Vec<Weak<dyn DiskFile>>>,
+    temp_files: Mutex<Vec<Weak<dyn DiskFile>>>,
 }
 
 impl DiskBudget {
@@ -393,8 +393,8 @@ impl DiskBudget {
     }
 
     fn used_bytes(&self) -> io::Result<u64> {
-        let nameless: Vec<_> = self.nameless.lock().iter().filter_map(Weak::upgrade).collect();
-        nameless.iter().try_fold(tree_bytes(&self.root)?, |sum, file| Ok(sum + file.len()?))
+        let temp_files: Vec<_> = self.temp_files.lock().iter().filter_map(Weak::upgrade).collect();
+        temp_files.iter().try_fold(tree_bytes(&self.root)?, |sum, file| Ok(sum + file.len()?))
     }
 }
 

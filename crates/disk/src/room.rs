@@ -8,41 +8,41 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Result of the last measurement.
 pub struct DiskRoom {
-    beyond_bytes: AtomicU64,
-    spent: AtomicBool,
+    bytes_above_reserve: AtomicU64,
+    reserve_low: AtomicBool,
 }
 
 impl Default for DiskRoom {
     fn default() -> DiskRoom {
-        DiskRoom { beyond_bytes: AtomicU64::new(DiskRoom::UNKNOWN), spent: AtomicBool::new(false) }
+        DiskRoom { bytes_above_reserve: AtomicU64::new(DiskRoom::UNKNOWN), reserve_low: AtomicBool::new(false) }
     }
 }
 
 impl DiskRoom {
-    /// Value of `beyond_bytes` before the first measurement.
+    /// Value of `bytes_above_reserve` before the first measurement.
     pub const UNKNOWN: u64 = u64::MAX - 1;
 
     /// Stores a measurement. `available_bytes` is the free space, and `reserve_bytes` is the size
     /// of the reserve. `needed_bytes` is the part of the reserve that the Raft log needs for its
     /// next file. If less than `needed_bytes` is free, `is_reserve_low` returns true.
     pub fn set(&self, available_bytes: u64, reserve_bytes: u64, needed_bytes: u64) {
-        self.spent.store(available_bytes < needed_bytes, Ordering::Relaxed);
+        self.reserve_low.store(available_bytes < needed_bytes, Ordering::Relaxed);
         let beyond = available_bytes.saturating_sub(reserve_bytes).min(DiskRoom::UNKNOWN);
-        self.beyond_bytes.store(beyond, Ordering::Relaxed);
+        self.bytes_above_reserve.store(beyond, Ordering::Relaxed);
     }
 
     /// Free bytes beyond the reserve.
-    pub fn beyond_bytes(&self) -> u64 {
-        self.beyond_bytes.load(Ordering::Relaxed)
+    pub fn bytes_above_reserve(&self) -> u64 {
+        self.bytes_above_reserve.load(Ordering::Relaxed)
     }
 
     /// True when the reserve is nearly used up. The Raft log may then lack space for its next file.
     pub fn is_reserve_low(&self) -> bool {
-        self.spent.load(Ordering::Relaxed)
+        self.reserve_low.load(Ordering::Relaxed)
     }
 
     /// True when there is no free space beyond the reserve.
     pub fn is_short(&self) -> bool {
-        self.beyond_bytes() == 0
+        self.bytes_above_reserve() == 0
     }
 }

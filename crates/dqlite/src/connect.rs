@@ -38,7 +38,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(15);
 const FIRST_CALL_DELAY: Duration = Duration::from_millis(100);
 
 /// Maximum age of a socket kept for the next dial. The other member soon closes an idle one.
-const LATE_MAX: Duration = Duration::from_secs(3);
+const LATE_SOCKET_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// Above this number, addresses without a waiting attempt are forgotten.
 const ADDRESSES_MAX: usize = 256;
@@ -47,7 +47,7 @@ const ADDRESSES_MAX: usize = 256;
 struct Peer {
     /// A cancelled dial stays here, until the next dial replaces it.
     waiting: VecDeque<oneshot::Sender<OwnedFd>>,
-    late: Option<(Instant, OwnedFd)>,
+    late_socket: Option<(Instant, OwnedFd)>,
     /// Set if the last call failed.
     retry_at: Option<Instant>,
     called_at: Option<Instant>,
@@ -105,7 +105,7 @@ impl Dial for HostDialer {
                 _ if address == self.own.0 => NodeDial.dial(&with_port(&self.own.1)).await,
                 None => NodeDial.dial(&with_port(address)).await,
                 // The function gives no reason. `ConnectionRefused` starts an election at once.
-                Some(queue) => stream_of(queue.ask(address).await.map_err(|_| {
+                Some(queue) => stream_of(queue.enqueue(address).await.map_err(|_| {
                     io::Error::new(
                         io::ErrorKind::ConnectionRefused,
                         "the host program cannot connect",
@@ -132,14 +132,14 @@ fn stream_of(socket: OwnedFd) -> io::Result<Box<dyn Stream>> {
 
 impl Queue {
     /// Queues a dial. The receiver fails if no connection can be made.
-    fn ask(&self, address: &str) -> oneshot::Receiver<OwnedFd> {
+    fn enqueue(&self, address: &str) -> oneshot::Receiver<OwnedFd> {
         let ((sender, receiver), mut peers) = (oneshot::channel(), self.peers.lock());
         let Some(peers) = peers.as_mut() else { return receiver };
         if peers.len() > ADDRESSES_MAX {
             peers.retain(|_, peer| !peer.waiting.is_empty());
         }
         let peer = peers.entry(address.to_owned()).or_default();
-        if let Some((_, socket)) = peer.late.take().filter(|(at, _)| at.elapsed() < LATE_MAX) {
+        if let Some((_, socket)) = peer.late_socket.take().filter(|(at, _)| at.elapsed() < LATE_SOCKET_AGE_MAX) {
             let _ = sender.send(socket);
         } else if peer.retry_at.is_none_or(|at| at <= Instant::now()) {
             peer.waiting.retain(|it| !it.is_canceled());
@@ -193,7 +193,7 @@ impl Peer {
             let Err(unsent) = sender.send(socket) else { return };
             socket = unsent;
         }
-        self.late = Some((now, socket));
+        self.late_socket = Some((now, socket));
     }
 }
 
@@ -224,9 +224,9 @@ mod tests {
         let past = Instant::now();
         let failed = Peer { retry_at: Some(past), ..Peer::default() };
         queue.peers.lock().as_mut().unwrap().insert("dead".to_owned(), failed);
-        let busy = queue.ask("busy");
+        let busy = queue.enqueue("busy");
         assert_eq!(calls.recv().unwrap(), "busy");
-        let (dead, live) = (queue.ask("dead"), queue.ask("live"));
+        let (dead, live) = (queue.enqueue("dead"), queue.enqueue("live"));
         [true, true, false].into_iter().for_each(|succeeds| answer.send(succeeds).unwrap());
         assert_eq!([busy, live, dead].map(|it| block_on(it).is_ok()), [true, true, false]);
         assert_eq!(calls.try_iter().collect::<Vec<_>>(), ["live", "dead"]);
@@ -237,10 +237,10 @@ mod tests {
         let (queue, calls, answer, _thread) = host();
         let worked = Peer { called_at: Some(Instant::now()), ..Peer::default() };
         queue.peers.lock().as_mut().unwrap().insert("voter".to_owned(), worked);
-        let busy = queue.ask("busy");
+        let busy = queue.enqueue("busy");
         assert_eq!(calls.recv().unwrap(), "busy");
-        let unknown = queue.ask("unknown");
-        let voter = queue.ask("voter");
+        let unknown = queue.enqueue("unknown");
+        let voter = queue.enqueue("voter");
         [true, true, false].into_iter().for_each(|succeeds| answer.send(succeeds).unwrap());
         assert_eq!([busy, voter, unknown].map(|it| block_on(it).is_ok()), [true, true, false]);
     }
@@ -248,12 +248,12 @@ mod tests {
     #[test]
     fn a_late_socket_serves_the_next_attempt() {
         let (queue, calls, answer, _thread) = host();
-        drop(queue.ask("slow"));
+        drop(queue.enqueue("slow"));
         calls.recv().unwrap();
-        let other = queue.ask("other");
+        let other = queue.enqueue("other");
         [true, true].into_iter().for_each(|succeeds| answer.send(succeeds).unwrap());
         block_on(other).unwrap();
-        assert!(queue.ask("slow").try_recv().unwrap().is_some());
+        assert!(queue.enqueue("slow").try_recv().unwrap().is_some());
         assert_eq!(calls.try_iter().collect::<Vec<_>>(), ["other"]);
     }
 
@@ -263,6 +263,6 @@ mod tests {
         let mut peer = Peer::default();
         peer.deliver(None, Instant::now().checked_sub(Duration::from_secs(5)).unwrap());
         queue.peers.lock().as_mut().unwrap().insert("dead".to_owned(), peer);
-        assert!(queue.ask("dead").try_recv().is_err() && calls.try_recv().is_err());
+        assert!(queue.enqueue("dead").try_recv().is_err() && calls.try_recv().is_err());
     }
 }

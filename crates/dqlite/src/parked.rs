@@ -34,18 +34,18 @@ pub(crate) struct ParkedListener {
 
 impl ParkedListener {
     pub(crate) fn of(bound: &BoundSocket, address: &str) -> Option<ParkedListener> {
-        let is_chosen =
+        let is_autobind =
             |name: &&str| name.len() == 5 && name.bytes().all(|it| it.is_ascii_hexdigit());
-        address.strip_prefix('@').filter(is_chosen)?;
+        address.strip_prefix('@').filter(is_autobind)?;
         let BoundSocket::Abstract(listener) = bound else { return None };
         Some(ParkedListener { address: address.to_owned(), listener: listener.try_clone().ok()? })
     }
 
     /// Parks the socket of a node that has stopped. Returns `None` if it is closed instead.
-    pub(crate) fn keep(self) -> Option<()> {
+    pub(crate) fn park(self) -> Option<()> {
         let listener = self.listener.try_clone().ok()?;
         listener.set_nonblocking(false).ok()?;
-        let (goes_on, wanted) = channel();
+        let (keep_alive, wanted) = channel();
         let close_each = move || {
             while listener.accept().is_ok()
                 || wanted.recv_timeout(RETRY_AFTER) == Err(RecvTimeoutError::Timeout)
@@ -56,7 +56,7 @@ impl ParkedListener {
         if kept.len() == KEPT_MAX {
             kept.pop_front().map(end);
         }
-        kept.push_back((self, goes_on, thread));
+        kept.push_back((self, keep_alive, thread));
         Some(())
     }
 }
@@ -68,8 +68,8 @@ pub(crate) fn free(address: &str) {
     at.and_then(|at| kept.remove(at)).map(end);
 }
 
-fn end((parked, goes_on, thread): ParkedEntry) -> Option<()> {
-    drop(goes_on);
+fn end((parked, keep_alive, thread): ParkedEntry) -> Option<()> {
+    drop(keep_alive);
     // This fails the thread's `accept`.
     rustix::net::shutdown(&parked.listener, rustix::net::Shutdown::Both).ok()?;
     thread.join().ok()

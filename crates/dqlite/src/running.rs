@@ -52,7 +52,7 @@ impl NodeThread {
                 let node = node.map_err(|error| error.to_string())?;
                 let _ = started.send(());
                 let ended = watch(node, asked).await;
-                parked.and_then(ParkedListener::keep);
+                parked.and_then(ParkedListener::park);
                 ended
             })
         };

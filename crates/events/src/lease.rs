@@ -168,7 +168,7 @@ struct Ownership {
     clock: Arc<dyn Clock>,
     renewed: Mutex<LastRenewal>,
     /// If set, failed renewals do not end the lease. Only a takeover by another owner does.
-    outlasts_outages: AtomicBool,
+    survives_outages: AtomicBool,
     /// The first reason of the loss. It never changes afterwards.
     loss: watch::Sender<Option<Loss>>,
 }
@@ -203,10 +203,10 @@ impl Lease {
                 break (at, fence);
             }
         };
-        let outlasts_outages = AtomicBool::new(false);
+        let survives_outages = AtomicBool::new(false);
         let (renewed, loss) =
             (Mutex::new(LastRenewal { at, error: None }), watch::Sender::default());
-        let held = Arc::new(Ownership { db, fence, ttl, clock, renewed, outlasts_outages, loss });
+        let held = Arc::new(Ownership { db, fence, ttl, clock, renewed, survives_outages, loss });
         let renewals = tokio::spawn(held.clone().keep_renewed()).abort_handle();
         Ok(Some(Lease { held, renewals }))
     }
@@ -235,8 +235,8 @@ impl Lease {
     }
 
     /// Keeps the lease through outages. The owner must then check the token in every write.
-    pub(crate) fn outlast_outages(&self) {
-        self.held.outlasts_outages.store(true, Ordering::Relaxed);
+    pub(crate) fn survive_outages(&self) {
+        self.held.survives_outages.store(true, Ordering::Relaxed);
     }
 
     /// Ends the ownership for this reason, unless it has ended. Returns the first reason.
@@ -339,7 +339,7 @@ impl Ownership {
     }
 
     fn loss(&self) -> Option<Loss> {
-        if !self.outlasts_outages.load(Ordering::Relaxed)
+        if !self.survives_outages.load(Ordering::Relaxed)
             && self.clock.monotonic() >= self.deadline()
         {
             let error = self.renewed.lock().error.clone();
@@ -363,10 +363,10 @@ impl Ownership {
 
     async fn keep_renewed(self: Arc<Ownership>) {
         while self.loss().is_none() {
-            let outlasts_outages = self.outlasts_outages.load(Ordering::Relaxed);
+            let survives_outages = self.survives_outages.load(Ordering::Relaxed);
             tokio::select! {
                 biased;
-                () = self.clock.sleep_until(self.deadline()), if !outlasts_outages => {}
+                () = self.clock.sleep_until(self.deadline()), if !survives_outages => {}
                 () = self.renew_when_due() => {}
             }
         }

@@ -71,7 +71,7 @@ pub(crate) struct Poisons {
     /// Name of the consumer.
     pub(crate) consumer: String,
     /// Name of this generation's checkpoints. Equals `consumer` if that has no generations.
-    pub(crate) copy: String,
+    pub(crate) checkpoint_name: String,
     pub(crate) generation: u64,
 }
 
@@ -93,12 +93,12 @@ pub(crate) struct FailedAttempt<'a> {
 impl Poisons {
     /// Names the poison events of a consumer without generations.
     pub(crate) fn of(consumer: &str) -> Poisons {
-        Poisons { consumer: consumer.to_owned(), copy: consumer.to_owned(), generation: 1 }
+        Poisons { consumer: consumer.to_owned(), checkpoint_name: consumer.to_owned(), generation: 1 }
     }
 
     /// Returns the name of the rows with this state.
     pub(crate) fn name(&self, state: State) -> String {
-        let of = if state == State::Skipped { &self.consumer } else { &self.copy };
+        let of = if state == State::Skipped { &self.consumer } else { &self.checkpoint_name };
         format!("poison:{state}:{of}")
     }
 
@@ -133,7 +133,7 @@ impl Poisons {
         self.row(poison).bind(sql.to_owned()).bind(storable(&error.to_string()))
     }
 
-    pub(crate) async fn orders(&self, db: &dyn Database) -> Result<OperatorRequests, DbError> {
+    pub(crate) async fn operator_requests(&self, db: &dyn Database) -> Result<OperatorRequests, DbError> {
         let sql = format!(
             "SELECT {COLUMNS}, locked FROM ev_checkpoint \
              WHERE name IN (?1, ?2) AND (name = ?1 OR locked = 1) ORDER BY position"
@@ -151,7 +151,7 @@ impl Poisons {
 
     /// Decides if an event stops its consumer or is parked. The second result is true if a later
     /// attempt will park it. With a `park_after` of 0, no event is parked.
-    pub(crate) async fn judge(
+    pub(crate) async fn classify_failure(
         &self,
         db: &dyn Database,
         attempt: FailedAttempt<'_>,
@@ -164,7 +164,7 @@ impl Poisons {
         let row = db.read_one(query.bind(self.name(State::Parked))).await?;
         let mut row = row.unwrap_or(Row(Vec::new()));
         let attempts = row.take::<Option<u32>>(0)?.unwrap_or(0).saturating_add(1);
-        let may_park = park_after > 0 && row.take::<u64>(1)? < PARKED_MAX && !will_pass(error);
+        let may_park = park_after > 0 && row.take::<u64>(1)? < PARKED_MAX && !is_transient(error);
         let is_parked = may_park && attempts >= park_after;
         let poison = Poison {
             generation: self.generation,
@@ -186,13 +186,13 @@ impl Poisons {
         state: State,
         position: Option<u64>,
     ) -> Result<Vec<Poison>, DbError> {
-        let is_open = if state == State::Stopped { IS_NOT_PASSED } else { "name <> ?2" };
+        let is_open = if state == State::Stopped { IS_STILL_STOPPED } else { "name <> ?2" };
         let sql = format!(
             "SELECT {COLUMNS} FROM ev_checkpoint p WHERE name = ?1 AND {is_open} AND position {} ?3 \
              ORDER BY position LIMIT {PARKED_MAX}",
             if position.is_some() { "=" } else { ">" }
         );
-        let query = Statement::new(sql).bind(self.name(state)).bind(&self.copy);
+        let query = Statement::new(sql).bind(self.name(state)).bind(&self.checkpoint_name);
         let rows = db.read_all(query.bind(position.unwrap_or(0))).await?;
         rows.into_iter().map(|row| decode(row, state)).collect()
     }
@@ -200,7 +200,7 @@ impl Poisons {
 
 /// Condition that the row `p` of a stopped event still applies: no checkpoint `?2` is past it.
 #[cfg(feature = "projections")]
-pub(crate) const IS_NOT_PASSED: &str = "NOT EXISTS (SELECT 1 FROM ev_checkpoint c \
+pub(crate) const IS_STILL_STOPPED: &str = "NOT EXISTS (SELECT 1 FROM ev_checkpoint c \
     WHERE c.name = ?2 AND c.part = p.part AND c.scanned_to >= p.position)";
 
 fn decode(mut row: Row, state: State) -> Result<Poison, DbError> {
@@ -243,7 +243,7 @@ fn unwrap<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
 }
 
 /// True for an error that is not the event's fault: an outage, or a program that is too old.
-fn will_pass(error: &(dyn Error + 'static)) -> bool {
+fn is_transient(error: &(dyn Error + 'static)) -> bool {
     causes(error).map(unwrap).any(|cause| {
         cause.downcast_ref::<DbError>().is_some_and(DbError::is_temporary)
             || matches!(cause.downcast_ref(), Some(payload::Error::TooNew { .. }))
@@ -276,7 +276,7 @@ pub(crate) fn is_undecoded(error: &(dyn Error + 'static)) -> bool {
 }
 
 /// Turns a handler's panic into an error.
-pub(crate) fn cause_of(panic: Box<dyn Any + Send>) -> BoxError {
+pub(crate) fn panic_to_error(panic: Box<dyn Any + Send>) -> BoxError {
     let text = panic.downcast_ref::<&str>().copied();
     if let Some(text) = text.or(panic.downcast_ref::<String>().map(String::as_str)) {
         return text.into();

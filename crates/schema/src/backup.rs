@@ -39,7 +39,7 @@ pub(super) async fn write(database: &dyn Database, disk: &Arc<dyn Disk>) -> Resu
 }
 
 /// Renames the temporary copy to [`FILE`].
-pub(super) async fn keep(disk: &Arc<dyn Disk>) -> Result<(), Error> {
+pub(super) async fn rename_into_place(disk: &Arc<dyn Disk>) -> Result<(), Error> {
     blocking(disk, |disk| disk.rename(TEMPORARY, FILE).and_then(|()| disk.sync_dir(""))).await
 }
 

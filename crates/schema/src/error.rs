@@ -58,7 +58,7 @@ impl From<DriverError> for DatabaseError {
         let kind = match (&error, error.fate()) {
             (DriverError::NoLeader { .. }, _) => DatabaseErrorKind::NoLeader,
             // A configured limit can look like a lost transaction or a full disk, but would recur.
-            _ if phrases::names_limit(&error.to_string()) => DatabaseErrorKind::Refused,
+            _ if phrases::is_limit_error(&error.to_string()) => DatabaseErrorKind::Refused,
             // A retry may succeed after a lock conflict, a full disk, an I/O error, a damaged copy
             // of the database, or an aborted statement. SQLite's other errors are final.
             (DriverError::Sqlite { code, .. }, _) => match code & 0xFF {

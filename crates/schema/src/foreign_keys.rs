@@ -56,7 +56,7 @@ pub(super) struct ForeignKeys {
     /// What the update may change. `None` for code in Rust, which may change anything.
     changed: Option<ChangedObjects>,
     /// The child tables that the update cannot affect. They are not checked, nor in `before`.
-    spared: BTreeSet<String>,
+    unaffected: BTreeSet<String>,
     /// True while the update wants foreign keys off.
     wants_off: bool,
     /// True while the update wants foreign keys off, but the server has left them on.
@@ -76,8 +76,8 @@ impl ForeignKeys {
     }
 
     /// Extends the checks to all tables, because later files will run before the next check.
-    pub(super) async fn watch_all(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
-        let spared = std::mem::take(&mut self.spared);
+    pub(super) async fn snapshot_all_tables(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+        let spared = std::mem::take(&mut self.unaffected);
         if let Some(before) = &mut self.before {
             before.append(&mut check_children(tx, |table| spared.contains(table)).await?);
         }
@@ -85,20 +85,20 @@ impl ForeignKeys {
     }
 
     /// Records the references that are broken now, for [`ForeignKeys::check`].
-    pub(super) async fn watch(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+    pub(super) async fn snapshot_violations(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
         // This changes nothing. But a client never returns a connection to its pool after a
         // statement that sets `foreign_keys`.
         tx.execute("PRAGMA foreign_keys = ON", params![]).await?;
         if let Some(changed) = self.changed.take() {
-            self.spared = changed.spared_children(tx).await?;
+            self.unaffected = changed.unaffected_children(tx).await?;
         }
-        self.before = Some(check_children(tx, |table| !self.spared.contains(table)).await?);
+        self.before = Some(check_children(tx, |table| !self.unaffected.contains(table)).await?);
         Ok(())
     }
 
-    /// Calls [`ForeignKeys::watch`] if `text` switches `defer_foreign_keys` off. SQLite then
+    /// Calls [`ForeignKeys::snapshot_violations`] if `text` switches `defer_foreign_keys` off. SQLite then
     /// forgets the references that were broken meanwhile, and lets the commit pass.
-    pub(super) async fn watch_deferral(
+    pub(super) async fn snapshot_if_deferral_ends(
         &mut self,
         tx: &mut dyn Tx,
         text: &str,
@@ -107,13 +107,13 @@ impl ForeignKeys {
             .filter_map(|piece| sql::pragma::Pragma::parse_exact(piece.text))
             .any(|pragma| pragma.is("defer_foreign_keys") && pragma.boolean() == Some(false));
         if ends_deferral && self.before.is_none() && are_on(tx).await? {
-            self.watch(tx).await?;
+            self.snapshot_violations(tx).await?;
         }
         Ok(())
     }
 
-    /// Records the tables that `text` may drop or rename, for [`ForeignKeys::damage`].
-    pub(super) async fn watch_parents(
+    /// Records the tables that `text` may drop or rename, for [`ForeignKeys::new_violations`].
+    pub(super) async fn record_altered_tables(
         &mut self,
         tx: &mut dyn Tx,
         text: &str,
@@ -132,7 +132,7 @@ impl ForeignKeys {
     }
 
     /// Describes the foreign keys that the file has broken, unless a later file has repaired them.
-    pub(super) async fn damage(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
+    pub(super) async fn new_violations(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
         let checked = match self.check(tx).await {
             Ok(mismatch) => self.check_parents(tx).await.map(|()| mismatch),
             Err(error) => Err(error),
@@ -145,7 +145,7 @@ impl ForeignKeys {
 
     /// True when the file switched foreign keys, and some references were already broken. The check
     /// only counts them, so a repaired reference can hide a newly broken one.
-    pub(super) fn may_hide_damage(&self) -> bool {
+    pub(super) fn may_hide_violations(&self) -> bool {
         let mut before = self.before.iter().flat_map(BTreeMap::values);
         self.was_on.is_some() && before.any(|checked| matches!(checked, KeyCheck::Orphans(1.., _)))
     }
@@ -174,7 +174,7 @@ impl ForeignKeys {
             return Ok(());
         }
         if was_on && self.before.is_none() {
-            self.watch(tx).await?;
+            self.snapshot_violations(tx).await?;
         }
         match tx.execute(if on { ON } else { OFF }, params![]).await {
             Err(error) if error.kind != DatabaseErrorKind::Refused => return Err(error),
@@ -188,7 +188,7 @@ impl ForeignKeys {
     }
 
     /// Refuses a statement that could change child rows, if the server cannot switch the keys off.
-    pub(super) async fn admit(&self, tx: &mut dyn Tx, text: &str) -> Result<(), DatabaseError> {
+    pub(super) async fn refuse_if_cascading(&self, tx: &mut dyn Tx, text: &str) -> Result<(), DatabaseError> {
         if !self.is_stuck {
             return Ok(());
         }
@@ -229,7 +229,7 @@ impl ForeignKeys {
     /// do not count. Returns SQLite's error if the update has left a table that cannot be checked.
     pub(super) async fn check(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
         let Some(before) = &self.before else { return Ok(None) };
-        let after = check_children(tx, |table| !self.spared.contains(table)).await?;
+        let after = check_children(tx, |table| !self.unaffected.contains(table)).await?;
         let orphans = |checked: &KeyCheck| match checked {
             KeyCheck::Orphans(count, _) => *count,
             KeyCheck::Mismatch(_) => 0,

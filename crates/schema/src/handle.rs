@@ -303,31 +303,31 @@ impl Cluster {
         // safe, because each attempt applies only the updates that the database lacks.
         let mut in_doubt = false;
         let mut retries = Retries::default();
-        let tried = loop {
+        let result = loop {
             let error = match self.attempt(&mut own, &database, &disk, deadline).await {
-                Ok(tried) => break tried,
+                Ok(result) => break result,
                 Err(error) => error,
             };
             in_doubt |= error.is_outcome_unknown();
             retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
         };
 
-        self.record_awaited(&tried.awaited);
-        let status = tried.behind.map_or(Status::Ready, Status::Waiting);
+        self.record_awaited(&result.awaited);
+        let status = result.behind.map_or(Status::Ready, Status::Waiting);
         self.manage_row(&own, status);
         if status != Status::Ready {
             return Ok((status, None));
         }
 
-        if own.registration.is_none() && (tried.initial == 0 || tried.no_nodes || in_doubt) {
+        if own.registration.is_none() && (result.initial == 0 || result.no_nodes || in_doubt) {
             // A retry is safe, because `initial_row` inserts only if `quire_nodes` is empty.
             let mut retries = Retries::default();
             while let Err(error) = initial_row(&*database, *deadline, &own).await {
                 retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
             }
         }
-        if tried.has_migrated || in_doubt {
-            let (from, to) = (tried.initial, own.level.schema);
+        if result.has_migrated || in_doubt {
+            let (from, to) = (result.initial, own.level.schema);
             tracing::info!(from, to, "the schema was brought up to date");
             return Ok((Status::Ready, Some(own)));
         }
@@ -372,17 +372,17 @@ impl Cluster {
             gate.send_replace(Gate::Migrating(*since.get_or_init(Instant::now)));
         };
         let mut running = Box::pin(attempt(self.schema()?, own, database, disk, on_change));
-        let tried = match timeout(deadline.left(), &mut running).await {
-            Ok(tried) => tried,
+        let result = match timeout(deadline.left(), &mut running).await {
+            Ok(result) => result,
             Err(_) if migrating.get().is_some() => running.await,
             Err(_) => Err(deadline.error(DatabaseErrorKind::Busy)),
         };
         deadline.extend(migrating.get().map(Instant::elapsed).unwrap_or_default());
-        let is_final = tried.as_ref().is_err_and(|error| error.fate() == Fate::Reject);
+        let is_final = result.as_ref().is_err_and(|error| error.fate() == Fate::Reject);
         let has_update_failed = is_final && migrating.get().is_some();
         self.inner.has_update_failed.store(has_update_failed, Ordering::Relaxed);
 
-        if let Err(Error::NodeBehind | Error::Inconsistent) = tried
+        if let Err(Error::NodeBehind | Error::Inconsistent) = result
             && let Some(registration) = &own.registration
         {
             let lower = |mut tx: Work| async move {
@@ -391,7 +391,7 @@ impl Cluster {
             let fits = run(&**database, *deadline, lower).await?;
             self.inner.fits_database.store(fits, Ordering::Relaxed);
         }
-        tried
+        result
     }
 
     async fn notify_nodes(&self, own: &OwnNode) {
@@ -412,7 +412,7 @@ impl Cluster {
             Some(own) => peer.id != own.id,
             None => peer.address != own.address && peer.address != UNCLUSTERED,
         };
-        let tell = async |peer: &nodes::NodeRow| {
+        let notify_peer = async |peer: &nodes::NodeRow| {
             if let Err(error) = notify.upgraded(peer).await {
                 tracing::warn!(
                     peer = peer.address,
@@ -421,7 +421,7 @@ impl Cluster {
                 );
             }
         };
-        futures::future::join_all(peers.iter().filter(is_other).map(tell)).await;
+        futures::future::join_all(peers.iter().filter(is_other).map(notify_peer)).await;
     }
 
     /// Waits until the gate is open. Calls [`Cluster::ensure_schema`] after each change that

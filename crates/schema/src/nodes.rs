@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::database::Tx;
-use super::database::query::{config, count_own, execute, has_table, rows, update_one};
+use super::database::query::{config, count_in_gate_tables, execute, has_table, rows, update_one};
 use super::error::Error;
 use super::gate::level::Level;
 use super::gate::status::NodeStatus;
@@ -188,7 +188,7 @@ pub async fn pending_by_address(tx: &mut dyn Tx, address: &str) -> Result<NodeRo
 /// [`Error::AlreadyDefined`]: a node already has the new name.
 pub async fn rename(tx: &mut dyn Tx, old: &str, new: &str) -> Result<(), Error> {
     let sql = "SELECT count(*) FROM quire_nodes WHERE name = ?";
-    if count_own(tx, sql, params![new]).await? > 0 {
+    if count_in_gate_tables(tx, sql, params![new]).await? > 0 {
         return Err(Error::AlreadyDefined);
     }
     update_one(tx, "UPDATE quire_nodes SET name = ? WHERE name = ?", params![new, old]).await
@@ -196,7 +196,7 @@ pub async fn rename(tx: &mut dyn Tx, old: &str, new: &str) -> Result<(), Error> 
 
 /// Returns the number of nodes that are not pending.
 pub async fn nodes_count(tx: &mut dyn Tx) -> Result<u64, Error> {
-    count_own(tx, "SELECT count(*) FROM quire_nodes WHERE pending = 0", params![]).await
+    count_in_gate_tables(tx, "SELECT count(*) FROM quire_nodes WHERE pending = 0", params![]).await
 }
 
 /// Returns true when another node has a higher level than the node at this address.

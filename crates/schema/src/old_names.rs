@@ -52,7 +52,7 @@ pub(super) async fn keep(tx: &mut dyn Tx) -> Result<(), Error> {
 }
 
 /// Returns the new names that belong to the application, in a database with the old names.
-pub(super) async fn taken(tx: &mut dyn Tx) -> Result<Vec<String>, Error> {
+pub(super) async fn names_taken_by_app(tx: &mut dyn Tx) -> Result<Vec<String>, Error> {
     let sql = "SELECT lower(name) FROM sqlite_master WHERE name LIKE 'quire%'";
     let mut names: Vec<String> = rows(tx, sql, params![]).await?;
     names.retain(|name| name.strip_prefix("quire_").is_some_and(|old| GATE.contains(&old)));
@@ -69,8 +69,8 @@ pub async fn with_present_names<'t>(mut tx: Box<dyn Tx + 't>) -> Result<Box<dyn 
     if !are_used(&mut *tx).await? {
         return Ok(tx);
     }
-    let taken = taken(&mut *tx).await?;
-    Ok(Box::new(OldNamesTx { tx, taken }))
+    let names_taken_by_app = names_taken_by_app(&mut *tx).await?;
+    Ok(Box::new(OldNamesTx { tx, names_taken_by_app }))
 }
 
 /// Renames the gate's tables, and drops the tables of Quire 0.1 that the gate no longer uses. An
@@ -107,15 +107,15 @@ pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> 
 struct OldNamesTx<'t> {
     tx: Box<dyn Tx + 't>,
     /// New names that belong to the application. Only the gate's statements get them replaced.
-    taken: Vec<String>,
+    names_taken_by_app: Vec<String>,
 }
 
-fn translate(sql: &str, taken: &[String]) -> String {
+fn translate(sql: &str, names_taken_by_app: &[String]) -> String {
     let mut translated = String::with_capacity(sql.len());
     for word in sql.split_inclusive(ends_name) {
         let name = word.trim_end_matches(ends_name);
         let is_gates = name.strip_prefix("quire_").is_some_and(|old| GATE.contains(&old))
-            && !taken.iter().any(|taken| taken == name);
+            && !names_taken_by_app.iter().any(|names_taken_by_app| names_taken_by_app == name);
         translated += word.strip_prefix("quire_").filter(|_| is_gates).unwrap_or(word);
     }
     translated
@@ -123,11 +123,11 @@ fn translate(sql: &str, taken: &[String]) -> String {
 
 impl Tx for OldNamesTx<'_> {
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
-        Box::pin(async move { self.tx.execute(&translate(sql, &self.taken), params).await })
+        Box::pin(async move { self.tx.execute(&translate(sql, &self.names_taken_by_app), params).await })
     }
 
     fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
-        Box::pin(async move { self.tx.query(&translate(sql, &self.taken), params).await })
+        Box::pin(async move { self.tx.query(&translate(sql, &self.names_taken_by_app), params).await })
     }
 
     fn exempt(&mut self) -> Answer<'_, ()> {

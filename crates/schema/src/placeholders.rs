@@ -23,7 +23,7 @@ pub(crate) enum ValueNeed {
     /// It stands in a comment.
     Never,
     /// It stands in a string, where it may be meant as text.
-    Perhaps,
+    Ambiguous,
     Always,
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn find(text: &str) -> Vec<Placeholder<'_>> {
         let need = if sql::is_blank(token) {
             ValueNeed::Never
         } else if is_quoted && !is_envsub {
-            ValueNeed::Perhaps
+            ValueNeed::Ambiguous
         } else {
             ValueNeed::Always
         };

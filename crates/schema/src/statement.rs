@@ -117,7 +117,7 @@ pub(super) fn tables(statement: &str) -> Vec<(Use, &str)> {
 }
 
 /// True when a statement reads `table` outside of NOT IN and NOT EXISTS, which yield no rows.
-pub(super) fn takes_rows(statement: &str, table: &str) -> bool {
+pub(super) fn selects_rows_from(statement: &str, table: &str) -> bool {
     let tokens = tokens(statement);
     // One entry for each open parenthesis.
     let mut negated = Vec::new();

@@ -72,7 +72,7 @@ impl Barrier {
     }
 
     /// Handles the system calls that a seccomp filter pauses, until no process has that filter.
-    pub(crate) fn answer(&self, listener: SeccompListener) -> std::io::Result<()> {
+    pub(crate) fn handle_calls(&self, listener: SeccompListener) -> std::io::Result<()> {
         let listener = Arc::new(listener);
         // After the end of the lease nobody reads the queues, so the calls stay paused.
         while let Some(call) = listener.receive()? {
@@ -89,8 +89,8 @@ impl Barrier {
 
     /// Waits until the cluster has all that the files have committed before the call.
     pub(crate) async fn sync(&self) -> Result<()> {
-        let (tell, synced) = oneshot::channel();
-        let _ = self.waiting.send(SyncWaiter::Supervisor(tell));
+        let (reply, synced) = oneshot::channel();
+        let _ = self.waiting.send(SyncWaiter::Supervisor(reply));
         match synced.await {
             Ok(()) => Ok(()),
             Err(_) => Err(self.lease.ended().await.into()),
@@ -114,7 +114,7 @@ impl Barrier {
             for waiter in waiting.into_iter().take_while(|_| self.lease.is_valid()) {
                 match waiter {
                     SyncWaiter::Output(call) => call.resume(),
-                    SyncWaiter::Supervisor(tell) => _ = tell.send(()),
+                    SyncWaiter::Supervisor(reply) => _ = reply.send(()),
                 }
             }
         }

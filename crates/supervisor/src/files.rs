@@ -98,34 +98,34 @@ impl fmt::Display for SupervisedState {
 pub(crate) struct ProgramFiles {
     pub path: PathBuf,
     state: File,
-    say: PrintLine,
+    print_line: PrintLine,
 }
 
 impl ProgramFiles {
     /// Fails if another supervisor has the file.
-    pub(crate) fn lock(path: &Path, say: PrintLine) -> Result<ProgramFiles> {
+    pub(crate) fn lock(path: &Path, print_line: PrintLine) -> Result<ProgramFiles> {
         let path = resolve(path)?;
         let directory = path.parent().filter(|_| !path.is_dir()).context("this is a directory")?;
         fs::create_dir_all(directory)?;
 
-        let named = beside(&path, "-supervised");
-        let is_new = !named.exists();
+        let state_path = beside(&path, "-supervised");
+        let is_new = !state_path.exists();
         let state =
-            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&named)?;
+            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&state_path)?;
         ensure!(
             state.try_lock().is_ok(),
             "another `quire run` has this file: use --join to run a command beside its program"
         );
         if let Ok(file) = path.metadata() {
-            give_access(&named, &file, 0o777)?;
+            copy_permissions(&state_path, &file, 0o777)?;
         } else if is_new {
-            give_access(&named, &directory.metadata()?, 0o664)?;
+            copy_permissions(&state_path, &directory.metadata()?, 0o664)?;
         }
         File::open(directory)?.sync_all()?;
-        Ok(ProgramFiles { path, state, say })
+        Ok(ProgramFiles { path, state, print_line })
     }
 
-    pub(crate) fn standby(&self) -> PathBuf {
+    pub(crate) fn standby_path(&self) -> PathBuf {
         beside(&self.path, "-standby")
     }
 
@@ -137,7 +137,7 @@ impl ProgramFiles {
     }
 
     /// Names a process that has the file open in SQLite, if its locks show one.
-    pub(crate) fn user(&self) -> Option<String> {
+    pub(crate) fn locking_process(&self) -> Option<String> {
         let lock =
             fcntl_getlk(File::open(&self.path).ok()?, &FlockType::WriteLock.into()).ok()??;
         Some(
@@ -160,15 +160,15 @@ impl ProgramFiles {
             && self.has_database()
         {
             self.apply_side_files()?;
-            fs::copy(&self.path, self.standby())?;
-            Replica::adopt(&self.standby(), revision)?;
+            fs::copy(&self.path, self.standby_path())?;
+            Replica::adopt(&self.standby_path(), revision)?;
         }
         Ok(())
     }
 
     /// Replaces the file by [`PLACEHOLDER`]. The standby's copy began at the revision `seeded`, and is at
     /// the cluster's revision `now`. Fails if the file may have rows that the user wants.
-    pub(crate) fn clear(
+    pub(crate) fn replace_with_placeholder(
         &self,
         database: &str,
         seeded: Option<Revision>,
@@ -188,16 +188,16 @@ impl ProgramFiles {
             }
             _ => self.remove_if_equal(database)?,
         }
-        self.make_room()?;
+        self.set_aside_old()?;
         self.set_state(SupervisedState::Waiting)?;
-        Ok(fs::write(&self.path, PLACEHOLDER).and_then(|()| self.give_access_to(&self.path))?)
+        Ok(fs::write(&self.path, PLACEHOLDER).and_then(|()| self.restore_permissions(&self.path))?)
     }
 
     /// Removes a user's file if the standby's copy is equal to it, as after an import.
     fn remove_if_equal(&self, database: &str) -> Result<()> {
         self.apply_side_files()?;
         ensure!(
-            self.path.metadata()?.len() == 0 || have_equal_pages(&self.path, &self.standby())?,
+            self.path.metadata()?.len() == 0 || have_equal_pages(&self.path, &self.standby_path())?,
             "the file differs from the database {database} of the cluster. To run with the \
              cluster's rows, move the file away. To give up the cluster's rows, also those that \
              other machines have written since, use `quire import --replace {database} {}`",
@@ -206,9 +206,9 @@ impl ProgramFiles {
         Ok(fs::remove_file(&self.path)?)
     }
 
-    fn make_room(&self) -> io::Result<()> {
+    fn set_aside_old(&self) -> io::Result<()> {
         if let Some(kept) = self.set_aside("-old")? {
-            (self.say)(&format!(
+            (self.print_line)(&format!(
                 "the cluster's rows replace the file, which is kept as {}",
                 kept.display()
             ));
@@ -239,19 +239,19 @@ impl ProgramFiles {
 
     /// Makes the standby's copy the program's file.
     pub(crate) fn install(&self, copy: Replica, running: SupervisedState) -> Result<()> {
-        self.make_room()?;
+        self.set_aside_old()?;
         self.set_state(running)?;
         copy.move_out(&self.path)?;
-        Ok(self.give_access_to(&self.path)?)
+        Ok(self.restore_permissions(&self.path)?)
     }
 
     /// Gives a file the owner and the mode that `FILE` has had.
-    fn give_access_to(&self, path: &Path) -> io::Result<()> {
-        give_access(path, &self.state.metadata()?, 0o777)
+    fn restore_permissions(&self, path: &Path) -> io::Result<()> {
+        copy_permissions(path, &self.state.metadata()?, 0o777)
     }
 }
 
-fn give_access(path: &Path, like: &Metadata, mask: u32) -> io::Result<()> {
+fn copy_permissions(path: &Path, like: &Metadata, mask: u32) -> io::Result<()> {
     // Only root may give a file away, and only its owner may change its mode.
     let _ = unix::chown(path, Some(like.uid()), Some(like.gid()));
     match fs::set_permissions(path, Permissions::from_mode(like.mode() & mask)) {

@@ -35,7 +35,7 @@ const ADMITTED: u8 = 0;
 const REFUSED: u8 = 1;
 
 const COMMANDS_MAX: u32 = 256;
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const RETRY_EVERY: Duration = Duration::from_millis(200);
 
 /// Time that a command has to end, after the program has ended.
 const GRACE: Duration = Duration::from_secs(3);
@@ -55,41 +55,41 @@ fn check_peer(stream: &UnixStream, file: &Path) -> io::Result<()> {
 /// The supervisor's side.
 pub(crate) struct JoinedCommands {
     /// Each command has a permit.
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     must_end: watch::Sender<bool>,
 }
 
 impl JoinedCommands {
-    pub(crate) fn admit(socket: u64, barrier: &Arc<Barrier>) -> Result<JoinedCommands> {
-        let room = Arc::new(Semaphore::new(COMMANDS_MAX as usize));
+    pub(crate) fn listen(socket: u64, barrier: &Arc<Barrier>) -> Result<JoinedCommands> {
+        let permits = Arc::new(Semaphore::new(COMMANDS_MAX as usize));
         let must_end = watch::Sender::new(false);
         let socket =
             UnixListener::bind(address(socket)).context("the socket for joined commands")?;
-        tokio::spawn(accept(socket, barrier.clone(), room.clone(), must_end.subscribe()));
-        Ok(JoinedCommands { room, must_end })
+        tokio::spawn(accept(socket, barrier.clone(), permits.clone(), must_end.subscribe()));
+        Ok(JoinedCommands { permits, must_end })
     }
 
     /// Asks all commands to end, and waits a moment for that.
     pub(crate) async fn end(&self) {
         self.must_end.send_replace(true);
         // A command that keeps running can send no output after the end of the lease.
-        let _ = timeout(2 * GRACE, self.room.acquire_many(COMMANDS_MAX)).await;
+        let _ = timeout(2 * GRACE, self.permits.acquire_many(COMMANDS_MAX)).await;
     }
 }
 
 async fn accept(
     socket: UnixListener,
     barrier: Arc<Barrier>,
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     must_end: watch::Receiver<bool>,
 ) {
     while !*must_end.borrow() {
-        match (socket.accept().await, room.clone().try_acquire_owned()) {
+        match (socket.accept().await, permits.clone().try_acquire_owned()) {
             (Ok((stream, _)), Ok(permit)) if !*must_end.borrow() => {
                 // If this fails, the command finds its socket closed, and tries again.
                 tokio::spawn(serve(stream, barrier.clone(), must_end.clone(), permit));
             }
-            _ => sleep(LOOK_EVERY).await,
+            _ => sleep(RETRY_EVERY).await,
         }
     }
 }
@@ -107,7 +107,7 @@ async fn serve(
     let listener = timeout(GRACE, receive).await??;
     barrier.spawn("quire-joined", move |barrier| {
         // A descriptor that is no listener must not stop the program.
-        let _ = barrier.answer(listener);
+        let _ = barrier.handle_calls(listener);
         Ok(())
     })?;
     stream.write_u8(ADMITTED).await?;
@@ -156,19 +156,19 @@ async fn send_listener(file: &Path, listener: &SeccompListener) -> io::Result<Un
 async fn wait_for_supervisor(
     file: &Path,
     listener: &SeccompListener,
-    say: PrintLine,
+    print_line: PrintLine,
 ) -> Result<UnixStream> {
-    let mut has_told = false;
+    let mut has_printed = false;
     loop {
         match send_listener(file, listener).await {
             Ok(stream) => return Ok(stream),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 return Err(error).context(format!("join as the owner of {}", file.display()));
             }
-            Err(_) if std::mem::replace(&mut has_told, true) => {}
-            Err(_) => say(&format!("waiting: no program runs here with {}", file.display())),
+            Err(_) if std::mem::replace(&mut has_printed, true) => {}
+            Err(_) => print_line(&format!("waiting: no program runs here with {}", file.display())),
         }
-        sleep(LOOK_EVERY).await;
+        sleep(RETRY_EVERY).await;
     }
 }
 
@@ -177,14 +177,14 @@ pub async fn join(
     file: &Path,
     command: &[OsString],
     mut signals: SignalForwarder,
-    say: PrintLine,
+    print_line: PrintLine,
 ) -> Result<u8> {
     let file = files::resolve(file)?;
     let (filtered, listener) = FilteredThread::start()?;
     let mut supervisor = tokio::select! {
         biased;
-        () = signals.asked_to_end() => return Err(ProgramStopped("the command was not run".into()).into()),
-        stream = wait_for_supervisor(&file, &listener, say) => stream?,
+        () = signals.wait_for_termination() => return Err(ProgramStopped("the command was not run".into()).into()),
+        stream = wait_for_supervisor(&file, &listener, print_line) => stream?,
     };
     // Only the supervisor may hold the listener, so that all output fails once it has ended.
     drop(listener);

@@ -54,7 +54,7 @@ impl Supervisor {
         SupervisorRequest { supervisor: self.id, databases, action }
     }
 
-    pub(crate) async fn ask(
+    pub(crate) async fn send_action(
         &self,
         action: SupervisorAction,
     ) -> Result<SupervisorResponse, DriverError> {
@@ -85,27 +85,27 @@ pub(crate) struct ProgramLease {
 }
 
 impl ProgramLease {
-    /// Starts to renew the lease that was asked for at `asked`, and granted with `taken`.
-    pub(crate) fn keep(
+    /// Starts to renew the lease that was asked for at `requested_at`, and granted with `granted`.
+    pub(crate) fn start_renewing(
         supervisor: &Supervisor,
-        asked: Duration,
-        taken: &SupervisorResponse,
+        requested_at: Duration,
+        granted: &SupervisorResponse,
     ) -> Arc<ProgramLease> {
         let lease = Arc::new(ProgramLease {
-            until_ms: AtomicU64::new(end_ms(asked)),
+            until_ms: AtomicU64::new(end_ms(requested_at)),
             ended: watch::Sender::new(None),
             failure: Mutex::default(),
             handover: Notify::new(),
         });
-        let kept = lease.clone();
+        let for_task = lease.clone();
         let supervisor = supervisor.clone();
-        let taken = taken.clone();
+        let granted = granted.clone();
         tokio::spawn(async move {
             tokio::select! {
                 biased;
-                _ = kept.ended() => {}
-                why = kept.run_out() => kept.end(why),
-                why = kept.renew(&supervisor, &taken) => kept.end(why),
+                _ = for_task.ended() => {}
+                why = for_task.wait_for_expiry() => for_task.end(why),
+                why = for_task.renew(&supervisor, &granted) => for_task.end(why),
             }
         });
         lease
@@ -127,7 +127,7 @@ impl ProgramLease {
         why.unwrap_or_else(|| ProgramStopped("the lease has ended".to_owned()))
     }
 
-    async fn run_out(&self) -> String {
+    async fn wait_for_expiry(&self) -> String {
         while self.is_valid() {
             sleep(RENEW_EVERY / 5).await;
         }
@@ -136,20 +136,20 @@ impl ProgramLease {
     }
 
     /// Returns only with the reason why the lease is lost.
-    async fn renew(&self, supervisor: &Supervisor, taken: &SupervisorResponse) -> String {
+    async fn renew(&self, supervisor: &Supervisor, granted: &SupervisorResponse) -> String {
         loop {
-            let asked = now();
+            let requested_at = now();
             let next = Instant::now() + RENEW_EVERY;
-            match supervisor.ask(SupervisorAction::Renew).await {
+            match supervisor.send_action(SupervisorAction::Renew).await {
                 Ok(renewed) => {
                     let ids = |of: &SupervisorResponse| {
                         Vec::from_iter(of.databases.iter().map(|it| it.at.database))
                     };
-                    if ids(&renewed) != ids(taken) {
+                    if ids(&renewed) != ids(granted) {
                         return "a database was replaced, as by a restore".to_owned();
                     }
-                    let extend = |until_ms| (millis(now()) < until_ms).then_some(end_ms(asked));
-                    // If it has run out meanwhile, `run_out` says so.
+                    let extend = |until_ms| (millis(now()) < until_ms).then_some(end_ms(requested_at));
+                    // If it has run out meanwhile, `wait_for_expiry` says so.
                     let _ = self.until_ms.fetch_update(Ordering::SeqCst, Ordering::SeqCst, extend);
                     *self.failure.lock() = None;
                     if renewed.must_hand_over {
@@ -164,6 +164,6 @@ impl ProgramLease {
     }
 }
 
-fn end_ms(asked: Duration) -> u64 {
-    millis(asked + SUPERVISOR_LEASE - DRIFT_MAX)
+fn end_ms(requested_at: Duration) -> u64 {
+    millis(requested_at + SUPERVISOR_LEASE - DRIFT_MAX)
 }

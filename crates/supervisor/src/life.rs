@@ -41,7 +41,7 @@ struct LeaseHolder {
     files: Vec<ProgramFiles>,
     lease: Arc<ProgramLease>,
     signals: SignalForwarder,
-    say: PrintLine,
+    print_line: PrintLine,
     /// `None` until the files are synced.
     barrier: Option<Arc<Barrier>>,
 }
@@ -60,35 +60,35 @@ pub async fn run(
     client: Client,
     settings: RunSettings,
     mut signals: SignalForwarder,
-    say: PrintLine,
+    print_line: PrintLine,
 ) -> Result<u8> {
     let (filtered, listener) = FilteredThread::start()?;
     let lock = |(_, path): &(_, std::path::PathBuf)| {
-        ProgramFiles::lock(path, say).with_context(|| path.display().to_string())
+        ProgramFiles::lock(path, print_line).with_context(|| path.display().to_string())
     };
     let files = settings.files.iter().map(lock).collect::<Result<Vec<_>>>()?;
     let supervisor =
         Supervisor::new(client, settings.files.iter().map(|it| it.0.clone()).collect());
 
-    let taken = tokio::select! {
+    let granted = tokio::select! {
         biased;
-        () = signals.asked_to_end() => return Ok(0),
-        taken = WaitingSupervisor::new(&supervisor, &files, say).take_lease(&settings.machine) => taken?,
+        () = signals.wait_for_termination() => return Ok(0),
+        granted = WaitingSupervisor::new(&supervisor, &files, print_line).take_lease(&settings.machine) => granted?,
     };
-    let lease = ProgramLease::keep(&supervisor, taken.asked, &taken.answer);
+    let lease = ProgramLease::start_renewing(&supervisor, granted.requested_at, &granted.answer);
     let mut primary = LeaseHolder {
         settings,
         supervisor,
         files,
         lease: lease.clone(),
         signals,
-        say,
+        print_line,
         barrier: None,
     };
     let end = tokio::select! {
         biased;
         stopped = lease.ended() => Err(stopped.into()),
-        end = primary.run(taken, &filtered, listener) => end,
+        end = primary.run(granted, &filtered, listener) => end,
     };
     primary.finish(end).await
 }
@@ -96,20 +96,20 @@ pub async fn run(
 impl LeaseHolder {
     async fn run(
         &mut self,
-        taken: GrantedLease,
+        granted: GrantedLease,
         filtered: &FilteredThread,
         listener: SeccompListener,
     ) -> Result<ProgramEnd> {
         let socket = SplitMix::from_system().next_u64();
         let mut installed = Vec::new();
         for ((files, copy), committed) in
-            self.files.iter().zip(taken.copies).zip(taken.answer.databases)
+            self.files.iter().zip(granted.copies).zip(granted.answer.databases)
         {
             let file = install(files, copy, committed, socket).await;
             installed.push(file.with_context(|| files.path.display().to_string())?);
         }
         if let code @ 1.. = self.run_before().await? {
-            (self.say)("the command of --before has failed, so none of its changes is kept");
+            (self.print_line)("the command of --before has failed, so none of its changes is kept");
             return Ok(ProgramEnd::Exited(code));
         }
 
@@ -117,9 +117,9 @@ impl LeaseHolder {
         let barrier = Barrier::start(self.supervisor.clone(), self.lease.clone(), synced)?;
         self.barrier = Some(barrier.clone());
         barrier.sync().await?;
-        barrier.spawn("quire-barrier", move |barrier| Ok(barrier.answer(listener)?))?;
+        barrier.spawn("quire-barrier", move |barrier| Ok(barrier.handle_calls(listener)?))?;
 
-        let joined = JoinedCommands::admit(socket, &barrier)?;
+        let joined = JoinedCommands::listen(socket, &barrier)?;
         let end = self.run_program(&barrier, filtered, &joined).await?;
         barrier.sync().await?;
         guard::compare(&barrier).await?;
@@ -140,11 +140,11 @@ impl LeaseHolder {
         joined: &JoinedCommands,
     ) -> Result<ProgramEnd> {
         let mut unopened = UnopenedFiles::watch(&self.files);
-        (self.say)("this machine has the lease, and starts the program");
+        (self.print_line)("this machine has the lease, and starts the program");
         let program = match filtered.spawn(&self.settings.command).await {
             Ok(program) => program,
             Err(error) => {
-                (self.say)(&format!("{error:#}"));
+                (self.print_line)(&format!("{error:#}"));
                 return Ok(ProgramEnd::Exited(EXIT_NOT_STARTED));
             }
         };
@@ -153,10 +153,10 @@ impl LeaseHolder {
             code = program.wait(&mut self.signals) => ProgramEnd::Exited(code?),
             () = self.lease.handover.notified() => ProgramEnd::HandedOver,
             error = guard::watch(barrier) => return Err(error),
-            mistake = unopened.find_mistake(self.say) => ProgramEnd::WrongFile(mistake),
+            mistake = unopened.detect_wrong_file(self.print_line) => ProgramEnd::WrongFile(mistake),
         };
         if let ProgramEnd::Exited(0) = end {
-            unopened.warn(self.say);
+            unopened.warn(self.print_line);
         }
 
         let end_program = async {
@@ -175,11 +175,11 @@ impl LeaseHolder {
         let synced = self.barrier.iter().flat_map(|barrier| &barrier.files);
         let pairs: Vec<_> = self.files.iter().zip(synced).collect();
         let differing = pairs.iter().find(|(_, synced)| synced.differs());
-        let alert = differing.map(|(files, _)| self.keep_differing(files)).transpose()?;
+        let alert = differing.map(|(files, _)| self.set_aside_differing(files)).transpose()?;
 
         // If this fails, the next machine waits for the end of the lease.
         let release = SupervisorAction::Release { alert: alert.as_deref().unwrap_or("").into() };
-        let _ = self.supervisor.ask(release).await;
+        let _ = self.supervisor.send_action(release).await;
         if let Some(alert) = alert {
             return Err(ProgramStopped(alert).into());
         }
@@ -200,7 +200,7 @@ impl LeaseHolder {
     }
 
     /// Moves a file that was changed without SQLite to `FILE-differs`. Returns the alert's text.
-    fn keep_differing(&self, files: &ProgramFiles) -> Result<String> {
+    fn set_aside_differing(&self, files: &ProgramFiles) -> Result<String> {
         let kept = files.set_aside("-differs")?.unwrap_or_default();
         Ok(format!(
             "something has changed {} on {} without SQLite. The program may have read wrong pages, so \

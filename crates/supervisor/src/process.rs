@@ -16,7 +16,7 @@ use tokio::signal::unix::{self, SignalKind};
 
 use crate::kernel::{self, SeccompListener};
 
-const PASSED_ON: [Signal; 6] =
+const FORWARDED: [Signal; 6] =
     [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP, Signal::USR1, Signal::USR2];
 
 type FilteredJob = Box<dyn FnOnce() + Send>;
@@ -28,9 +28,9 @@ pub(crate) struct FilteredThread(mpsc::Sender<FilteredJob>);
 impl FilteredThread {
     pub(crate) fn start() -> Result<(FilteredThread, SeccompListener)> {
         let (jobs, queue) = mpsc::channel::<FilteredJob>();
-        let (tell, installed) = mpsc::channel();
+        let (reply, installed) = mpsc::channel();
         std::thread::Builder::new().name("quire-filtered".into()).spawn(move || {
-            if tell.send(kernel::install_filter()).is_ok() {
+            if reply.send(kernel::install_filter()).is_ok() {
                 queue.into_iter().for_each(|job| job());
             }
         })?;
@@ -45,38 +45,38 @@ impl FilteredThread {
         &self,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
-        let (tell, done) = mpsc::channel();
+        let (reply, done) = mpsc::channel();
         // If the thread has ended, the answer's channel says so.
-        let _ = self.0.send(Box::new(move || drop(tell.send(job()))));
+        let _ = self.0.send(Box::new(move || drop(reply.send(job()))));
         Ok(tokio::task::spawn_blocking(move || done.recv()).await??)
     }
 
-    pub(crate) async fn spawn(&self, words: &[OsString]) -> Result<Child> {
-        let words = words.to_vec();
-        self.run(move || Child::spawn(&words)).await?
+    pub(crate) async fn spawn(&self, argv: &[OsString]) -> Result<Child> {
+        let argv = argv.to_vec();
+        self.run(move || Child::spawn(&argv)).await?
     }
 }
 
 /// Receives the signals that a supervisor forwards, and `SIGCHLD`.
 pub struct SignalForwarder {
-    passed_on: SelectAll<BoxStream<'static, Signal>>,
+    forwarded: SelectAll<BoxStream<'static, Signal>>,
     children: unix::Signal,
 }
 
 impl SignalForwarder {
     pub fn new(listen: fn(SignalKind) -> io::Result<unix::Signal>) -> io::Result<SignalForwarder> {
-        let mut passed_on = SelectAll::new();
-        for signal in PASSED_ON {
+        let mut forwarded = SelectAll::new();
+        for signal in FORWARDED {
             let mut listener = listen(SignalKind::from_raw(signal.as_raw()))?;
             let arrivals = stream::poll_fn(move |context| listener.poll_recv(context));
-            passed_on.push(arrivals.map(move |()| signal).boxed());
+            forwarded.push(arrivals.map(move |()| signal).boxed());
         }
-        Ok(SignalForwarder { passed_on, children: listen(SignalKind::child())? })
+        Ok(SignalForwarder { forwarded, children: listen(SignalKind::child())? })
     }
 
     /// Waits for a signal that asks to end, while no program runs.
-    pub(crate) async fn asked_to_end(&mut self) {
-        while let Some(signal) = self.passed_on.next().await {
+    pub(crate) async fn wait_for_termination(&mut self) {
+        while let Some(signal) = self.forwarded.next().await {
             if [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP].contains(&signal) {
                 return;
             }
@@ -88,9 +88,9 @@ pub(crate) struct Child(Pid);
 
 impl Child {
     /// Starts a command. It has the filter if the calling thread has, and ends with that thread.
-    pub(crate) fn spawn(words: &[OsString]) -> Result<Child> {
+    pub(crate) fn spawn(argv: &[OsString]) -> Result<Child> {
         rustix::process::set_child_subreaper(Some(getpid()))?;
-        let (program, arguments) = words.split_first().context("no program is named")?;
+        let (program, arguments) = argv.split_first().context("no program is named")?;
         let started = kernel::tie_to_this_thread(Command::new(program).args(arguments)).spawn();
         let child = started.with_context(|| format!("cannot start {}", program.display()))?;
         Ok(Child(Pid::from_child(&child)))
@@ -107,7 +107,7 @@ impl Child {
             tokio::select! {
                 biased;
                 _ = signals.children.recv() => {}
-                Some(signal) = signals.passed_on.next() => {
+                Some(signal) = signals.forwarded.next() => {
                     if !is_from_terminal(signal) {
                         self.signal(signal);
                     }

@@ -26,15 +26,15 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) struct WaitingSupervisor<'a> {
     supervisor: &'a Supervisor,
     files: &'a [ProgramFiles],
-    say: PrintLine,
+    print_line: PrintLine,
     /// The last printed reason for waiting, up to its colon. The rest may change with each attempt.
-    told: String,
+    printed_reason: String,
 }
 
 /// The lease, with the copies that may become the program's files.
 pub(crate) struct GrantedLease {
     /// When the request for the lease was sent, by [`lease::now`].
-    pub asked: Duration,
+    pub requested_at: Duration,
     pub answer: SupervisorResponse,
     pub copies: Vec<Replica>,
 }
@@ -43,9 +43,9 @@ impl<'a> WaitingSupervisor<'a> {
     pub(crate) fn new(
         supervisor: &'a Supervisor,
         files: &'a [ProgramFiles],
-        say: PrintLine,
+        print_line: PrintLine,
     ) -> WaitingSupervisor<'a> {
-        WaitingSupervisor { supervisor, files, say, told: String::new() }
+        WaitingSupervisor { supervisor, files, print_line, printed_reason: String::new() }
     }
 
     pub(crate) async fn take_lease(mut self, machine: &str) -> Result<GrantedLease> {
@@ -64,19 +64,19 @@ impl<'a> WaitingSupervisor<'a> {
                 join_all(copies.iter().map(Replica::sync)).await;
             }
         };
-        let (asked, answer) = tokio::select! {
+        let (requested_at, answer) = tokio::select! {
             biased;
             taken = self.ask_until_granted(machine) => taken?,
             never = follow => never,
         };
-        Ok(GrantedLease { asked, answer, copies })
+        Ok(GrantedLease { requested_at, answer, copies })
     }
 
     /// Checks the database's name, the user's role and the setting `supervised`. It asks to renew a
     /// lease that it does not have: the cluster answers `FENCED` only if all three are right.
     async fn check_supervised(&mut self) -> Result<()> {
         loop {
-            match self.supervisor.ask(SupervisorAction::Renew).await {
+            match self.supervisor.send_action(SupervisorAction::Renew).await {
                 Ok(_) | Err(DriverError::Sqlite { code: code::FENCED, .. }) => return Ok(()),
                 Err(error) => self.wait_or_fail(error).await?,
             }
@@ -86,28 +86,28 @@ impl<'a> WaitingSupervisor<'a> {
     async fn make_copy(&mut self, files: &ProgramFiles, name: &str) -> Result<Replica> {
         files.seed_standby()?;
         let database = self.supervisor.client.database(name).timeout(COPY_TIMEOUT);
-        let copy = Replica::open(database, files.standby()).await?;
+        let copy = Replica::open(database, files.standby_path()).await?;
         let seeded = copy.revision();
         while let Err(error) = copy.sync().await {
             self.wait_or_fail(error).await?;
         }
-        files.clear(name, seeded, copy.revision().context("the copy has no revision")?)?;
+        files.replace_with_placeholder(name, seeded, copy.revision().context("the copy has no revision")?)?;
         Ok(copy)
     }
 
     async fn ask_until_granted(&mut self, machine: &str) -> Result<(Duration, SupervisorResponse)> {
         loop {
             self.wait_until_closed().await;
-            let asked = lease::now();
-            match self.supervisor.ask(SupervisorAction::Take { machine: machine.into() }).await {
-                Ok(answer) => return Ok((asked, answer)),
+            let requested_at = lease::now();
+            match self.supervisor.send_action(SupervisorAction::Take { machine: machine.into() }).await {
+                Ok(answer) => return Ok((requested_at, answer)),
                 Err(error) => self.wait_or_fail(error).await?,
             }
         }
     }
 
     async fn wait_until_closed(&mut self) {
-        while let Some((files, user)) = self.files.iter().find_map(|it| Some((it, it.user()?))) {
+        while let Some((files, user)) = self.files.iter().find_map(|it| Some((it, it.locking_process()?))) {
             self.wait(&format!("{user} has {} open", files.path.display())).await;
         }
     }
@@ -128,9 +128,9 @@ impl<'a> WaitingSupervisor<'a> {
 
     async fn wait(&mut self, why: &str) {
         let start = why.split(':').next().unwrap_or(why);
-        if self.told != start {
-            start.clone_into(&mut self.told);
-            (self.say)(&format!("waiting: {why}"));
+        if self.printed_reason != start {
+            start.clone_into(&mut self.printed_reason);
+            (self.print_line)(&format!("waiting: {why}"));
         }
         sleep(ASK_EVERY).await;
     }

@@ -59,7 +59,7 @@ impl SyncedFile {
     /// True if the cluster has all that the file has committed.
     pub(crate) fn is_synced(&self) -> bool {
         let header = self.file.peek_header();
-        header.is_some() && header == self.sent.lock().0 && self.file.check_in_place().is_ok()
+        header.is_some() && header == self.sent.lock().0 && self.file.check_not_replaced().is_ok()
     }
 
     /// Returns the revision of the file, if that is synced and no other process has it open.
@@ -79,7 +79,7 @@ impl SyncedFile {
     }
 
     /// Fails unless all pages of a new snapshot equal what was captured up to it.
-    pub(crate) fn compare(&self) -> Result<()> {
+    pub(crate) fn verify_pages(&self) -> Result<()> {
         let mut capture = self.capture.lock();
         let snapshot = capture.advance_to_snapshot(&self.file)?;
         let captured = capture.digest();
@@ -92,7 +92,7 @@ impl SyncedFile {
         Ok(())
     }
 
-    /// True if [`SyncedFile::compare`] has found a difference.
+    /// True if [`SyncedFile::verify_pages`] has found a difference.
     pub(crate) fn differs(&self) -> bool {
         self.differs.load(Ordering::SeqCst)
     }
@@ -102,7 +102,7 @@ impl SyncedFile {
         // After a change from outside, the file's commits may build on pages that the cluster
         // lacks.
         if self.file.was_modified_from_outside()? {
-            self.compare()?;
+            self.verify_pages()?;
         }
         Ok(batch)
     }
@@ -145,12 +145,12 @@ impl SyncedFile {
         let is_open = connection.is_open();
         let PageBatch { page_count, digest, .. } = *batch;
         let empty = CommitPiece { base, page_count, digest, ..CommitPiece::default() };
-        let longer = Duration::from_secs(batch.pages.bytes() / COMMITTED_BYTES_PER_SECOND_MIN);
+        let extra_timeout = Duration::from_secs(batch.pages.bytes() / COMMITTED_BYTES_PER_SECOND_MIN);
         let mut send = async |piece: CommitPiece| -> Result<_, DriverError> {
-            let within = if piece.is_last { PIECE_TIMEOUT + longer } else { PIECE_TIMEOUT };
+            let time_limit = if piece.is_last { PIECE_TIMEOUT + extra_timeout } else { PIECE_TIMEOUT };
             let action = SupervisorAction::Commit(piece);
             let request = supervisor.request(std::slice::from_ref(&self.name), action);
-            let now = connection.send(request, within).await?.databases.pop();
+            let now = connection.send(request, time_limit).await?.databases.pop();
             Ok(now.filter(|now| (now.at.version, now.digest) == (base.version + 1, digest)))
         };
 

@@ -15,11 +15,11 @@ use quire_client::side_files::beside;
 use crate::files::ProgramFiles;
 use crate::{PrintLine, process};
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// Checks before a warning. It is no error, because some programs open their file only for their
 /// first request.
-const LOOKS: u32 = 120;
+const CHECKS_BEFORE_WARNING: u32 = 120;
 
 pub(crate) struct UnopenedFiles {
     /// Each file, with an inotify watch on its `-shm`. SQLite opens that once in each process, and
@@ -42,27 +42,27 @@ impl UnopenedFiles {
     }
 
     /// Returns only if the program uses a file of the same name in another directory instead.
-    pub(crate) async fn find_mistake(&mut self, say: PrintLine) -> Error {
-        for _ in 0..LOOKS {
-            tokio::time::sleep(LOOK_EVERY).await;
+    pub(crate) async fn detect_wrong_file(&mut self, print_line: PrintLine) -> Error {
+        for _ in 0..CHECKS_BEFORE_WARNING {
+            tokio::time::sleep(CHECK_EVERY).await;
             self.forget_opened();
-            if let Some((named, used)) = self.namesake() {
+            if let Some((named, used)) = self.find_same_name() {
                 let (named, used) = (named.display(), used.display());
                 return anyhow!("the program uses {used}, and not {named}: name that file instead");
             }
         }
-        self.warn(say);
+        self.warn(print_line);
         std::future::pending().await
     }
 
     /// Warns once, if no file has been opened.
-    pub(crate) fn warn(&mut self, say: PrintLine) {
+    pub(crate) fn warn(&mut self, print_line: PrintLine) {
         self.forget_opened();
         if let Some((path, _)) = self.watched.first()
             && self.watched.len() == self.named.len()
         {
             let path = path.display();
-            say(&format!(
+            print_line(&format!(
                 "warning: the program has not opened {path}. If it uses another file, nothing is kept"
             ));
         }
@@ -73,7 +73,7 @@ impl UnopenedFiles {
         self.watched.retain(|(_, events)| rustix::io::ioctl_fionread(events) == Ok(0));
     }
 
-    fn namesake(&self) -> Option<(&Path, PathBuf)> {
+    fn find_same_name(&self) -> Option<(&Path, PathBuf)> {
         if self.watched.is_empty() {
             return None;
         }

@@ -20,9 +20,9 @@ use super::cursor::{
     CommitCursor, CursorStop, LargeDelta, LoggedRename, Scan, name_before_next_change, read_part,
 };
 use super::upkeep::Upkeep;
-use super::waiting::ask;
+use super::waiting::send_request;
 use crate::backup::job::recipients;
-use crate::member::archives::{self, EVERY_MIN};
+use crate::member::archives::{self, INTERVAL_MIN};
 use crate::member::{ArchiveState, Failure, ParkedArchiver};
 use quire_backup::StoragePath;
 use quire_backup::history::{
@@ -105,7 +105,7 @@ impl Archiver {
             }
             state.send_modify(|state| {
                 state.error = error;
-                state.failed = state.tried;
+                state.segments_failed = state.segments_tried;
             });
 
             // The first backup is late. Record the start, so that a later leader sees the gap.
@@ -122,7 +122,7 @@ impl Archiver {
                     expired_at = Some(Instant::now());
                 }
             };
-            let new_request = self.upkeep.wait_until(|state| state.asked > state.failed);
+            let new_request = self.upkeep.wait_until(|state| state.segments_requested > state.segments_failed);
             tokio::select! {
                 biased;
                 () = new_request => {}
@@ -134,7 +134,7 @@ impl Archiver {
     /// Writes one run after the other. After a drop of the database, waits until its files expire.
     async fn write_runs(&self) -> Result<()> {
         let Upkeep { member, archive, state, storage, tenure, .. } = &self.upkeep;
-        state.send_modify(|state| state.tried = state.asked);
+        state.send_modify(|state| state.segments_tried = state.segments_requested);
         let directory = self.upkeep.checked_directory().await?;
 
         // The link of the next run, if the last one has ended with a gap.
@@ -172,11 +172,11 @@ impl Archiver {
             let Some(open) = open else { break };
             self.upkeep.record_start().await?;
 
-            // `keep_up` never returns. It runs concurrently with the copying, and ends with it.
+            // `run_inspections` never returns. It runs concurrently with the copying, and ends with it.
             let ending = tokio::select! {
                 biased;
                 ending = self.copy_commits(&run, open).boxed() => ending?,
-                () = self.upkeep.keep_up(&run).boxed() => continue,
+                () = self.upkeep.run_inspections(&run).boxed() => continue,
             };
             gap = match ending {
                 RunEnding::Dropped => break,
@@ -242,11 +242,11 @@ impl Archiver {
         let ArchiveEnd { position, database, file, .. } = end;
         let condition = RunCondition::of(run, listed);
         self.upkeep.state.send_modify(|state| {
-            state.replay = position.replay;
+            state.replay_pages = position.replay;
             state.has_backup = condition.can_restore(position.version);
             // New segments are of no use without the files before them. The check comes after the
             // first `catch_up`, and ends this run if those files are really lost.
-            if condition.has_lost_history(position.version, self.upkeep.start_ms()) {
+            if condition.has_lost_history(position.version, self.upkeep.retention_start_ms()) {
                 state.ask_for_check();
             }
         });
@@ -265,7 +265,7 @@ impl Archiver {
         state.send_modify(|state| state.has_backup = false);
 
         // The snapshot and the cursor are of one moment, so no commit falls between them.
-        let backup_permit = storage.wait_for_turn_to_back_up().await?;
+        let backup_permit = storage.acquire_backup_permit().await?;
         let moment = self.upkeep.moment().await?;
         let cursor = CommitCursor::at(archive.id, &moment);
         let Some((snapshot, name)) = moment.database else { return Ok(None) };
@@ -279,7 +279,7 @@ impl Archiver {
             page_size: snapshot.store().page_size(),
             cookie: page_start.last_chunk().copied().unwrap_or_default(),
             time: CommitTime { ms: moment.end.time_ms, is_known: true },
-            index: cursor.needs(),
+            index: cursor.resume_index(),
             replay: 0,
         };
         let file = self.upkeep.back_up(run, snapshot, &name, moment.end.time_ms).await?;
@@ -316,21 +316,21 @@ impl Archiver {
         // The start of the last round that has written commits.
         let mut written_at = None;
         loop {
-            let room = storage.wait_for_room_for_round().await?;
+            let room = storage.acquire_round_permit().await?;
             let began = member.env().clock.monotonic();
-            let next_round = Instant::now() + EVERY_MIN;
+            let next_round = Instant::now() + INTERVAL_MIN;
             let version_before = open.position.version;
 
             // This round answers only the requests so far. A later one may want a later commit.
-            let asked = state.borrow().asked;
-            state.send_modify(|state| state.tried = asked);
-            let is_segment_wanted = asked > state.borrow().answered;
+            let asked = state.borrow().segments_requested;
+            state.send_modify(|state| state.segments_tried = asked);
+            let is_segment_wanted = asked > state.borrow().segments_done;
             if let Some(ending) = self.catch_up(&mut open, is_segment_wanted).await? {
                 return Ok(ending);
             }
             drop(room);
 
-            let checks_asked = state.borrow().checks_asked;
+            let checks_asked = state.borrow().checks_requested;
             let is_check_wanted = checks_asked > state.borrow().checks_done;
             if is_check_wanted && self.has_lost_history(run, &open).await? {
                 return Ok(RunEnding::Gap);
@@ -343,10 +343,10 @@ impl Archiver {
             // The archive has every commit that the cursor has passed. Allow that part of the log
             // to be purged, and answer the requests.
             state.send_modify(|state| {
-                state.needs = open.cursor.needs();
+                state.needed_index = open.cursor.resume_index();
                 state.version = Some(open.position.version);
                 state.complete_at = began;
-                state.answered = asked;
+                state.segments_done = asked;
                 state.checks_done = checks_asked;
                 state.error = None;
             });
@@ -359,27 +359,27 @@ impl Archiver {
             } else if !is_asked {
                 self.park(&mut open).await;
             }
-            self.wait_for_turn(&open, written_at).await;
+            self.wait_for_next_segment(&open, written_at).await;
         }
     }
 
     /// If the database has new commits, waits for its interval between segments, and then for the
     /// rate limit of its database set (see `pace.rs`).
-    async fn wait_for_turn(&self, open: &OpenRun, written_at: Option<Duration>) {
+    async fn wait_for_next_segment(&self, open: &OpenRun, written_at: Option<Duration>) {
         let Upkeep { member, archive, state, storage, .. } = &self.upkeep;
         let store = member.catalog().by_id(archive.id);
         if store.is_none_or(|it| it.applied().version == open.position.version) {
             return;
         }
 
-        let every = state.borrow().every;
-        let interval_end = written_at.filter(|_| every > EVERY_MIN).map(|at| at + every);
+        let every = state.borrow().interval;
+        let interval_end = written_at.filter(|_| every > INTERVAL_MIN).map(|at| at + every);
         if !self.wait_until(open, interval_end.unwrap_or_default()).await {
             return;
         }
         let set = state.borrow().set.clone();
         if let Some(set) = set {
-            let turn = storage.pace.take_turn(&set, member.env().clock.monotonic());
+            let turn = storage.pace.reserve_slot(&set, member.env().clock.monotonic());
             self.wait_until(open, turn).await;
         }
     }
@@ -388,9 +388,9 @@ impl Archiver {
     /// after a request, a rename or a new interval, or if `watch.rs` has ended the wait.
     async fn wait_until(&self, open: &OpenRun, turn: Duration) -> bool {
         let Upkeep { member, state, .. } = &self.upkeep;
-        let every = state.borrow().every;
+        let every = state.borrow().interval;
         let is_urgent = |state: &ArchiveState| {
-            state.has_requests() || state.database != open.writer.database() || state.every != every
+            state.has_requests() || state.database != open.writer.database() || state.interval != every
         };
         let now = member.env().clock.monotonic();
         if is_urgent(&state.borrow()) {
@@ -400,10 +400,10 @@ impl Archiver {
             return true;
         }
 
-        state.send_modify(|state| state.turn_at = turn);
-        let is_over = |state: &ArchiveState| is_urgent(state) || state.turn_at != turn;
+        state.send_modify(|state| state.next_due_at = turn);
+        let is_over = |state: &ArchiveState| is_urgent(state) || state.next_due_at != turn;
         let ended = tokio::time::timeout(turn - now, self.upkeep.wait_until(is_over)).await;
-        state.send_modify(|state| state.turn_at = member.env().clock.monotonic());
+        state.send_modify(|state| state.next_due_at = member.env().clock.monotonic());
         ended.is_err()
     }
 
@@ -412,7 +412,7 @@ impl Archiver {
     async fn has_lost_history(&self, run: &ArchiveRun, open: &OpenRun) -> Result<bool> {
         let condition = RunCondition::of(run, &self.upkeep.storage.list(&run.directory).await?);
         // The time is read after the listing, so what has expired meanwhile is not missed.
-        let has_lost = condition.has_lost_history(open.position.version, self.upkeep.start_ms());
+        let has_lost = condition.has_lost_history(open.position.version, self.upkeep.retention_start_ms());
         if has_lost {
             // An unmounted disk has lost nothing. That is an error to retry, and no gap.
             self.upkeep.checked_directory().await?;
@@ -445,7 +445,7 @@ impl Archiver {
             quiet_until = state.parked.take().and_then(|parked| parked.unchanged_until);
         });
         if let Some(quiet_until) = quiet_until
-            && quiet_until.index > open.cursor.needs()
+            && quiet_until.index > open.cursor.resume_index()
         {
             open.cursor = CommitCursor::after(archive.id, quiet_until);
         }
@@ -481,7 +481,7 @@ impl Archiver {
         let is_complete = is_at(&batch.end, point) && !lacks_rename;
         let records_time = is_complete && (is_segment_wanted || is_renamed);
         if records_time {
-            batch.pass_time(began_ms);
+            batch.advance_time(began_ms);
         }
         if records_time || !batch.is_empty() {
             self.append(open, batch).await?;
@@ -540,7 +540,7 @@ impl Archiver {
         let Upkeep { member, state, mentions, .. } = &self.upkeep;
         loop {
             let mut batch = open.next_batch();
-            let archive_needs = state.borrow().needs;
+            let archive_needs = state.borrow().needed_index;
             let scan =
                 Scan { end: goal.log_end, archive_needs, is_dropped: goal.database.is_none() };
 
@@ -582,7 +582,7 @@ impl Archiver {
             open.cursor.last_name = Some(kept.clone());
         }
         if has_succeeded {
-            before.pass_time(rename.time_ms);
+            before.advance_time(rename.time_ms);
             self.append(open, before).await?;
             self.rename(open, &rename.to).await?;
         } else if !before.is_empty() {
@@ -595,13 +595,13 @@ impl Archiver {
     async fn rename(&self, open: &mut OpenRun, name: &DatabaseName) -> Result<()> {
         open.writer.rename(name.to_string());
         let mut empty = open.next_batch();
-        empty.pass_time(open.position.time.ms + 1);
+        empty.advance_time(open.position.time.ms + 1);
         self.append(open, empty).await
     }
 
     /// Writes a batch that has every commit that the cursor has passed.
     async fn append(&self, open: &mut OpenRun, batch: CommitBatch) -> Result<()> {
-        let resume_index = open.cursor.needs();
+        let resume_index = open.cursor.resume_index();
         self.write_segment(open, batch, resume_index).await
     }
 
@@ -625,7 +625,7 @@ impl Archiver {
         self.advance_to(open, end, page_use);
 
         // The commits are safe. A merge that fails only leaves more files.
-        open.writer.merge_nothing_before(self.upkeep.start_ms());
+        open.writer.merge_nothing_before(self.upkeep.retention_start_ms());
         open.writer.share_memory_among(self.upkeep.member.archiving().count());
         if let Err(error) = open.writer.merge(&keys).await {
             let database = &self.upkeep.archive.database;
@@ -659,7 +659,7 @@ impl Archiver {
             &read_part(member.clone(), first_part).await?,
             time_ms,
         );
-        self.finish_batch(&mut batch, open.cursor.needs());
+        self.finish_batch(&mut batch, open.cursor.resume_index());
         let keys = recipients(&member).await?;
         self.check_last_file(open).await?;
 
@@ -687,7 +687,7 @@ impl Archiver {
             tracing::error!(database, "an archive may lack the last commits before a drop");
             state.send_modify(|state| state.add_gaps([self.upkeep.now_ms()]));
         } else if let Some(dropped_ms) = dropped_ms {
-            batch.pass_time(dropped_ms);
+            batch.advance_time(dropped_ms);
         }
         if let Some(name) = &open.cursor.last_name {
             open.writer.rename(name.to_string());
@@ -703,16 +703,16 @@ impl Archiver {
     /// Adds to the end of a batch what a later leader needs to resume there.
     fn finish_batch(&self, batch: &mut CommitBatch, resume_index: u64) {
         let state = &self.upkeep.state;
-        state.send_modify(|state| state.replay += batch.pages);
+        state.send_modify(|state| state.replay_pages += batch.pages);
         batch.end.index = resume_index;
-        batch.end.replay = state.borrow().replay;
+        batch.end.replay = state.borrow().replay_pages;
     }
 
     /// Checks that the last file that we wrote still exists. Without it, a restore cannot reach the
     /// next segment.
     async fn check_last_file(&self, open: &OpenRun) -> Result<()> {
         let storage = &self.upkeep.storage;
-        if storage.is_vouched_for() {
+        if storage.may_skip_file_check() {
             return Ok(());
         }
         let missing = open.writer.missing_file().await?;
@@ -724,7 +724,7 @@ impl Archiver {
 
         // The check after this round decides whether a new timeline must begin.
         tracing::warn!(database = self.upkeep.archive.database, file, "an archive has lost a file");
-        ask(&self.upkeep.state, ArchiveState::ask_for_check);
+        send_request(&self.upkeep.state, ArchiveState::ask_for_check);
         Ok(())
     }
 
@@ -732,6 +732,6 @@ impl Archiver {
     fn advance_to(&self, open: &mut OpenRun, end: ArchivePosition, page_use: Option<PageUse>) {
         open.position = end;
         open.page_use = page_use;
-        self.upkeep.state.send_modify(|state| state.needs = state.needs.max(end.index));
+        self.upkeep.state.send_modify(|state| state.needed_index = state.needed_index.max(end.index));
     }
 }

@@ -15,7 +15,7 @@ use super::requests::{REPLAY_MAX, ReplayTurn, timelines_of};
 pub(crate) use super::rows::ChangeKind;
 use super::rows::{self, RowBudget, TableChange};
 use super::status;
-use super::waiting::{flush_all, listed};
+use super::waiting::{flush_all, list_archives};
 use crate::member::archives::Archive;
 use crate::member::{Failure, Member};
 use quire_backup::history::{Timeline, Walk, WalkStep, is_outdated, version_near};
@@ -98,7 +98,7 @@ pub(crate) async fn list(
 ) -> Result<CommitListing, Failure> {
     let store = member.existing(name).await?;
     let version = store.applied().version;
-    let all = listed(member).await?;
+    let all = list_archives(member).await?;
     let Some(archive) = all.iter().find(|it| it.id == store.id()) else {
         return Ok(CommitListing { version, ..CommitListing::default() });
     };

@@ -16,8 +16,8 @@ use bytes::Bytes;
 
 use super::entries::{first_index, read_entries, read_selected};
 use super::mentions::Mentions;
-use crate::member::{AppliedEnd, Member, STAMP_LEAD_MAX_MS};
-use crate::raft::command::{DecodedCommand, STAMP, decode};
+use crate::member::{AppliedEnd, Member, TIMESTAMP_AHEAD_MAX_MS};
+use crate::raft::command::{DecodedCommand, TIMESTAMP_ID, decode};
 use quire_backup::history::CommitBatch;
 use quire_base::codec::Reader;
 use quire_base::{DatabaseId, DatabaseName, millis};
@@ -159,7 +159,7 @@ pub(super) struct CommitCursor {
     /// Index of the next entry to look at.
     next: u64,
     /// Entries from `next` on that are in memory already. Those of other databases may be left out.
-    unread: VecDeque<Entry>,
+    buffered: VecDeque<Entry>,
     stamp: Option<ClockStamp>,
     /// A large delta that lacks its last part.
     staged: Option<LargeDelta>,
@@ -190,7 +190,7 @@ impl CommitCursor {
         // The stamp of the next deltas may lie before `end`, where the cursor does not see it. So
         // assume the latest time that such a stamp can have.
         let stamp =
-            ClockStamp { term: end.term, index: end.index, ms: end.time_ms + STAMP_LEAD_MAX_MS };
+            ClockStamp { term: end.term, index: end.index, ms: end.time_ms + TIMESTAMP_AHEAD_MAX_MS };
         CommitCursor { stamp: Some(stamp), ..CommitCursor::new(database, end.index) }
     }
 
@@ -206,7 +206,7 @@ impl CommitCursor {
 
     /// Returns the index at which a new cursor must begin to resume from here. It would need the
     /// last stamp again, and all parts of an unfinished large delta.
-    pub(super) fn needs(&self) -> u64 {
+    pub(super) fn resume_index(&self) -> u64 {
         let mut index = self.next;
         if let Some(stamp) = self.stamp {
             index = index.min(stamp.index);
@@ -230,20 +230,20 @@ impl CommitCursor {
                 return Ok(CursorStop::Full);
             }
 
-            let Some(entry) = self.unread.pop_front() else {
+            let Some(entry) = self.buffered.pop_front() else {
                 let wanted = self.next..scan.end;
-                self.unread = match mentions.select(member, self.database, wanted.clone()).await? {
+                self.buffered = match mentions.select(member, self.database, wanted.clone()).await? {
                     Some(indexes) => read_selected(member, indexes).await?.into(),
                     None => read_entries(member, wanted).await?.into(),
                 };
-                if self.unread.is_empty() {
+                if self.buffered.is_empty() {
                     self.skip_purged(first_index(member), scan.archive_needs);
                 }
                 continue;
             };
 
             self.next = entry.id.index + 1;
-            if let Some(stop) = self.take_entry(&entry, batch, scan)? {
+            if let Some(stop) = self.process_entry(&entry, batch, scan)? {
                 return Ok(stop);
             }
         }
@@ -267,7 +267,7 @@ impl CommitCursor {
     }
 
     /// Adds the commits of one entry to `batch`. Returns a stop if the caller must act.
-    fn take_entry(
+    fn process_entry(
         &mut self,
         entry: &Entry,
         batch: &mut CommitBatch,
@@ -291,11 +291,11 @@ impl CommitCursor {
         match decode(&entry.payload)? {
             DecodedCommand::Deltas(deltas) => {
                 for delta in deltas {
-                    self.take_delta(delta, batch, time_ms)?;
+                    self.process_delta(delta, batch, time_ms)?;
                 }
             }
             DecodedCommand::Part(part) if part.database == self.database => {
-                self.take_part(&part, index, batch)?;
+                self.process_part(&part, index, batch)?;
                 if part.last
                     && let Some(delta) = self.staged.take()
                 {
@@ -303,7 +303,7 @@ impl CommitCursor {
                 }
             }
             // A stamp is encoded as a `Discard` command, with the time in place of the sequence.
-            DecodedCommand::Discard { database: STAMP, id } => {
+            DecodedCommand::Discard { database: TIMESTAMP_ID, id } => {
                 self.stamp = Some(ClockStamp { term, index, ms: id.sequence });
             }
             // The leader has aborted a large delta.
@@ -313,14 +313,14 @@ impl CommitCursor {
                     self.staged = None;
                 }
             }
-            DecodedCommand::Change(change) => return Ok(self.take_change(change, time_ms, scan)),
+            DecodedCommand::Change(change) => return Ok(self.process_change(change, time_ms, scan)),
             _ => {}
         }
         Ok(None)
     }
 
     /// Adds a small delta to `batch`, if it is the next commit of our database.
-    fn take_delta(
+    fn process_delta(
         &mut self,
         delta: &[u8],
         batch: &mut CommitBatch,
@@ -341,7 +341,7 @@ impl CommitCursor {
     }
 
     /// Records a part of a large delta. Forgets the delta if it cannot become the next commit.
-    fn take_part(&mut self, part: &DeltaPart<'_>, index: u64, batch: &CommitBatch) -> Result<()> {
+    fn process_part(&mut self, part: &DeltaPart<'_>, index: u64, batch: &CommitBatch) -> Result<()> {
         if part.number == 0 {
             let header = DeltaHeader::decode(&mut Reader::new(part.bytes))?;
             self.staged = Some(LargeDelta { header, parts: Vec::new() });
@@ -358,7 +358,7 @@ impl CommitCursor {
     }
 
     /// Returns a stop if a change of the catalog renames or removes our database.
-    fn take_change(
+    fn process_change(
         &mut self,
         change: CatalogChange,
         time_ms: Option<u64>,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::waiting::{POLL_EVERY, SharedArchiveState, ask, state_of};
+use super::waiting::{POLL_EVERY, SharedArchiveState, send_request, state_of};
 use crate::member::{ArchiveState, Failure, Member, archives};
 use quire_base::DatabaseId;
 
@@ -49,7 +49,7 @@ async fn wake_new_archives(
     member: &Arc<Member>,
     behind: &mut Vec<LaggingArchive>,
 ) -> Result<(), Failure> {
-    for archive in archives::follow_catalog(member).await? {
+    for archive in archives::reconcile_with_catalog(member).await? {
         let state = state_of(member, &archive).await?;
         if !behind.iter().any(|it| Arc::ptr_eq(&it.state, &state)) {
             behind.extend(LaggingArchive::wake(member, archive.id, state));
@@ -75,7 +75,7 @@ impl LaggingArchive {
         }
 
         // A check archives new commits first. Unlike a request for a segment, it needs no quorum.
-        ask(&behind.state, ArchiveState::ask_for_check);
+        send_request(&behind.state, ArchiveState::ask_for_check);
         Some(behind)
     }
 

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::origin::Provenance;
 use super::tenure::{LeaderTenure, read_entry};
-use crate::member::archives::{self, Archive, EVERY_MIN};
+use crate::member::archives::{self, Archive, INTERVAL_MIN};
 use crate::member::gate_commits::GateProof;
 use crate::member::{ArchiveState, Failure, Member, cluster_info, origins};
 use quire_backup::StoragePath;
@@ -95,7 +95,7 @@ pub(super) struct ManifestKeeper(Option<TermState>);
 impl ManifestKeeper {
     /// Records the changes since the last call. It does not wait for any destination. `term` is
     /// that in which this member leads.
-    pub(super) async fn follow(
+    pub(super) async fn refresh(
         &mut self,
         member: &Arc<Member>,
         all: &[Archive],
@@ -121,7 +121,7 @@ impl ManifestKeeper {
             publishers: BTreeMap::new(),
         });
         // After an error, as at the end of the term, the next call tries again.
-        if term.look_at_catalog(member).await.is_ok() && term.look_at_settings(member).await.is_ok()
+        if term.refresh_catalog(member).await.is_ok() && term.refresh_settings(member).await.is_ok()
         {
             term.publish(member, all).await;
         }
@@ -134,7 +134,7 @@ impl ManifestKeeper {
 
     /// True when a fork of this cluster has written its manifest to a destination within the
     /// retention period.
-    pub(super) fn has_rival(&self) -> bool {
+    pub(super) fn has_fork(&self) -> bool {
         let Some(term) = &self.0 else { return false };
         term.publishers.values().any(|publisher| {
             let Some(keep_ms) = publisher.wanted.borrow().keep_ms else { return false };
@@ -152,7 +152,7 @@ impl ManifestKeeper {
 }
 
 impl TermState {
-    async fn look_at_catalog(&mut self, member: &Arc<Member>) -> Result<(), Failure> {
+    async fn refresh_catalog(&mut self, member: &Arc<Member>) -> Result<(), Failure> {
         let now_ms = millis(member.env().clock.unix());
         let catalog = Some((member.catalog().last_change(), member.catalog().count()));
         if self.catalog != catalog {
@@ -204,7 +204,7 @@ impl TermState {
         Ok(())
     }
 
-    async fn look_at_settings(&mut self, member: &Arc<Member>) -> Result<(), Failure> {
+    async fn refresh_settings(&mut self, member: &Arc<Member>) -> Result<(), Failure> {
         let system = member.catalog().by_name(&DatabaseName::system());
         let version = system.map(|it| it.applied().version);
         if self.system_version == version {
@@ -300,7 +300,7 @@ impl ManifestUpdate {
 
         self.gap_ms = self.gap_ms.max(state.gaps.last().copied());
         if !archive.is_system() {
-            self.every = Some(state.every.min(self.every.unwrap_or(Duration::MAX)));
+            self.every = Some(state.interval.min(self.every.unwrap_or(Duration::MAX)));
         }
     }
 
@@ -311,7 +311,7 @@ impl ManifestUpdate {
         }
         let count = u32::try_from(self.manifest.databases.len()).unwrap_or(u32::MAX);
         let for_size = PAUSE_PER_DATABASE.saturating_mul(count).clamp(VERSIONS_EVERY, PAUSE_MAX);
-        for_size.max(self.every.unwrap_or(EVERY_MIN))
+        for_size.max(self.every.unwrap_or(INTERVAL_MIN))
     }
 }
 
@@ -320,7 +320,7 @@ impl Publisher {
         let sent_versions = wanted.manifest.archived.clone();
         let (wanted, changes) = watch::channel(wanted);
         let outcome = Arc::new(Mutex::new(PublishResult::default()));
-        let (work, _task) = keep_written(destination, changes, outcome.clone()).remote_handle();
+        let (work, _task) = run_publisher(destination, changes, outcome.clone()).remote_handle();
         tokio::spawn(work);
         Publisher { wanted, sent_at: Instant::now(), sent_versions, outcome, _task }
     }
@@ -353,7 +353,7 @@ impl Publisher {
     }
 }
 
-async fn keep_written(
+async fn run_publisher(
     destination: String,
     mut changes: watch::Receiver<ManifestUpdate>,
     outcome: Arc<Mutex<PublishResult>>,

@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 
 use super::entries::{first_index, read_entries};
 use crate::member::Member;
-use crate::raft::command::{DecodedCommand, STAMP, decode};
+use crate::raft::command::{DecodedCommand, TIMESTAMP_ID, decode};
 use quire_base::DatabaseId;
 use quire_base::codec::Reader;
 use quire_store::log::{Entry, EntryKind};
@@ -65,7 +65,7 @@ impl Mentions {
 #[derive(Default)]
 struct MentionIndex {
     range: Range<u64>,
-    /// The indexes for each database, and for [`STAMP`], in their order.
+    /// The indexes for each database, and for [`TIMESTAMP_ID`], in their order.
     by_database: BTreeMap<DatabaseId, Vec<u64>>,
     /// The number of all these indexes: now, and after the last sweep.
     count: usize,
@@ -136,7 +136,7 @@ impl MentionIndex {
         let mut next = wanted.start;
         for index in own.chain([wanted.end - 1]).take(SELECTED_MAX) {
             if index >= next {
-                selected.extend(self.within(STAMP, next..index).last());
+                selected.extend(self.within(TIMESTAMP_ID, next..index).last());
                 selected.push(index);
                 next = index + 1;
             }
@@ -145,7 +145,7 @@ impl MentionIndex {
     }
 }
 
-/// Returns the databases whose cursors may take something from `entry`, or [`STAMP`].
+/// Returns the databases whose cursors may take something from `entry`, or [`TIMESTAMP_ID`].
 fn mentioned_in(entry: &Entry) -> Result<Vec<DatabaseId>> {
     if entry.kind != EntryKind::Command {
         return Ok(Vec::new());
@@ -174,7 +174,7 @@ mod tests {
     /// The entries 10 to 29. Each fifth is a stamp.
     fn indexed() -> MentionIndex {
         let by_database =
-            [(STAMP, vec![10, 15, 20, 25]), (1, vec![11, 12, 22]), (2, vec![12, 16, 29])].into();
+            [(TIMESTAMP_ID, vec![10, 15, 20, 25]), (1, vec![11, 12, 22]), (2, vec![12, 16, 29])].into();
         MentionIndex { range: 10..30, by_database, count: 10, ..MentionIndex::default() }
     }
 

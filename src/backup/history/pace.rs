@@ -10,10 +10,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 /// Time between two turns in one set.
-const TURN: Duration = Duration::from_millis(50);
+const SLOT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Unused turns accumulate for this time, as in a token bucket. So a few tenants never wait.
-const SAVED_MAX: Duration = Duration::from_secs(1);
+const BURST_MAX: Duration = Duration::from_secs(1);
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -23,11 +23,11 @@ pub(super) struct Pace(Mutex<BTreeMap<String, Duration>>);
 
 impl Pace {
     /// Returns the time at which a tenant of `set` that has changed may write. It may be past.
-    pub(super) fn take_turn(&self, set: &str, now: Duration) -> Duration {
+    pub(super) fn reserve_slot(&self, set: &str, now: Duration) -> Duration {
         let mut sets = self.0.lock();
         let next = sets.entry(set.to_owned()).or_default();
-        let turn = (*next).clamp(now.saturating_sub(SAVED_MAX), now + WAIT_MAX);
-        *next = turn + TURN;
+        let turn = (*next).clamp(now.saturating_sub(BURST_MAX), now + WAIT_MAX);
+        *next = turn + SLOT_INTERVAL;
         turn
     }
 }
@@ -40,8 +40,8 @@ mod tests {
     fn twenty_tenants_write_in_a_second_and_none_waits_over_a_minute() {
         let (pace, now) = (Pace::default(), Duration::from_secs(100));
         let waits: Vec<u128> =
-            (0..2000).map(|_| pace.take_turn("t_*", now).saturating_sub(now).as_millis()).collect();
+            (0..2000).map(|_| pace.reserve_slot("t_*", now).saturating_sub(now).as_millis()).collect();
         assert_eq!([20, 21, 1020, 1999].map(|it| waits[it]), [0, 50, 50_000, 60_000]);
-        assert!(pace.take_turn("other_*", now) < now);
+        assert!(pace.reserve_slot("other_*", now) < now);
     }
 }

@@ -9,7 +9,7 @@ use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::status;
 use super::waiting::{
-    POLL_EVERY, ask, flush_all, listed, named, refuse, running, state_of, while_leading,
+    POLL_EVERY, send_request, flush_all, list_archives, archives_named, refuse, running, state_of, while_leading,
 };
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals};
@@ -43,7 +43,7 @@ pub(crate) async fn flush(
     member: &Arc<Member>,
     name: &DatabaseName,
 ) -> Result<FlushedArchives, Failure> {
-    let all = named(member, name).await?;
+    let all = archives_named(member, name).await?;
     flush_all(member, &all).await?;
     Ok(flushed(member, all))
 }
@@ -52,14 +52,14 @@ pub(crate) async fn flush(
 /// as long as that takes.
 pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
     let id = member.existing(name).await?.id();
-    let mut all = named(member, name).await?;
+    let mut all = archives_named(member, name).await?;
     all.retain(|it| it.id == id);
 
     for archive in &all {
         // The files are checked only up to the archive's version, so that must be current.
         flush_all(member, std::slice::from_ref(archive)).await?;
         let state = state_of(member, archive).await?;
-        let asked = ask(&state, ArchiveState::ask_for_backup);
+        let asked = send_request(&state, ArchiveState::ask_for_backup);
 
         while state.borrow().backups_done < asked {
             member.leading_term()?;
@@ -87,7 +87,7 @@ pub(crate) async fn flush_set(
     member: &Arc<Member>,
     set: &DatabaseSet,
 ) -> Result<FlushedArchives, Failure> {
-    let mut all = listed(member).await?;
+    let mut all = list_archives(member).await?;
     all.retain(|it| it.is_system() || set.contains(&it.database));
     flush_all(member, &all).await?;
     all.retain(Archive::is_system);
@@ -101,14 +101,14 @@ pub(crate) async fn wait_for_backup(
     name: &DatabaseName,
 ) -> Result<(), Failure> {
     let Some(id) = member.catalog().by_name(name).map(|store| store.id()) else { return Ok(()) };
-    let all = archives::follow_catalog(member).await?;
+    let all = archives::reconcile_with_catalog(member).await?;
     let Some(archive) = all.iter().find(|it| it.id == id) else { return Ok(()) };
 
     let mut error = None;
     let begun = async {
         // Files may be lost since the last inspection, and this is the last chance for a backup.
         let state = state_of(member, archive).await?;
-        let asked = ask(&state, ArchiveState::ask_for_check);
+        let asked = send_request(&state, ArchiveState::ask_for_check);
         let is_over = |state: &ArchiveState| state.checks_done >= asked || state.error.is_some();
         let checked = async { drop(state.subscribe().wait_for(is_over).await) };
         let _ = tokio::time::timeout(CHECK_MAX, checked).await;
@@ -139,7 +139,7 @@ pub(crate) async fn statuses(
     member: &Arc<Member>,
     only: Option<&str>,
 ) -> Result<Vec<ArchiveStatus>, Failure> {
-    let mut all = listed(member).await?;
+    let mut all = list_archives(member).await?;
     all.retain(|it| it.is_system() || only.is_none_or(|name| it.database == name));
     let started = async {
         for archive in &all {
@@ -182,7 +182,7 @@ pub(crate) async fn describe(
     name: &DatabaseName,
     details: Details,
 ) -> Result<HistoryReport, Failure> {
-    let all = named(member, name).await?;
+    let all = archives_named(member, name).await?;
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     let read = async {
         let mut timelines = Vec::new();
@@ -256,7 +256,7 @@ async fn replay(
 ) -> anyhow::Result<HistoryReport> {
     const TOO_SLOW: &str = "SQL and tables of some commits are not shown: the leader has no time \
         for that replay, which `quire history --full` makes";
-    let Some(turn) = ReplayTurn::wait(member).await else {
+    let Some(guard) = ReplayTurn::wait(member).await else {
         report.add_note(TOO_SLOW.to_owned());
         return Ok(report);
     };
@@ -271,7 +271,7 @@ async fn replay(
         }
         report
     };
-    turn.run(work).await
+    guard.run(work).await
 }
 
 /// The lock for replaying an archive. A replay blocks, so it gets a thread of its own, and one runs
@@ -281,8 +281,8 @@ pub(super) struct ReplayTurn(OwnedMutexGuard<()>);
 impl ReplayTurn {
     /// `None` if other replays take too long.
     pub(super) async fn wait(member: &Member) -> Option<ReplayTurn> {
-        let turn = member.archiving().replays.clone().lock_owned();
-        tokio::time::timeout(REPLAY_MAX, turn).await.ok().map(ReplayTurn)
+        let guard = member.archiving().replays.clone().lock_owned();
+        tokio::time::timeout(REPLAY_MAX, guard).await.ok().map(ReplayTurn)
     }
 
     pub(super) async fn run<T: Send + 'static, F: Future<Output = T>>(

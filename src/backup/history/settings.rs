@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::manifest::wait_until_written;
 use super::waiting::{
-    POLL_EVERY, check_all, flush_all, listed, named, refuse, running, while_leading,
+    POLL_EVERY, check_all, flush_all, list_archives, archives_named, refuse, running, while_leading,
 };
 use crate::backup::schedule::{check_destination, test_destination};
 use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveSettings, ArchiveTarget};
@@ -59,20 +59,20 @@ struct CheckedRequest {
 }
 
 impl CheckedRequest {
-    async fn check(wish: &ArchiveRequest, all: &[Archive]) -> Result<CheckedRequest, Failure> {
-        let ArchiveRequest { destination: to, keep_seconds, .. } = wish;
+    async fn check(request: &ArchiveRequest, all: &[Archive]) -> Result<CheckedRequest, Failure> {
+        let ArchiveRequest { destination: to, keep_seconds, .. } = request;
         check_destination(to)?;
         if keep_seconds.is_some_and(|seconds| !KEEP.contains(&seconds)) {
             return refuse("an archive keeps from one second to 100 years");
         }
-        if wish.every_seconds.is_some_and(|seconds| !EVERY.contains(&seconds)) {
+        if request.every_seconds.is_some_and(|seconds| !EVERY.contains(&seconds)) {
             return refuse("an archive's interval is from one second to one hour");
         }
         let known: BTreeSet<&String> = all.iter().map(|it| &it.destination).collect();
         let texts = known.iter().map(|it| it.to_string()).collect();
         let same = destination::find_same(to, texts).await;
         let found = known.into_iter().zip(same).find(|(_, is_same)| *is_same);
-        let destination = found.map_or_else(|| destination::plain(to), |(known, _)| known.clone());
+        let destination = found.map_or_else(|| destination::normalize(to), |(known, _)| known.clone());
         Ok(CheckedRequest { destination, keep_ms: keep_seconds.map(|seconds| seconds * 1000) })
     }
 
@@ -84,14 +84,14 @@ impl CheckedRequest {
 
     /// Returns the last retention period of each database's archive at the destination. Without
     /// `--keep`, one that is turned on again must not get a shorter one.
-    async fn earlier_times(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
+    async fn earlier_retentions(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
         if self.keep_ms.is_some() {
             return Ok(BTreeMap::new());
         }
-        self.stored_times(member).await
+        self.stored_retentions(member).await
     }
 
-    async fn stored_times(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
+    async fn stored_retentions(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
         let mut times = BTreeMap::new();
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
         let read = async {
@@ -120,12 +120,12 @@ impl CheckedRequest {
     /// Returns the edit that extends the retention of `_quire` to that of the archives here that
     /// are off. Their files have stayed, and restoring them needs the users and settings of their
     /// time. `is_new` is true for the databases that are being turned on, which do not count.
-    async fn keep_system_for_others(
+    async fn extend_system_retention(
         &self,
         member: &Member,
         is_new: impl Fn(&DatabaseName) -> bool,
     ) -> Option<ArchiveEdit> {
-        let times = self.stored_times(member).await.ok()?;
+        let times = self.stored_retentions(member).await.ok()?;
         let catalog = member.catalog();
         let system = catalog.by_name(&DatabaseName::system())?;
         let is_other =
@@ -163,7 +163,7 @@ impl CheckedRequest {
     }
 
     /// Returns the edits that give the retention period to those of `archives` at this destination.
-    fn change_times<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Vec<ArchiveEdit> {
+    fn change_retentions<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Vec<ArchiveEdit> {
         let Some(keep_ms) = self.keep_ms else { return Vec::new() };
         let mut edits = Vec::new();
         let mut is_shorter = false;
@@ -223,10 +223,10 @@ fn exists(member: &Member, archive: &Archive) -> bool {
 pub(crate) async fn turn_on(
     member: &Arc<Member>,
     name: &DatabaseName,
-    wish: &ArchiveRequest,
+    request: &ArchiveRequest,
 ) -> Result<ArchiveChange, Failure> {
-    let all = listed(member).await?;
-    let setting = CheckedRequest::check(wish, &all).await?;
+    let all = list_archives(member).await?;
+    let setting = CheckedRequest::check(request, &all).await?;
     let id = member.existing(name).await?.id();
     // The databases that this one has replaced are part of its history.
     let has_name = |it: &&Archive| it.database == name.as_str();
@@ -235,7 +235,7 @@ pub(crate) async fn turn_on(
     let off = archives::list_off(member).await?;
     let resumed = off.iter().filter(|it| it.id == id);
     let shortened_ms = setting.shortened_ms(all.iter().filter(has_name).chain(resumed));
-    if wish.keeps_history
+    if request.keeps_history
         && let Some(kept_ms) = shortened_ms
     {
         return Ok(unchanged(kept_ms));
@@ -249,10 +249,10 @@ pub(crate) async fn turn_on(
     let mut targets = rules.target_of(name.as_str()).into_iter().chain(rules.targets());
     let of_rule = targets.find(|it| it.destination == setting.destination);
     let mut target = setting.target(of_rule.map(|it| it.keep_ms));
-    if let Some(earlier_ms) = setting.earlier_times(member).await?.get(&id) {
+    if let Some(earlier_ms) = setting.earlier_retentions(member).await?.get(&id) {
         target.keep_ms = target.keep_ms.max(*earlier_ms);
     }
-    if wish.keeps_history
+    if request.keeps_history
         && !is_on
         && let Some(age_ms) = setting.age_of_old_files(member, id, target.keep_ms).await?
     {
@@ -261,18 +261,18 @@ pub(crate) async fn turn_on(
 
     let mut edits = Vec::from_iter(restart);
     if all.iter().all(|it| it.destination != setting.destination) {
-        edits.extend(setting.keep_system_for_others(member, |it| it == name).await);
+        edits.extend(setting.extend_system_retention(member, |it| it == name).await);
     }
 
     let mut settings = ArchiveSettings::lock(member).await?;
     // Another request may have come first.
     if !is_on_at(&settings.archives, id, &setting.destination)? {
-        check_room(member, &settings, name)?;
+        check_archive_limit(member, &settings, name)?;
         edits.push(ArchiveEdit::Put { id, database: name.to_string(), target });
         edits.push(ArchiveEdit::RemoveRule { pattern: name.to_string() });
     }
-    edits.extend(setting.change_times(settings.archives.iter().filter(has_name)));
-    edits.extend(wish.interval_for(name.to_string()));
+    edits.extend(setting.change_retentions(settings.archives.iter().filter(has_name)));
+    edits.extend(request.interval_for(name.to_string()));
     settings.edit(edits).await?;
     drop(settings);
     Ok(ArchiveChange { warning: warn_of_members(member).await, ..ArchiveChange::default() })
@@ -290,7 +290,7 @@ fn is_on_at(all: &[Archive], id: DatabaseId, destination: &str) -> Result<bool, 
 
 /// Limits the archives that are turned on one by one. Those of dropped databases expire by
 /// themselves, and `limits.databases` limits those of a rule.
-fn check_room(
+fn check_archive_limit(
     member: &Member,
     settings: &ArchiveSettings<'_>,
     name: &DatabaseName,
@@ -313,8 +313,8 @@ pub(crate) async fn turn_off(
     member: &Arc<Member>,
     name: &DatabaseName,
 ) -> Result<Option<String>, Failure> {
-    let is_waiting = archives::rules(member).await?.waiting().any(|it| it == name.as_str());
-    let on = match named(member, name).await {
+    let is_waiting = archives::rules(member).await?.single_names().any(|it| it == name.as_str());
+    let on = match archives_named(member, name).await {
         Err(Failure::Refused(_)) if is_waiting => Vec::new(),
         on => on?,
     };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::manifest::ManifestKeeper;
-use crate::member::archives::EVERY_MIN;
+use crate::member::archives::INTERVAL_MIN;
 use crate::member::{ArchiveKey, ArchiveState, Member};
 use quire_backup::history::show_time;
 use quire_base::{DatabaseId, millis};
@@ -13,7 +13,7 @@ use quire_cli::api::answers::ArchiveStatus;
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// Time for which a gap raises an alarm.
-const GAP_TOLD_FOR: Duration = Duration::from_secs(24 * 3600);
+const GAP_ALARM_FOR: Duration = Duration::from_secs(24 * 3600);
 
 /// What is wrong with an archive.
 enum Trouble {
@@ -51,7 +51,7 @@ fn lag(member: &Member, id: DatabaseId, state: &ArchiveState) -> Duration {
 }
 
 fn trouble(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<Trouble> {
-    let recent_ms = millis(member.env().clock.unix().saturating_sub(GAP_TOLD_FOR));
+    let recent_ms = millis(member.env().clock.unix().saturating_sub(GAP_ALARM_FOR));
     let lag = lag(member, id, state);
     if lag.min(state.overdue(member.env().clock.monotonic())) > LAG_MAX {
         Some(Trouble::Late { seconds: lag.as_secs() })
@@ -64,13 +64,13 @@ fn trouble(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<Trou
 
 fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) -> ArchiveStatus {
     // A run's file names record its gap for as long as the run lasts, so hide old gaps.
-    let since = member.env().clock.unix().saturating_sub(state.keep.max(GAP_TOLD_FOR));
+    let since = member.env().clock.unix().saturating_sub(state.retention.max(GAP_ALARM_FOR));
     ArchiveStatus {
         id,
         database: state.database.clone(),
         destination,
-        keep_seconds: state.keep.as_secs(),
-        every_seconds: state.every.as_secs(),
+        keep_seconds: state.retention.as_secs(),
+        every_seconds: state.interval.as_secs(),
         version: state.version,
         lag_seconds: lag(member, id, state).as_secs_f64(),
         is_dropped: state.is_dropped,
@@ -90,7 +90,7 @@ pub(crate) fn all(member: &Member) -> Vec<ArchiveStatus> {
 
 /// Returns the lag beyond an interval that the operator has chosen, for alerts.
 pub(crate) fn unexpected_lag_seconds(status: &ArchiveStatus) -> f64 {
-    let chosen = Duration::from_secs(status.every_seconds).saturating_sub(EVERY_MIN);
+    let chosen = Duration::from_secs(status.every_seconds).saturating_sub(INTERVAL_MIN);
     (status.lag_seconds - chosen.as_secs_f64()).max(0.0)
 }
 
@@ -101,7 +101,7 @@ pub(super) fn fork(member: &Member, manifest: &ManifestKeeper) -> Option<String>
     let mut names = Vec::new();
     for state in member.archiving().states.lock().values() {
         let state = state.borrow();
-        if state.forked_until_ms > millis(now.saturating_sub(state.keep)) {
+        if state.forked_until_ms > millis(now.saturating_sub(state.retention)) {
             names.push(state.database.clone());
         }
     }
@@ -109,7 +109,7 @@ pub(super) fn fork(member: &Member, manifest: &ManifestKeeper) -> Option<String>
     // Prefer to name a user's database over `_quire`.
     let (of, command) = match names.into_iter().min_by_key(|name| name.starts_with('_')) {
         Some(name) => (name.clone(), format!("history {name}")),
-        None if manifest.has_rival() => {
+        None if manifest.has_fork() => {
             ("this cluster".to_owned(), "archive verify --all".to_owned())
         }
         None => return None,

@@ -22,7 +22,7 @@ const BACKUPS_MAX: usize = 4;
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
 /// After one archiver finds its last file in a bucket, the others skip that check for this time.
-const VOUCHED_FOR: Duration = Duration::from_secs(2);
+const SKIP_CHECK_FOR: Duration = Duration::from_secs(2);
 
 pub(super) struct SharedDestination {
     destination: String,
@@ -82,9 +82,9 @@ impl SharedDestination {
 
     /// True if an archiver need not check that its last file exists. In a bucket that costs a
     /// request, and no mount can vanish. An inspection finds a single lost file later.
-    pub(super) fn is_vouched_for(&self) -> bool {
+    pub(super) fn may_skip_file_check(&self) -> bool {
         let is_bucket = matches!(self.path.get(), Some(StoragePath::Bucket { .. }));
-        is_bucket && self.found_at.lock().is_some_and(|at| at.elapsed() < VOUCHED_FOR)
+        is_bucket && self.found_at.lock().is_some_and(|at| at.elapsed() < SKIP_CHECK_FOR)
     }
 
     pub(super) fn record_last_file(&self, is_found: bool) {
@@ -92,12 +92,12 @@ impl SharedDestination {
     }
 
     /// Limits concurrent rounds. Each needs memory for a batch, and an open file.
-    pub(super) async fn wait_for_room_for_round(&self) -> Result<SemaphorePermit<'_>> {
+    pub(super) async fn acquire_round_permit(&self) -> Result<SemaphorePermit<'_>> {
         Ok(self.rounds.acquire().await?)
     }
 
     /// Limits concurrent backups. Take the snapshot only after this: it pins old pages in memory.
-    pub(super) async fn wait_for_turn_to_back_up(&self) -> Result<SemaphorePermit<'_>> {
+    pub(super) async fn acquire_backup_permit(&self) -> Result<SemaphorePermit<'_>> {
         Ok(self.backups.acquire().await?)
     }
 }

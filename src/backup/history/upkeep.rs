@@ -18,7 +18,7 @@ use super::cursor::DatabaseMoment;
 use super::mentions::Mentions;
 use super::storage::SharedDestination;
 use super::tenure::LeaderTenure;
-use super::waiting::{SharedArchiveState, ask};
+use super::waiting::{SharedArchiveState, send_request};
 use crate::backup::job::{header_of, pieces, recipients};
 use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveSettings};
 use crate::member::{ArchiveState, Member, copies};
@@ -73,7 +73,7 @@ impl Upkeep {
     }
 
     /// Returns the start of the retention period.
-    pub(super) fn start_ms(&self) -> u64 {
+    pub(super) fn retention_start_ms(&self) -> u64 {
         self.now_ms().saturating_sub(self.archive.keep_ms)
     }
 
@@ -118,16 +118,16 @@ impl Upkeep {
         self.checked_directory().await?;
 
         // Pages that the archiver counts during the backup are later changes, and stay counted.
-        let replay_before = self.state.borrow().replay;
+        let replay_before = self.state.borrow().replay_pages;
         let file = run.back_up(&header, time_ms, pieces(snapshot).boxed(), &keys).await?;
-        self.state.send_modify(|state| state.replay -= replay_before);
+        self.state.send_modify(|state| state.replay_pages -= replay_before);
 
         tracing::info!(database = %name, version = header.version, "an archive has a new backup");
         Ok(file)
     }
 
     /// Inspects the archive at the start of `run`, and then from time to time. Never returns.
-    pub(super) async fn keep_up(&self, run: &ArchiveRun) {
+    pub(super) async fn run_inspections(&self, run: &ArchiveRun) {
         let keep = Duration::from_millis(self.archive.keep_ms);
         let mut mark_renewed_at = None;
 
@@ -138,7 +138,7 @@ impl Upkeep {
             let began = Instant::now();
             let deadline = |pause: Duration| began + pause.min(keep / 4);
             let seen_version = self.state.borrow().version;
-            let asked = self.state.borrow().backups_asked;
+            let asked = self.state.borrow().backups_requested;
 
             let inspected = self.inspect(run, &mut mark_renewed_at).await;
             let error = inspected.as_ref().err().map(|error| format!("{error:#}"));
@@ -157,7 +157,7 @@ impl Upkeep {
             tokio::time::sleep_until(deadline(PAUSE_MIN)).await;
             let is_urgent = |state: &ArchiveState| {
                 let has_new_keys = state.keys.as_ref() != Some(&state.wanted_keys);
-                has_new_keys || state.backups_asked > asked || self.is_replay_long(state)
+                has_new_keys || state.backups_requested > asked || self.is_replay_long(state)
             };
             if timeout_at(deadline(PAUSE_WHILE_BUSY), self.wait_until(is_urgent)).await.is_ok() {
                 continue;
@@ -174,7 +174,7 @@ impl Upkeep {
     fn is_replay_long(&self, state: &ArchiveState) -> bool {
         let store = self.member.catalog().by_id(self.archive.id);
         let pages = store.map_or(0, |store| store.applied().page_count);
-        state.replay > REPLAY_MIN.max(REPLAY_PER_PAGE * u64::from(pages))
+        state.replay_pages > REPLAY_MIN.max(REPLAY_PER_PAGE * u64::from(pages))
     }
 
     /// Checks the archive, renews its files, and removes the expired ones. Returns the number of
@@ -186,7 +186,7 @@ impl Upkeep {
     ) -> Result<usize> {
         // Each destination has one archive of `_quire`, so that one refreshes the marker file.
         if self.archive.is_system() {
-            self.keep_mark(mark_renewed_at).await?;
+            self.renew_marker_if_due(mark_renewed_at).await?;
         }
 
         // The version is read first, so the listing must have all commits up to it.
@@ -197,7 +197,7 @@ impl Upkeep {
         self.state.send_modify(|state| state.forked_until_ms = forked_until_ms);
 
         let mut condition = RunCondition::of(run, &listed);
-        if condition.has_lost_history(version, self.start_ms()) {
+        if condition.has_lost_history(version, self.retention_start_ms()) {
             // A merge during the listing looks the same, so the archiver, which merges, must
             // decide. If files are lost, it ends this run.
             self.wait_for_check().await;
@@ -206,7 +206,7 @@ impl Upkeep {
 
         // On a full disk no backup succeeds until old files are removed. So expire before failing.
         let renewed = self.renew(run, &condition, version).await;
-        if listed.has_expired_files(self.start_ms()) {
+        if listed.has_expired_files(self.retention_start_ms()) {
             self.expire().await?;
         }
         renewed?;
@@ -215,7 +215,7 @@ impl Upkeep {
 
     /// Rewrites the destination's marker file, before a lifecycle rule could remove it. Also
     /// removes empty directories.
-    async fn keep_mark(&self, renewed_at: &mut Option<Instant>) -> Result<()> {
+    async fn renew_marker_if_due(&self, renewed_at: &mut Option<Instant>) -> Result<()> {
         // An empty mount point must not get a marker.
         self.checked_directory().await?;
 
@@ -236,7 +236,7 @@ impl Upkeep {
         // The files are read for their encryption keys only once after each change of the keys.
         let keys = recipients(&self.member).await?;
         let is_checked = self.state.borrow().keys.as_deref() == Some(keys.fingerprint());
-        let asked = self.state.borrow().backups_asked;
+        let asked = self.state.borrow().backups_requested;
         let is_asked = asked > self.state.borrow().backups_done;
         let replaces_backup = is_asked || !(is_checked || condition.is_backup_for(&keys).await?);
         let replaces_segment = is_asked || !(is_checked || condition.is_segment_for(&keys).await?);
@@ -253,7 +253,7 @@ impl Upkeep {
         let is_replay_long = self.is_replay_long(&self.state.borrow());
 
         if is_backup_old || is_replay_long || replaces_backup {
-            let _backup_permit = self.storage.wait_for_turn_to_back_up().await?;
+            let _backup_permit = self.storage.acquire_backup_permit().await?;
             let moment = self.moment().await?;
             let Some((snapshot, name)) = moment.database else { return Ok(()) };
             // A late file of a leader that was frozen and deposed would look like a fork.
@@ -281,13 +281,13 @@ impl Upkeep {
 
     /// Has the archiver write a segment. If that fails, the run ends, and this wait with it.
     async fn wait_for_segment(&self) {
-        let request = ask(&self.state, ArchiveState::ask_for_segment);
-        self.wait_until(|state| state.answered >= request).await;
+        let request = send_request(&self.state, ArchiveState::ask_for_segment);
+        self.wait_until(|state| state.segments_done >= request).await;
     }
 
     /// Has the archiver look for lost files. If it finds some, the run ends, and this wait with it.
     async fn wait_for_check(&self) {
-        let request = ask(&self.state, ArchiveState::ask_for_check);
+        let request = send_request(&self.state, ArchiveState::ask_for_check);
         self.wait_until(|state| state.checks_done >= request).await;
     }
 
@@ -329,8 +329,8 @@ impl Upkeep {
                 state.error = None;
                 state.upkeep_error = None;
                 // No commit can follow. So the log is not needed, and no request has to wait.
-                state.needs = u64::MAX;
-                state.answered = u64::MAX;
+                state.needed_index = u64::MAX;
+                state.segments_done = u64::MAX;
             });
 
             // A timeline that lacks its end may be another cluster's, so it stays.

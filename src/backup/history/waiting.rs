@@ -24,24 +24,24 @@ pub(super) fn refuse<T>(why: impl Into<String>) -> Result<T, Failure> {
 }
 
 /// Wakes the archiver with a request, such as [`ArchiveState::ask_for_check`]. Returns its number.
-pub(super) fn ask(state: &SharedArchiveState, request: fn(&mut ArchiveState) -> u64) -> u64 {
+pub(super) fn send_request(state: &SharedArchiveState, request: fn(&mut ArchiveState) -> u64) -> u64 {
     let mut number = 0;
     state.send_modify(|state| number = request(state));
     number
 }
 
 /// Confirms the leadership with a quorum, and returns all archives.
-pub(super) async fn listed(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
+pub(super) async fn list_archives(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
     member.confirm_by_quorum().await?;
-    archives::follow_catalog(member).await
+    archives::reconcile_with_catalog(member).await
 }
 
 /// Returns the archives of the databases that have or last had this name. Fails if there is none.
-pub(super) async fn named(
+pub(super) async fn archives_named(
     member: &Arc<Member>,
     name: &DatabaseName,
 ) -> Result<Vec<Archive>, Failure> {
-    let mut all = listed(member).await?;
+    let mut all = list_archives(member).await?;
     all.retain(|it| it.database == name.as_str());
     if all.is_empty() {
         refuse(format!(
@@ -67,8 +67,8 @@ pub(super) async fn state_of(
         member.leading_term()?;
         let state = running(member, archive);
         let is_current = |it: &ArchiveState| {
-            quire_base::millis(it.keep) == archive.keep_ms
-                && it.since == archive.since
+            quire_base::millis(it.retention) == archive.keep_ms
+                && it.start_index == archive.since
                 && it.database == archive.database
         };
         if let Some(state) = state.filter(|it| is_current(&it.borrow())) {
@@ -98,15 +98,15 @@ pub(super) async fn check_all(member: &Member, all: &[&Archive]) -> Result<(), F
     // An archiver that has not started yet looks at its files by itself.
     let mut requests = Vec::new();
     for state in all.iter().filter_map(|archive| running(member, archive)) {
-        let asked = ask(&state, ArchiveState::ask_for_check);
+        let asked = send_request(&state, ArchiveState::ask_for_check);
         requests.push((state, asked));
     }
 
     // Each archive has its own time limit, because they take turns to list their files.
     for (state, asked) in requests {
         let is_settled = |state: &ArchiveState| {
-            let is_called_good = state.version.is_some() && state.error.is_none();
-            state.checks_done >= asked || state.is_dropped || !is_called_good
+            let is_reported_healthy = state.version.is_some() && state.error.is_none();
+            state.checks_done >= asked || state.is_dropped || !is_reported_healthy
         };
         let checked = async {
             drop(state.subscribe().wait_for(is_settled).await);
@@ -143,12 +143,12 @@ pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Fa
     for (state, asked) in requests {
         let flush = async {
             let is_settled = |state: &ArchiveState| {
-                let is_answered = state.answered >= asked;
+                let is_answered = state.segments_done >= asked;
                 if !is_answered && state.error.is_some() {
                     last_error.clone_from(&state.error);
                 }
-                has_failed |= !is_answered && state.failed >= asked;
-                is_answered || state.failed >= asked
+                has_failed |= !is_answered && state.segments_failed >= asked;
+                is_answered || state.segments_failed >= asked
             };
             drop(state.subscribe().wait_for(is_settled).await);
             Ok(())

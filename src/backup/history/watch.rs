@@ -76,7 +76,7 @@ impl CommonSettings {
 }
 
 /// Starts and stops archivers as settings and leadership change, until the node stops.
-pub(crate) async fn keep(member: Arc<Member>) {
+pub(crate) async fn supervise_archivers(member: Arc<Member>) {
     let mut all = Vec::new();
     let mut common = CommonSettings::default();
     let mut running = BTreeMap::new();
@@ -93,10 +93,10 @@ pub(crate) async fn keep(member: Arc<Member>) {
         let has_changed = seen != current;
         if has_changed {
             if let Ok(listed) = archives::list(&member).await {
-                member.archiving().turn(!listed.is_empty());
+                member.archiving().set_on(!listed.is_empty());
                 all = listed;
                 // Only the leader can bring the rows up to date with the catalog.
-                if term.is_none() || archives::follow_catalog(&member).await.is_ok() {
+                if term.is_none() || archives::reconcile_with_catalog(&member).await.is_ok() {
                     seen = current;
                 }
             }
@@ -107,7 +107,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
         }
 
         // A drop waits for its archiver, so the manifest misses no archived database.
-        manifest.follow(&member, &all, term).await;
+        manifest.refresh(&member, &all, term).await;
         if has_changed {
             run_archivers(&member, &mut running, &all, &common, manifest.tenure());
         }
@@ -123,7 +123,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
             *member.archiving().fork.lock() = fork;
             member.alarms().report(Alarm::Archive, status::alarm(&member, &manifest));
         } else {
-            ask_leader(&member).await;
+            sync_with_leader(&member).await;
         }
 
         let count = u32::try_from(all.len()).unwrap_or(u32::MAX);
@@ -165,14 +165,14 @@ fn run_archivers(
         // Only a new name, interval or encryption key needs to wake the archiver and the upkeep.
         let every = intervals.of(&archive.database);
         state.send_if_modified(|state| {
-            let has_news = state.database != archive.database
-                || state.every != every
+            let needs_wakeup = state.database != archive.database
+                || state.interval != every
                 || state.wanted_keys != *key_fingerprint;
-            state.every = every;
+            state.interval = every;
             state.database.clone_from(&archive.database);
             state.set = rules.set_of(archive).map(str::to_owned);
             key_fingerprint.clone_into(&mut state.wanted_keys);
-            has_news
+            needs_wakeup
         });
 
         if let Entry::Vacant(vacant) = running.entry(key) {
@@ -195,14 +195,14 @@ fn run_archivers(
 /// Returns the state of an archiver that has not looked at its files yet. Until it has, it needs
 /// all of the log that this member has retained for the archives.
 fn first_state(member: &Member, archive: &Archive) -> ArchiveState {
-    let held_from = member.archiving().needs();
+    let held_from = member.archiving().needed_index();
     // If only archives of dropped databases ran, the log was not retained.
     let needs = if held_from == u64::MAX { 0 } else { held_from };
 
     ArchiveState {
-        keep: Duration::from_millis(archive.keep_ms),
-        since: archive.since,
-        needs,
+        retention: Duration::from_millis(archive.keep_ms),
+        start_index: archive.since,
+        needed_index: needs,
         complete_at: member.env().clock.monotonic(),
         ..Default::default()
     }
@@ -221,23 +221,23 @@ fn release_log(member: &Member) {
     end_waits(member, &all);
 
     // If no archiver has started yet, the whole log is needed.
-    let needs = all.iter().map(|(_, state)| state.borrow().needs).min();
-    member.archiving().set_needs(needs.unwrap_or(0));
+    let needs = all.iter().map(|(_, state)| state.borrow().needed_index).min();
+    member.archiving().set_needed_index(needs.unwrap_or(0));
 }
 
 /// Ends the waits for an interval or the rate limit: for a dropped database, and for all if a purge
 /// could soon remove their commits from the log.
 fn end_waits(member: &Member, archives: &[(DatabaseId, SharedArchiveState)]) {
     let now = member.env().clock.monotonic();
-    let waiting: Vec<_> = archives.iter().filter(|(_, it)| it.borrow().turn_at > now).collect();
-    let Some(needs) = waiting.iter().map(|(_, state)| state.borrow().needs).min() else { return };
+    let waiting: Vec<_> = archives.iter().filter(|(_, it)| it.borrow().next_due_at > now).collect();
+    let Some(needs) = waiting.iter().map(|(_, state)| state.borrow().needed_index).min() else { return };
 
     let bytes_max = WAITING_BYTES_MAX.min(member.config().limits.log_keep_bytes);
     let is_urgent =
         member.log().bytes_since(needs) > bytes_max || member.catalog().room().is_short();
     for (id, state) in waiting {
         if is_urgent || member.catalog().by_id(*id).is_none() {
-            state.send_modify(|state| state.turn_at = now);
+            state.send_modify(|state| state.next_due_at = now);
         }
     }
 }
@@ -264,7 +264,7 @@ fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, SharedArchiveS
             }
 
             parked.unchanged_until = Some(end);
-            state.needs = state.needs.max(end.index);
+            state.needed_index = state.needed_index.max(end.index);
             state.complete_at = now;
             false
         });
@@ -283,12 +283,12 @@ fn has_changed(member: &Member, id: DatabaseId, parked: &ParkedArchiver) -> bool
 /// Answers [`PeerQuestion::Archive`] with the first index that the archives need, and their alarm.
 pub(crate) fn answer(member: &Member) -> Bytes {
     let alarm = member.alarms().text(Alarm::Archive).unwrap_or_default();
-    [&member.archiving().needs().to_le_bytes(), alarm.as_bytes()].concat().into()
+    [&member.archiving().needed_index().to_le_bytes(), alarm.as_bytes()].concat().into()
 }
 
 /// On a follower: retains as much of the log as the leader does, and repeats the leader's alarm.
 /// Without an answer, both stay as they are.
-async fn ask_leader(member: &Member) {
+async fn sync_with_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };
     let answer = member
         .network()
@@ -301,7 +301,7 @@ async fn ask_leader(member: &Member) {
     // A leader that has not yet seen the new archive needs no log. That must not let future entries
     // be purged.
     let next_index = member.core().applied_index().unwrap_or(0) + 1;
-    member.archiving().set_needs(u64::from_le_bytes(*needs).min(next_index));
+    member.archiving().set_needed_index(u64::from_le_bytes(*needs).min(next_index));
 
     let alarm = (!alarm.is_empty()).then(|| String::from_utf8_lossy(alarm).into_owned());
     member.alarms().report(Alarm::Archive, alarm);

@@ -62,7 +62,7 @@ impl DatabaseChoice<'_> {
     }
 
     /// Returns false, and says so, if the database is left out.
-    pub(super) fn takes(&self, name: &str) -> bool {
+    pub(super) fn includes(&self, name: &str) -> bool {
         let is_left_out = self.left_out.iter().any(|it| it == name);
         if is_left_out {
             say(format_args!("{}: left out", name.escape_debug()));

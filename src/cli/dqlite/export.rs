@@ -51,7 +51,7 @@ pub(crate) fn export(args: &ExportArgs) -> Result<(), CommandError> {
 
     let scratch = tempfile::tempdir_in(target.path()).context("--to")?;
     let mut files = Vec::new();
-    for database in databases.iter().filter(|it| choice.takes(&it.name)) {
+    for database in databases.iter().filter(|it| choice.includes(&it.name)) {
         if database.pages == 0 && database.lost.is_none() {
             continue;
         }

@@ -94,7 +94,7 @@ pub(super) fn open(dir: &Path, may_be_torn: bool) -> Result<DqliteDirectory, Com
             dir.display()
         )));
     }
-    DqliteDirectory::check_at_rest(dir)?;
+    DqliteDirectory::check_stopped(dir)?;
     Ok(DqliteDirectory::open(dir, may_be_torn)
         .map_err(|error| anyhow!("{error:#}. {OTHER_MEMBERS}"))?)
 }
@@ -112,7 +112,7 @@ fn extract(
     choice.check(&pages.names())?;
 
     let mut files = Vec::new();
-    for name in pages.names().into_iter().filter(|name| choice.takes(name)) {
+    for name in pages.names().into_iter().filter(|name| choice.includes(name)) {
         let finished = pages.finish(name).map_err(|error| {
             let (from, option) = (source.describe(), leave_out(name));
             anyhow!("{from}: the database {name}: {error:#}. {OTHER_MEMBERS}. Or add {option}")

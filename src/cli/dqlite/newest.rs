@@ -76,8 +76,8 @@ impl MemberDirectory {
         // The bootstrap node has the same id in all clusters, so it counts only as a sole member.
         let is_listed = |member: &MemberInfo| {
             let is_same = |it: &MemberInfo| it.id == member.id && it.address == member.address;
-            let is_telling = newest.members.len() == 1 || !FOUNDERS.contains(&member.id);
-            is_telling && newest.members.iter().any(is_same)
+            let is_distinctive = newest.members.len() == 1 || !FOUNDERS.contains(&member.id);
+            is_distinctive && newest.members.iter().any(is_same)
         };
         !self.members.iter().any(is_listed)
     }

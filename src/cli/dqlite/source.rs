@@ -43,7 +43,7 @@ fn numbered<'a, const N: usize>(
 }
 
 /// Returns a process that has a segment open. dqlite before 1.15 takes no lock.
-fn user_of(dir: &Path) -> Option<String> {
+fn process_using(dir: &Path) -> Option<String> {
     let dir = dir.canonicalize().ok()?;
     let is_segment = |file: PathBuf| {
         let name = file.strip_prefix(&dir).ok().and_then(Path::to_str).unwrap_or_default();
@@ -58,9 +58,9 @@ fn user_of(dir: &Path) -> Option<String> {
 
 impl DqliteDirectory {
     /// Fails if `dir` cannot be read, or if dqlite runs there.
-    pub(super) fn check_at_rest(dir: &Path) -> Result<()> {
+    pub(super) fn check_stopped(dir: &Path) -> Result<()> {
         fs::read_dir(dir).with_context(|| dir.display().to_string())?;
-        if let Some(process) = user_of(dir) {
+        if let Some(process) = process_using(dir) {
             bail!("{}: dqlite runs there, in process {process}: stop it first", dir.display());
         }
         Ok(())

@@ -20,7 +20,7 @@ const CONFLICTS_MAX: u32 = 8 * WEIGHT;
 const SCORE_MAX: u32 = CONFLICTS_MAX + 512;
 
 /// With at least this many concurrent transactions, a commit waits for more commits.
-const CROWD_MIN: usize = 12;
+const BATCHING_MIN: usize = 12;
 
 /// Longest such wait.
 const GATHER_MAX: Duration = Duration::from_millis(2);
@@ -48,7 +48,7 @@ impl Concurrency {
         }
         let is_on = read()?;
         *self.setting.lock() = Some((schema_version, is_on));
-        self.rowids.set_for_all(is_on);
+        self.rowids.set_binds_slot_holders(is_on);
         Ok(is_on)
     }
 
@@ -62,14 +62,14 @@ impl Concurrency {
     /// much processor time as a transaction. So if many are open, this waits a moment until a
     /// quarter of them have committed.
     pub(super) fn gather(&self, proposer: &Arc<Notify>) {
-        let (crowd, count) =
+        let (open_count, count) =
             (self.rowids.users(), self.gathered.fetch_add(1, Ordering::SeqCst) + 1);
         let (gathered, proposer) = (self.gathered.clone(), proposer.clone());
         let wake = move || {
             gathered.store(0, Ordering::SeqCst);
             proposer.notify_one();
         };
-        if crowd < CROWD_MIN || count * 4 >= crowd {
+        if open_count < BATCHING_MIN || count * 4 >= open_count {
             wake();
         } else if count == 1 {
             tokio::spawn(async move {

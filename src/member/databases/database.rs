@@ -183,7 +183,7 @@ impl Database {
         });
 
         // A renaming changes the name before the counter. So the counter must be read first.
-        let (names_lost, name) = (store.names_lost(), store.name());
+        let (names_lost, name) = (store.name_changes(), store.name());
         Arc::new(Database {
             name,
             names_lost,
@@ -222,7 +222,7 @@ impl Database {
     /// or none.
     #[inline]
     pub fn is_outdated(&self) -> bool {
-        self.store.is_retired() || self.store.names_lost() != self.names_lost
+        self.store.is_retired() || self.store.name_changes() != self.names_lost
     }
 
     /// Waits for the write slot. Fails if the database was renamed, dropped or replaced meanwhile.
@@ -238,11 +238,11 @@ impl Database {
     }
 
     /// Returns a message if the database was dropped, replaced or renamed.
-    pub(crate) fn departure(&self) -> Option<String> {
+    pub(crate) fn why_gone(&self) -> Option<String> {
         let what = match self.store.removal() {
             Some(Removal::Dropped) => "dropped",
             Some(Removal::Replaced) => "replaced",
-            None if self.store.names_lost() != self.names_lost => "renamed",
+            None if self.store.name_changes() != self.names_lost => "renamed",
             None => return None,
         };
         Some(format!("the database {} was {what}", self.name))
@@ -338,10 +338,10 @@ impl Database {
     }
 
     pub(crate) fn return_reader(&self, borrowed: BorrowedConnection) {
-        borrowed.connection.take_seen();
+        borrowed.connection.take_read_version();
         borrowed.connection.mark_idle();
         // Reads from the disk keep many threads busy, and a new connection must load the schema.
-        let idle_max = match self.idle.is_beyond_idle() {
+        let idle_max = match self.idle.exceeds_idle_share() {
             true => limits::IDLE_CONNECTIONS_MAX,
             false => limits::READING_THREADS_MAX,
         };

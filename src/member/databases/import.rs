@@ -104,7 +104,7 @@ impl Databases {
         pages: Bytes,
         cancel: &Cancel,
     ) -> Result<PageNo, Failure> {
-        let (database, slot) = self.take_import(id, cancel).await?;
+        let (database, slot) = self.lock_import(id, cancel).await?;
         let store = database.store().clone();
         if pages.len() > limits::IMPORT_PIECE_BYTES
             || !pages.len().is_multiple_of(store.page_size())
@@ -158,14 +158,14 @@ impl Databases {
         account: &Arc<Account>,
         cancel: &Cancel,
     ) -> Result<(Arc<Database>, SlotGuard), Failure> {
-        let (database, slot) = self.take_import(id, cancel).await?;
+        let (database, slot) = self.lock_import(id, cancel).await?;
         let point = database.store().applied();
         if point.page_count != target.pages || digest.is_some_and(|it| it != point.digest) {
             // An earlier attempt may have checked the pages, and then added the recording.
             if target.replace == ReplacePolicy::Any
                 && point.page_count >= target.pages
-                && let Some(recording) = self.read_recording(&database, account).await?
-                && recording.number == self.recording_number(id)
+                && let Some(recording) = self.read_capture(&database, account).await?
+                && recording.number == self.capture_id(id)
             {
                 return Ok((database, slot));
             }
@@ -240,7 +240,7 @@ impl Databases {
     }
 
     /// Takes the write slot of an import, and waits until all its deltas are applied.
-    pub(crate) async fn take_import(
+    pub(crate) async fn lock_import(
         &self,
         id: DatabaseId,
         cancel: &Cancel,
@@ -274,20 +274,20 @@ impl Databases {
 
     /// Returns the id under which `system::recording` turns change data capture on in the import
     /// `id`. A leader that finds it there knows that the import has passed its checks.
-    pub(crate) fn recording_number(&self, id: DatabaseId) -> i64 {
+    pub(crate) fn capture_id(&self, id: DatabaseId) -> i64 {
         let parts = [self.shared.network.cluster(), id].map(u64::to_le_bytes);
         let digest = ring::digest::digest(&ring::digest::SHA256, parts.as_flattened());
         digest.as_ref().first_chunk().map_or(0, |bytes| i64::from_le_bytes(*bytes))
     }
 
     /// Reads the recording of a database. A broken database has none, so that it can be replaced.
-    pub(crate) async fn read_recording(
+    pub(crate) async fn read_capture(
         &self,
         database: &Database,
         account: &Arc<Account>,
     ) -> Result<Option<ChangeRecording>, Failure> {
         let reader = database.reader(account, Permission::Admin);
-        let read = move || reader?.connection.read_recording();
+        let read = move || reader?.connection.read_capture_settings();
         let read = self.shared.env.executor.blocking(read).await.ok_or(Failure::NotLeader)?;
         let row = read.unwrap_or_else(|error| {
             tracing::warn!(
@@ -309,7 +309,7 @@ impl Databases {
             let changed = self.shared.catalog.last_change();
             if std::mem::replace(&mut last_change, changed) != changed {
                 let of = self.clone();
-                self.shared.env.executor.blocking(move || of.forget_departed()).await;
+                self.shared.env.executor.blocking(move || of.evict_gone()).await;
             }
             let now = self.shared.now();
             let imports =

@@ -78,7 +78,7 @@ impl Databases {
         let mut databases = self.open.lock();
         if let Some(known) = databases.get(store.id()).cloned()
             && Arc::ptr_eq(known.store(), &store)
-            && known.departure().is_none()
+            && known.why_gone().is_none()
         {
             databases.mark_used(store.id());
             return Some(known).filter(|known| known.name() == name);
@@ -103,7 +103,7 @@ impl Databases {
             count => count as usize,
         };
         // Large schemas need more memory than the estimate, and must not take the clients' memory.
-        if self.idle.is_beyond_idle() { allowed.min(limits::IDLE_DATABASES_MAX) } else { allowed }
+        if self.idle.exceeds_idle_share() { allowed.min(limits::IDLE_DATABASES_MAX) } else { allowed }
     }
 
     /// Finds a database for reads at `level`. If the database is missing here, checks `level` and
@@ -143,7 +143,7 @@ impl Databases {
             self.existing(name).await?;
         }
         let database = self.find_database(name).ok_or(Failure::NotLeader)?;
-        database.store().open_new(term);
+        database.store().open_slot_if_new(term);
         match self.leader.close_if_paused(vec![database.store().clone()]).await {
             true => Err(Failure::NotLeader),
             false => Ok(database),
@@ -163,7 +163,7 @@ impl Databases {
     }
 
     /// Takes the write slot for the node itself, and waits until no version is pending.
-    pub(crate) async fn take_applied(
+    pub(crate) async fn take_slot_and_drain(
         &self,
         database: &Database,
         cancel: &Cancel,
@@ -198,8 +198,8 @@ impl Databases {
     }
 
     /// Closes the unused connections of databases that were dropped, replaced or renamed.
-    fn forget_departed(&self) {
-        let departed = self.open.lock().take_departed();
+    fn evict_gone(&self) {
+        let departed = self.open.lock().take_gone();
         drop(departed);
         self.requests.retain(|id| self.shared.catalog.by_id(id).is_some());
     }

@@ -69,8 +69,8 @@ impl OpenDatabases {
     }
 
     /// Removes and returns the databases that were dropped, replaced or renamed.
-    pub(super) fn take_departed(&mut self) -> Vec<Arc<Database>> {
-        let departed = self.all().filter(|database| database.departure().is_some());
+    pub(super) fn take_gone(&mut self) -> Vec<Arc<Database>> {
+        let departed = self.all().filter(|database| database.why_gone().is_some());
         let ids: Vec<_> = departed.map(|database| database.store().id()).collect();
         ids.into_iter().filter_map(|id| self.remove(id)).collect()
     }

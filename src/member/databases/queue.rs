@@ -72,7 +72,7 @@ impl SlotTicket {
     }
 
     /// Returns how much longer this waiter can wait for the holder.
-    fn tolerates(&self, now: Duration) -> Duration {
+    fn time_left(&self, now: Duration) -> Duration {
         // Capped, or each connection of a frozen client's pool would cost another timeout.
         let credit = self.credit.min(limits::IDLE_WRITER_MAX);
         self.deadline().saturating_add(credit).saturating_sub(now + MARGIN)
@@ -120,7 +120,7 @@ struct SlotTenure {
     migration_since: Option<Duration>,
     /// A holder may send one statement during its grace, and then freeze again. So no client gives
     /// up before this time, by which the holder would be found idle again.
-    watched_until: Duration,
+    no_timeout_until: Duration,
 }
 
 /// All points in time are on the monotonic clock.
@@ -128,7 +128,7 @@ struct SlotTenure {
 pub(super) struct SlotQueue {
     pub holder: Option<SlotTurn>,
     /// Number of holders that have given the slot back.
-    pub turns: u64,
+    pub release_count: u64,
     waiting: VecDeque<SlotTicket>,
     tickets: u64,
     tenure: SlotTenure,
@@ -159,7 +159,7 @@ impl SlotQueue {
         let number = self.tickets;
         let credit = self.caught_up_at.saturating_sub(turn.since);
         self.waiting.push_back(SlotTicket { number, turn, writer, timeout, credit, sender });
-        self.follow_waiting(turn.since);
+        self.update_stopwatches(turn.since);
         number
     }
 
@@ -171,7 +171,7 @@ impl SlotQueue {
         if let Some(grace) = &mut self.tenure.grace {
             grace.has_lost_client |= ticket.is_client();
         }
-        self.follow_waiting(now);
+        self.update_stopwatches(now);
         true
     }
 
@@ -185,12 +185,12 @@ impl SlotQueue {
             return Duration::ZERO;
         }
 
-        let SlotTenure { grace, overtime_since, migration_since, watched_until, .. } = &self.tenure;
+        let SlotTenure { grace, overtime_since, migration_since, no_timeout_until, .. } = &self.tenure;
         let all_wait = grace.is_some() || migration_since.is_some();
         if all_wait || (overtime_since.is_some() && ticket.is_patient()) {
             return MARGIN;
         }
-        let gives_up = ticket.deadline().saturating_add(ticket.credit).max(*watched_until);
+        let gives_up = ticket.deadline().saturating_add(ticket.credit).max(*no_timeout_until);
         gives_up.saturating_sub(now).min(MARGIN)
     }
 
@@ -198,7 +198,7 @@ impl SlotQueue {
         self.waiting.binary_search_by_key(&number, |ticket| ticket.number).ok()
     }
 
-    fn follow_waiting(&mut self, now: Duration) {
+    fn update_stopwatches(&mut self, now: Duration) {
         let has_client = self.waiting.iter().any(SlotTicket::is_client);
         self.tenure.clients_waited.set_running(has_client, now);
         self.tenure.anyone_waited.set_running(!self.waiting.is_empty(), now);
@@ -212,14 +212,14 @@ impl SlotQueue {
         self.end_overtime(now);
         self.end_migration(now);
         self.tenure = SlotTenure::default();
-        self.turns += 1;
+        self.release_count += 1;
 
         let next = self.waiting.pop_front();
         self.holder = next.as_ref().map(|next| SlotTurn { since: now, ..next.turn });
         if next.is_none() {
             self.caught_up_at = Duration::ZERO;
         }
-        self.follow_waiting(now);
+        self.update_stopwatches(now);
         next
     }
 
@@ -255,7 +255,7 @@ impl SlotQueue {
             return Some(Duration::ZERO);
         }
         let clients = self.waiting.iter().filter(|ticket| ticket.is_client());
-        clients.map(|ticket| ticket.tolerates(now)).min()
+        clients.map(|ticket| ticket.time_left(now)).min()
     }
 
     /// Returns the time that the holder has left in all, or `None` if no waiter limits it. Begins
@@ -269,7 +269,7 @@ impl SlotQueue {
         self.tenure.overtime_since.get_or_insert(now);
         let at_most = self.tenure.clients_waited.until(EXTENDED_MAX, now);
         let patient = self.waiting.iter().filter(|ticket| ticket.is_patient());
-        patient.map(|ticket| ticket.tolerates(now)).chain(at_most).min()
+        patient.map(|ticket| ticket.time_left(now)).chain(at_most).min()
     }
 
     pub(super) fn has_grace(&self) -> bool {
@@ -288,7 +288,7 @@ impl SlotQueue {
             ticket.credit = (ticket.credit + added).max(MARGIN);
         }
         self.caught_up_at = self.caught_up_at.max(now) + added;
-        self.tenure.watched_until = now + limits::IDLE_WRITER_MAX + MARGIN;
+        self.tenure.no_timeout_until = now + limits::IDLE_WRITER_MAX + MARGIN;
     }
 
     pub(super) fn begin_migration(&mut self, now: Duration) {

@@ -61,7 +61,7 @@ impl Databases {
     }
 
     /// Fails unless SQL may write to the database. The caller holds its write slot.
-    pub(crate) async fn check_takes_sql(&self, name: &DatabaseName) -> Result<(), Failure> {
+    pub(crate) async fn check_not_supervised(&self, name: &DatabaseName) -> Result<(), Failure> {
         if name.is_hidden() || !self.supervisions().await?.contains_key(name.as_str()) {
             return Ok(());
         }

@@ -93,7 +93,7 @@ impl SlotState {
 
 impl SlotGuard {
     /// Takes the connection for autocommit statements, with its epoch. Returns `None` if no
-    /// connection can be opened. [`SlotGuard::keep_warm`] puts the connection back. Until then its
+    /// connection can be opened. [`SlotGuard::return_connection`] puts the connection back. Until then its
     /// memory is charged to `account`.
     pub fn connection(
         &self,
@@ -113,7 +113,7 @@ impl SlotGuard {
         Some((of, connection))
     }
 
-    pub(crate) fn keep_warm(&self, epoch: u64, connection: Box<Connection>) {
+    pub(crate) fn return_connection(&self, epoch: u64, connection: Box<Connection>) {
         connection.roll_back();
         connection.link().allow_write(false);
         connection.mark_idle();
@@ -205,8 +205,8 @@ impl WriteSlot {
     }
 
     /// Returns the number of holders that have given the slot back.
-    pub(crate) fn turns(&self) -> u64 {
-        self.shared.queue.lock().turns
+    pub(crate) fn release_count(&self) -> u64 {
+        self.shared.queue.lock().release_count
     }
 
     pub fn used_by(&self) -> SlotUse {

@@ -31,9 +31,9 @@ const LACKS_HOOK: u8 = 1;
 
 const ADVICE: &str = "build such a node with the hook, as docs/changes.md describes";
 
-/// Encodes the report of a member without the hook. `recorded` is a database with capture on.
-fn encode(recorded: Option<&DatabaseName>) -> Bytes {
-    [&[LACKS_HOOK], recorded.map_or("", DatabaseName::as_str).as_bytes()].concat().into()
+/// Encodes the report of a member without the hook. `with_capture` is a database with capture on.
+fn encode(with_capture: Option<&DatabaseName>) -> Bytes {
+    [&[LACKS_HOOK], with_capture.map_or("", DatabaseName::as_str).as_bytes()].concat().into()
 }
 
 /// Reports of the members without the hook, each with its time on the monotonic clock.
@@ -77,14 +77,14 @@ impl Builds {
         Builds { shared, reports: Mutex::default(), reported: Notify::new() }
     }
 
-    /// Tells all members that this one lacks the hook. `recorded` is a database with capture on.
-    pub(crate) async fn report_missing_hook(&self, recorded: Option<&DatabaseName>) {
-        self.record_report(self.shared.id, &encode(recorded));
+    /// Tells all members that this one lacks the hook. `with_capture` is a database with capture on.
+    pub(crate) async fn report_missing_hook(&self, with_capture: Option<&DatabaseName>) {
+        self.record_report(self.shared.id, &encode(with_capture));
         self.exchange_builds().await;
     }
 
     /// Updates [`Alarm::Build`], and waits until the next update is due.
-    pub(crate) async fn review(&self) {
+    pub(crate) async fn update_alarm(&self) {
         let (alarm, has_reports) = {
             let mut reports = self.reports.lock();
             reports.expire(self.shared.now());
@@ -110,7 +110,7 @@ impl Builds {
     }
 
     /// Fails if a voter is known to lack the hook.
-    pub(crate) async fn check_voters_record(&self) -> Result<(), Failure> {
+    pub(crate) async fn check_voters_have_hook(&self) -> Result<(), Failure> {
         self.record_report(self.shared.id, &self.own_build());
         self.exchange_builds().await;
         let mut ids = self.shared.voters();
@@ -132,7 +132,7 @@ impl Builds {
     }
 
     fn record_report(&self, id: NodeId, report: &[u8]) {
-        if self.shared.listed(id).is_some() {
+        if self.shared.find_member(id).is_some() {
             self.reports.lock().record(id, report, self.shared.now());
             self.reported.notify_one();
         }

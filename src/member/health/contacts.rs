@@ -29,7 +29,7 @@ pub(super) const REFUSED: &str = "refused the connection";
 pub(super) struct Contact {
     pub answered: Option<Instant>,
     /// Error of the last ping of the member, if that ping failed.
-    pub trouble: Option<String>,
+    pub ping_error: Option<String>,
 }
 
 pub(super) struct Contacts {
@@ -61,8 +61,8 @@ impl Contacts {
                 Reachability::Unreachable(STALLED.to_owned())
             }
             _ if *id == self.shared.id => Reachability::Answers,
-            Some(Contact { trouble: Some(trouble), .. }) => {
-                Reachability::Unreachable(trouble.clone())
+            Some(Contact { ping_error: Some(ping_error), .. }) => {
+                Reachability::Unreachable(ping_error.clone())
             }
             Some(Contact { answered: Some(_), .. }) => Reachability::Answers,
             _ => Reachability::Unreachable("was not asked yet".to_owned()),
@@ -85,28 +85,28 @@ impl Contacts {
         let ask = others.map(|MemberInfo { id, address, .. }| async move {
             match self.shared.ask(*id, address, PeerQuestion::Abstention, ANSWER_MAX).await {
                 Ok(why) if !why.is_empty() => (*id, Some(why.escape_ascii().to_string())),
-                answer => (*id, trouble(answer.err()).map(|how| self.with_lookup(how, address))),
+                answer => (*id, ping_error(answer.err()).map(|how| self.with_lookup(how, address))),
             }
         });
         let answers = futures::future::join_all(ask).await;
         let mut contacts = self.last.lock();
         // Forgets the members that were removed from the cluster.
         contacts.retain(|id, _| view.members.iter().any(|member| member.id == *id));
-        for (id, trouble) in answers {
-            let answered = match trouble {
+        for (id, ping_error) in answers {
+            let answered = match ping_error {
                 None => Some(Instant::now()),
                 Some(_) => contacts.get(&id).and_then(|contact| contact.answered),
             };
-            contacts.insert(id, Contact { answered, trouble });
+            contacts.insert(id, Contact { answered, ping_error });
         }
     }
 }
 
 /// Describes the error of a ping. Returns `None` if the member answered, even with a refusal.
-pub(crate) fn trouble(error: Option<CallError>) -> Option<String> {
+pub(crate) fn ping_error(error: Option<CallError>) -> Option<String> {
     let error = match error? {
         CallError::Refused(_) => return None,
-        CallError::Late | CallError::Lost => return Some("does not answer".to_owned()),
+        CallError::TimedOut | CallError::Lost => return Some("does not answer".to_owned()),
         CallError::Unreachable(error) => error,
     };
     Some(match &*error {
@@ -134,7 +134,7 @@ mod tests {
         let cases = [
             (None, None),
             (Some(CallError::Refused(PeerRefusal::new("asked for something unknown"))), None),
-            (Some(CallError::Late), Some("does not answer")),
+            (Some(CallError::TimedOut), Some("does not answer")),
             (unreachable(ErrorKind::ConnectionRefused.into()), Some("refused the connection")),
             (unreachable(ErrorKind::TimedOut.into()), Some("does not answer")),
             (
@@ -143,7 +143,7 @@ mod tests {
             ),
         ];
         for (error, expected) in cases {
-            assert_eq!(trouble(error).as_deref(), expected);
+            assert_eq!(ping_error(error).as_deref(), expected);
         }
     }
 }

@@ -38,7 +38,7 @@ const LEADERLESS_MIN: Duration = limits::QUORUM_WAIT_MAX;
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// Interval between pings of the members.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const PING_EVERY: Duration = Duration::from_secs(1);
 
 /// Longest wait of the readiness probe of a rolling upgrade for the leader's last commit.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
@@ -154,18 +154,18 @@ impl Diagnosis {
             }
 
             self.contacts.ping_all(&view).await;
-            let why = self.why(&view);
+            let why = self.why_no_leader(&view);
             // An election or a join between distant members takes seconds.
             let may_succeed = self.contacts.reaches_majority(&view)
                 || !view.members.iter().any(|it| it.id == node);
             let is_early = may_succeed && last_led.elapsed() < quorum::ELECTION_PATIENCE;
-            let is_news = !is_early && logged.as_ref() != Some(&why);
+            let should_log = !is_early && logged.as_ref() != Some(&why);
             // Checks again, because a leader may have been elected during the pings.
-            if is_news && self.is_leaderless(&self.shared.core.view()) {
+            if should_log && self.is_leaderless(&self.shared.core.view()) {
                 tracing::warn!(node, term = view.term, "{why}");
                 logged = Some(why);
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(PING_EVERY).await;
         }
     }
 
@@ -252,18 +252,18 @@ impl Diagnosis {
             None => (None, None),
         };
         let lacks_leader = self.leader_without_quorum(&view).is_some() || self.is_leaderless(&view);
-        let why = (self.can_count_votes() && lacks_leader).then(|| self.why(&view));
+        let why = (self.can_count_votes() && lacks_leader).then(|| self.why_no_leader(&view));
         let just_started = || self.lag.why_just_started().filter(|_| why.is_none());
         let wrong = self.what_is_wrong().or_else(just_started);
         let lags = if view.leads { self.shared.core.lags() } else { BTreeMap::new() };
         let member = |MemberInfo { id, address, role }| {
-            let Contact { answered, trouble } = self.contacts.of(id);
+            let Contact { answered, ping_error: trouble } = self.contacts.of(id);
             let answered = answered.map(|at| at.elapsed());
             let answered = if id == self.shared.id { Some(Duration::ZERO) } else { answered };
             let is_caught_up = id == self.shared.id && !self.shared.disk_watch.is_stalled();
             let behind = if is_caught_up { Some(0) } else { lags.get(&id).copied() };
             let room_bytes = match id == self.shared.id {
-                true => Some(self.shared.catalog.room().beyond_bytes()),
+                true => Some(self.shared.catalog.room().bytes_above_reserve()),
                 false => self.shared.network.room_bytes(id).filter(|_| view.leads),
             };
             MemberStatus { id, address, role, answered, trouble, behind, room_bytes }
@@ -317,7 +317,7 @@ impl Diagnosis {
             .or_else(|| self.why_no_vote())
             .or_else(|| self.why_no_clients().filter(|_| !self.membership.waits_for_others()))
             .or_else(|| self.reach.why_undialable())
-            .or_else(|| self.reach.why_no_way_to_leader())
+            .or_else(|| self.reach.why_leader_unreachable())
             .or_else(|| self.what_is_damaged())
             .or_else(|| self.lag.what_is_missing());
         if known.is_some() {
@@ -358,7 +358,7 @@ impl Diagnosis {
         let advice = "If all members run and none leads, see `quire cluster recover`";
         let recovering =
             || high_water_marks.check(self.shared.id).err().map(|why| format!("{why}. {advice}"));
-        let removed = self.membership.check_belongs().err().map(|failure| failure.to_string());
+        let removed = self.membership.check_not_removed().err().map(|failure| failure.to_string());
         removed.or_else(recovering).or_else(|| high_water_marks.trust().waits_for())
     }
 
@@ -394,7 +394,7 @@ impl Diagnosis {
             // A full disk also makes checkpoints fail, and is the more useful reason.
             .or_else(|| self.shared.alarms.failure())
             .or_else(|| self.lag.what_is_missing())
-            .or_else(|| self.reach.why_no_way_to_leader())
+            .or_else(|| self.reach.why_leader_unreachable())
     }
 
     fn what_is_full(&self) -> Option<String> {
@@ -412,7 +412,7 @@ impl Diagnosis {
                 store.name()
             ));
         }
-        let partial = changed.iter().find(|store| store.is_partial())?;
+        let partial = changed.iter().find(|store| store.serves_undamaged_pages())?;
         Some(format!(
             "part of the database {} is damaged, and there is no other member to repair it from: see \
              `quire salvage`",
@@ -434,7 +434,7 @@ impl Diagnosis {
         heard.is_none_or(|(_, at)| at.elapsed() > limit)
     }
 
-    fn why(&self, view: &CoreView) -> String {
+    fn why_no_leader(&self, view: &CoreView) -> String {
         if self.stalls.is_dispensable() {
             return format!(
                 "{NO_LEADER} is known here: this node cannot follow one while its disk is stalled"

@@ -17,7 +17,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::contacts::trouble;
+use super::contacts::ping_error;
 use crate::member::{Leader, Shared};
 use crate::raft::calls::CallError;
 use crate::raft::messages::{PeerQuestion, PeerRefusal};
@@ -27,8 +27,8 @@ use quire_base::{MemberInfo, NodeId, address, quorum};
 const ASK_EVERY: Duration = Duration::from_secs(2);
 
 /// A member tries to dial for this long before it reports a failure, so a busy leader stays.
-const PATIENCE_MIN: Duration = Duration::from_secs(3);
-const PATIENCE_LEASES: u32 = 6;
+const DIAL_TIMEOUT_MIN: Duration = Duration::from_secs(3);
+const DIAL_TIMEOUT_LEASES: u32 = 6;
 const DIAL_PAUSE: Duration = Duration::from_millis(250);
 
 /// A leader does not wait for the answer of a member that has been unresponsive for this long.
@@ -58,7 +58,7 @@ pub(crate) struct DialCheck {
     /// How the other voters fail to dial this member.
     undialable: Mutex<Option<String>>,
     /// The leader that this member has failed to dial, and how.
-    missed_leader: Mutex<Option<(NodeId, String)>>,
+    unreachable_leader: Mutex<Option<(NodeId, String)>>,
 }
 
 impl DialCheck {
@@ -67,7 +67,7 @@ impl DialCheck {
             shared,
             leader,
             undialable: Mutex::default(),
-            missed_leader: Mutex::default(),
+            unreachable_leader: Mutex::default(),
         })
     }
 
@@ -84,7 +84,7 @@ impl DialCheck {
             if was_dialable {
                 tracing::error!(node = self.shared.id, "this node is not healthy, because {why}");
             }
-            self.lead_elsewhere().await;
+            self.try_hand_over().await;
         }
     }
 
@@ -97,8 +97,8 @@ impl DialCheck {
     }
 
     /// Says why this follower cannot forward requests to its leader.
-    pub(super) fn why_no_way_to_leader(&self) -> Option<String> {
-        let (missed, how) = self.missed_leader.lock().clone()?;
+    pub(super) fn why_leader_unreachable(&self) -> Option<String> {
+        let (missed, how) = self.unreachable_leader.lock().clone()?;
         let is_followed = self.is_leader(missed) && !self.shared.core.is_cut_off();
         is_followed.then(|| format!("it hears the leader, but cannot connect to it: {how}"))
     }
@@ -110,12 +110,12 @@ impl DialCheck {
         body: &[u8],
     ) -> Result<Bytes, PeerRefusal> {
         let id = Reader::new(body).u64().map_err(PeerRefusal::new)?;
-        let target = self.shared.listed(from).and(self.shared.listed(id));
+        let target = self.shared.find_member(from).and(self.shared.find_member(id));
         let target = target.ok_or_else(|| PeerRefusal::new("this node knows no such member"))?;
 
         let failure = self.dial(&target).await.err();
         if self.is_leader(id) {
-            *self.missed_leader.lock() = failure.clone().map(|how| (id, how));
+            *self.unreachable_leader.lock() = failure.clone().map(|how| (id, how));
         }
         Ok(failure.unwrap_or_default().into())
     }
@@ -129,8 +129,8 @@ impl DialCheck {
         self.shared.core.leads_in().is_some() || self.shared.core.is_cut_off()
     }
 
-    fn patience(&self) -> Duration {
-        PATIENCE_MIN.max(self.shared.core.lease() * PATIENCE_LEASES)
+    fn dial_timeout(&self) -> Duration {
+        DIAL_TIMEOUT_MIN.max(self.shared.core.lease() * DIAL_TIMEOUT_LEASES)
     }
 
     /// Opens a new connection, because an old one may outlive the address or a rule of the
@@ -138,12 +138,12 @@ impl DialCheck {
     async fn dial(&self, MemberInfo { id, address, .. }: &MemberInfo) -> Result<(), String> {
         let network = &self.shared.network;
         network.identity().wait_for_name(address).await;
-        let deadline = Instant::now() + self.patience();
+        let deadline = Instant::now() + self.dial_timeout();
         loop {
             let at = network.present_address(*id, address);
-            let ping = self.shared.ping(*id, &at, self.patience());
-            let pinged = timeout_at(deadline, ping).await.unwrap_or(Err(CallError::Late));
-            let Some(how) = trouble(pinged.err()) else { return Ok(()) };
+            let ping = self.shared.ping(*id, &at, self.dial_timeout());
+            let pinged = timeout_at(deadline, ping).await.unwrap_or(Err(CallError::TimedOut));
+            let Some(how) = ping_error(pinged.err()) else { return Ok(()) };
             if Instant::now() + 2 * DIAL_PAUSE >= deadline {
                 return Err(format!("{} {how}", address::for_members(&at)));
             }
@@ -154,7 +154,7 @@ impl DialCheck {
     /// Has `member` dial `target`. Returns `None` if it does not answer.
     async fn ask_to_dial(&self, member: &MemberInfo, target: NodeId) -> Option<DialReport> {
         let body = Bytes::copy_from_slice(&target.to_le_bytes());
-        let limit = self.patience() + UNRESPONSIVE_AFTER;
+        let limit = self.dial_timeout() + UNRESPONSIVE_AFTER;
         let network = &self.shared.network;
         match network.call(member.id, &member.address, PeerQuestion::Dial, body, limit).await {
             Ok(how) if how.is_empty() => Some(DialReport::Dialed),
@@ -186,7 +186,7 @@ impl DialCheck {
         common_failure(&reports).map(str::to_owned)
     }
 
-    async fn lead_elsewhere(&self) {
+    async fn try_hand_over(&self) {
         if self.leader.leading_term().is_err() {
             return;
         }

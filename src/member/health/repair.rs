@@ -95,15 +95,15 @@ impl Repair {
         let mut reader = Reader::new(body);
         if question == PeerQuestion::View {
             let database = reader.u64().map_err(PeerRefusal::new)?;
-            return self.lend(database).await;
+            return self.open_view(database).await;
         }
         if question == PeerQuestion::Page {
-            return self.piece(reader).await;
+            return self.answer_page(reader).await;
         }
         let number = reader.u64().map_err(PeerRefusal::new)?;
         let (first, count) =
             (reader.u32().map_err(PeerRefusal::new)?, reader.u32().map_err(PeerRefusal::new)?);
-        let (view, database) = self.lent(number)?;
+        let (view, database) = self.find_view(number)?;
         let work = move || {
             let viewed = view.by_id(database).ok_or(PeerRefusal::new("no such view"))?;
             let described = viewed.description();
@@ -130,7 +130,7 @@ impl Repair {
 
     /// Returns the requested page if it has the requested hash, else an empty answer. This works
     /// even if other pages of this copy are damaged.
-    async fn piece(&self, mut reader: Reader<&[u8]>) -> Result<Bytes, PeerRefusal> {
+    async fn answer_page(&self, mut reader: Reader<&[u8]>) -> Result<Bytes, PeerRefusal> {
         let database = reader.u64().map_err(PeerRefusal::new)?;
         let (page, hash) =
             (reader.u32().map_err(PeerRefusal::new)?, reader.u128().map_err(PeerRefusal::new)?);
@@ -144,7 +144,7 @@ impl Repair {
         self.offload(read).await.map_err(PeerRefusal::new)
     }
 
-    async fn lend(&self, database: DatabaseId) -> Result<Bytes, PeerRefusal> {
+    async fn open_view(&self, database: DatabaseId) -> Result<Bytes, PeerRefusal> {
         self.forget_idle_views();
         let catalog = self.shared.catalog.clone();
         let view =
@@ -163,10 +163,10 @@ impl Repair {
         lending.views.insert(number, LentView { view: Arc::new(view), database, used });
         let view = [number, index].map(u64::to_le_bytes);
         let size = [offer.page_bytes, offer.page_count].map(u32::to_le_bytes);
-        Ok([view.as_flattened(), size.as_flattened(), &offer.about].concat().into())
+        Ok([view.as_flattened(), size.as_flattened(), &offer.description].concat().into())
     }
 
-    fn lent(&self, number: u64) -> Result<(Arc<CatalogView>, DatabaseId), PeerRefusal> {
+    fn find_view(&self, number: u64) -> Result<(Arc<CatalogView>, DatabaseId), PeerRefusal> {
         let mut lending = self.lending.lock();
         let lent =
             lending.views.get_mut(&number).ok_or(PeerRefusal::new("this view has expired"))?;
@@ -210,7 +210,7 @@ impl RepairTask {
             return;
         }
         if repair.shared.others().iter().any(MemberInfo::votes) {
-            self.stand_down(repair).await;
+            self.avoid_leadership(repair).await;
         }
         let now = repair.shared.now();
         if now < self.repair_after {
@@ -265,11 +265,11 @@ impl RepairTask {
         if leaderless {
             tracing::warn!("there is no leader: this member campaigns despite its damaged copy");
         }
-        repair.shared.core.set_candidate(leaderless);
+        repair.shared.core.set_may_campaign(leaderless);
         self.campaigns = leaderless;
     }
 
-    async fn stand_down(&mut self, repair: &Repair) {
+    async fn avoid_leadership(&mut self, repair: &Repair) {
         if !repair.leader.has_damaged_copy() {
             tracing::warn!(
                 "a copy is damaged here: this member does not lead until it is repaired"
@@ -318,7 +318,7 @@ enum PageSource {
     View { id: NodeId, address: String, view: u64 },
     /// The intact pages come from this member's own base file. Each damaged page comes from any of
     /// `members` that has the page intact.
-    Pieces { store: Arc<Store>, members: Vec<MemberInfo> },
+    SinglePages { store: Arc<Store>, members: Vec<MemberInfo> },
 }
 
 impl Repair {
@@ -355,13 +355,13 @@ impl Repair {
     /// Repairs `store` and puts the repaired copy in place. If there is no other member to fetch
     /// pages from, the copy serves only its undamaged pages.
     async fn repair_copy(&self, store: &Arc<Store>) -> Result<(), String> {
-        if store.awaits_catching_up() {
+        if store.is_catching_up() {
             return self.readmit(store).await;
         }
         let of = store.clone();
         // Perhaps only the file of page hashes is damaged, so first tries to rebuild that file. If
         // that fails, even with a read error, the pages count as damaged.
-        if self.offload(move || of.remake_hashes()).await.unwrap_or(false) {
+        if self.offload(move || of.rebuild_hashes()).await.unwrap_or(false) {
             tracing::info!(database = %store.name(),
                 "all pages are undamaged; the damaged file of page hashes was rebuilt");
             let reopened = self.reopen(store).await?;
@@ -380,7 +380,7 @@ impl Repair {
         // All copies may be damaged, but in different pages. Collects the pages one by one.
         if !members.is_empty() {
             let (described, store) = (store.description(), store.clone());
-            return match self.fetch(&PageSource::Pieces { store, members }, described).await {
+            return match self.fetch(&PageSource::SinglePages { store, members }, described).await {
                 Ok(repaired) => self.readmit(&repaired).await,
                 Err(error) => Err(format!("{why}; and {error}")),
             };
@@ -436,7 +436,7 @@ impl Repair {
         let page_bytes = reader.u32().map_err(malformed)?;
         let page_count = reader.u32().map_err(malformed)?;
         let about = Bytes::copy_from_slice(reader.rest());
-        let offer = DatabaseOffer { id: store.id(), page_bytes, page_count, about };
+        let offer = DatabaseOffer { id: store.id(), page_bytes, page_count, description: about };
         let (described, _) = description_of(&offer).map_err(|error| error.to_string())?;
         if described.page_size != store.page_size() {
             return Err("its database with this id has another page size".to_owned());
@@ -486,12 +486,12 @@ impl Repair {
         let PageRange { first, count } = range;
         let (id, address, view) = match source {
             PageSource::View { id, address, view } => (*id, address, *view),
-            PageSource::Pieces { store, .. } => {
+            PageSource::SinglePages { store, .. } => {
                 let store = store.clone();
                 return self.offload(move || store.base_hashes(first, count)).await;
             }
         };
-        let answer = self.ask(id, address, PeerQuestion::Hashes, pages_of(view, range)).await?;
+        let answer = self.ask(id, address, PeerQuestion::Hashes, encode_page_request(view, range)).await?;
         let (hashes, rest) = answer.as_chunks::<16>();
         if !rest.is_empty() || hashes.len() != count as usize {
             return Err("received a wrong number of page hashes".to_owned());
@@ -510,20 +510,20 @@ impl Repair {
         let DatabaseDescription { id, page_size, .. } = *described;
         let pages_max = match source {
             PageSource::View { .. } => limits::SNAPSHOT_CHUNK_BYTES_MAX / page_size,
-            PageSource::Pieces { .. } => 1,
+            PageSource::SinglePages { .. } => 1,
         };
         let mut first = range.first;
         for hashes in hashes.chunks(pages_max) {
             let count = u32::try_from(hashes.len()).unwrap_or(1);
             let raw = match source {
                 PageSource::View { id, address, view } => {
-                    let pages = pages_of(*view, PageRange { first, count });
+                    let pages = encode_page_request(*view, PageRange { first, count });
                     let answer = self.ask(*id, address, PeerQuestion::Pages, pages).await?;
                     let raw = lz4_flex::block::decompress(&answer, count as usize * page_size);
                     raw.map_err(|error| error.to_string())?.into()
                 }
-                PageSource::Pieces { members, .. } => {
-                    self.find_piece(members, id, first, hashes[0]).await?
+                PageSource::SinglePages { members, .. } => {
+                    self.find_intact_page(members, id, first, hashes[0]).await?
                 }
             };
             if raw.len() != count as usize * page_size {
@@ -537,7 +537,7 @@ impl Repair {
     }
 
     /// Asks the members in turn for the page with that hash.
-    async fn find_piece(
+    async fn find_intact_page(
         &self,
         members: &[MemberInfo],
         database: DatabaseId,
@@ -587,7 +587,7 @@ impl Repair {
     }
 }
 
-fn pages_of(view: u64, pages: PageRange) -> Bytes {
+fn encode_page_request(view: u64, pages: PageRange) -> Bytes {
     [&view.to_le_bytes()[..], &pages.first.to_le_bytes(), &pages.count.to_le_bytes()]
         .concat()
         .into()

@@ -43,12 +43,12 @@ impl Stalls {
 
     pub(crate) async fn run(self: Arc<Self>) {
         let watch = self.shared.disk_watch.run(&self.shared.log);
-        join4(watch, self.report_own(), self.warn_of_others(), self.lead_elsewhere()).await;
+        join4(watch, self.report_own(), self.warn_of_others(), self.run_handovers()).await;
     }
 
     /// Answers `PeerQuestion::Disk`.
     pub(crate) async fn answer_disk(&self, from: NodeId, body: &[u8]) -> Bytes {
-        if DiskState::decode(body) == Some(DiskState::Hangs) && self.shared.listed(from).is_some() {
+        if DiskState::decode(body) == Some(DiskState::Hangs) && self.shared.find_member(from).is_some() {
             self.reports.lock().insert(from, Instant::now());
         } else {
             self.reports.lock().remove(&from);
@@ -147,7 +147,7 @@ impl Stalls {
         }
     }
 
-    async fn lead_elsewhere(&self) {
+    async fn run_handovers(&self) {
         loop {
             sleep(TICK).await;
             // `leading_term` would not do: a stalled leader may have closed its write slots. After

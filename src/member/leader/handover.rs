@@ -68,7 +68,7 @@ impl Leader {
 
     pub(crate) fn set_may_lead(&self, may_lead: bool) {
         self.has_damaged_copy.store(!may_lead, Ordering::Release);
-        self.shared.core.set_candidate(may_lead);
+        self.shared.core.set_may_campaign(may_lead);
     }
 
     /// Hands leadership to the voter `to`, and waits until that voter leads. If `to` is 0, chooses
@@ -143,7 +143,7 @@ impl Leader {
 
     /// Asks a member for its description. `may_lead` also requires a disk probe, because an idle
     /// member notices a stall late. Uses a new connection, as clients will.
-    async fn examine(&self, id: NodeId) -> (NodeId, Option<MemberDescription>) {
+    async fn probe_candidate(&self, id: NodeId) -> (NodeId, Option<MemberDescription>) {
         let described = async { self.shared.describe_anew(id).await.ok_or(()) };
         let disk = async { Ok(self.shared.ask_about_disk(id).await) };
         let Ok((mut description, disk)) = try_join(described, disk).await else {
@@ -168,7 +168,7 @@ impl Leader {
     ) -> Result<NodeId, String> {
         let deadline = Instant::now() + limit;
         loop {
-            let ask = |id: &NodeId| self.examine(*id);
+            let ask = |id: &NodeId| self.probe_candidate(*id);
             let mut answers: FuturesOrdered<_> = candidates.iter().map(ask).collect();
             let (mut unreachable, mut fit, mut behind) = (Vec::new(), None, None);
             let lags = self.shared.core.lags();

@@ -28,7 +28,7 @@ impl Leader {
         let core = &self.shared.core;
         loop {
             let (mut view, outdated) = core.watch_view();
-            self.shared.network.learn(&view.members);
+            self.shared.network.set_members(&view.members);
             if view.fatal.is_some() {
                 return self.end(&view).await;
             }
@@ -37,7 +37,7 @@ impl Leader {
                 view.leader = None;
                 self.reconfirm(view.term);
             }
-            if self.follow(&view).await {
+            if self.reconcile_slots(&view).await {
                 continue;
             }
             tokio::select! {
@@ -54,7 +54,7 @@ impl Leader {
 
     /// Opens or closes the write slots to match `view`. Returns true if the leadership could not be
     /// confirmed. The caller then calls again without waiting for a new view.
-    async fn follow(&self, view: &CoreView) -> bool {
+    async fn reconcile_slots(&self, view: &CoreView) -> bool {
         if !view.leads {
             self.close(view).await;
             return false;
@@ -102,7 +102,7 @@ impl Leader {
         let stores = self.shared.catalog.all();
         // A slot is closed after a rewind, or because its database is new. Only the slots of new
         // databases are opened here.
-        let open_new = move |stores: &[Arc<Store>]| stores.iter().all(|store| store.open_new(term));
+        let open_new = move |stores: &[Arc<Store>]| stores.iter().all(|store| store.open_slot_if_new(term));
         let is_open = stores.iter().all(|store| store.open_term() == Some(term))
             || self.change_slots(stores.clone(), open_new).await;
         self.close_if_paused(stores).await || is_open

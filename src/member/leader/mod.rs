@@ -19,9 +19,9 @@ use crate::raft::lease::LeaseGuard;
 use crate::raft::{ChangeFailure, Command, CommandOutcome, WriteFailure, command};
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::{MemberInfo, NodeId, Worker};
-use stamps::{LogTimestamp, next_stamp};
+use stamps::{LogTimestamp, next_timestamp};
 
-pub(crate) use stamps::STAMP_LEAD_MAX_MS;
+pub(crate) use stamps::TIMESTAMP_AHEAD_MAX_MS;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
@@ -45,7 +45,7 @@ pub(crate) struct Leader {
     apply: Worker,
     /// Wakes the proposer, the task that appends deltas to the log.
     published: Arc<Notify>,
-    proposer_looks: AtomicU64,
+    databases_polled: AtomicU64,
     /// Set while this node hands leadership over. The slots stay closed.
     paused: AtomicBool,
     /// Set after [`Leader::stop`] was called.
@@ -54,7 +54,7 @@ pub(crate) struct Leader {
     lease: Arc<LeaseGuard>,
     has_damaged_copy: AtomicBool,
     /// Locked until a new stamp is in the log, so that no entry overtakes its stamp.
-    last_stamp: tokio::sync::Mutex<Option<LogTimestamp>>,
+    last_timestamp: tokio::sync::Mutex<Option<LogTimestamp>>,
     transactions: drain::TransactionDrain,
     /// A handover takes this lock for writing before it pauses writes. So a read lock delays it.
     handover: tokio::sync::RwLock<()>,
@@ -74,12 +74,12 @@ impl Leader {
             reconfirmation,
             apply,
             published: Arc::default(),
-            proposer_looks: AtomicU64::new(0),
+            databases_polled: AtomicU64::new(0),
             paused: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             lease,
             has_damaged_copy: AtomicBool::new(false),
-            last_stamp: tokio::sync::Mutex::default(),
+            last_timestamp: tokio::sync::Mutex::default(),
             transactions: drain::TransactionDrain::default(),
             handover: tokio::sync::RwLock::default(),
         })
@@ -126,15 +126,15 @@ impl Leader {
     }
 
     /// While there is an archive: makes sure that the log has a time for the next entry.
-    async fn stamp(&self, term: u64) {
+    async fn propose_timestamp(&self, term: u64) {
         if !self.shared.archiving.is_on() {
             return;
         }
-        let mut last = self.last_stamp.lock().await;
-        let Some(stamp) = next_stamp(*last, term, self.shared.env.clock.unix()) else { return };
+        let mut last = self.last_timestamp.lock().await;
+        let Some(stamp) = next_timestamp(*last, term, self.shared.env.clock.unix()) else { return };
 
         // A failure is not reported here: the next entry fails too, and its caller is told.
-        let written = self.shared.core.write(command::stamp(stamp.ms), term).await;
+        let written = self.shared.core.write(command::timestamp(stamp.ms), term).await;
         *last = written.is_ok().then_some(stamp);
     }
 
@@ -144,7 +144,7 @@ impl Leader {
         command: Command,
         term: u64,
     ) -> Result<CommandOutcome, Failure> {
-        self.stamp(term).await;
+        self.propose_timestamp(term).await;
         let written = self.shared.core.write(command, term).await;
         let applied = async { written?.applied().await };
         match tokio::time::timeout(COMMIT_TIMEOUT, applied).await {
@@ -160,8 +160,8 @@ impl Leader {
 
     /// Returns how many times the proposer has checked a database for new deltas. A single INSERT
     /// should add only 1, however many databases there are.
-    pub(crate) fn proposer_looks(&self) -> u64 {
-        self.proposer_looks.load(Ordering::Relaxed)
+    pub(crate) fn databases_polled(&self) -> u64 {
+        self.databases_polled.load(Ordering::Relaxed)
     }
 
     /// Stops consensus on purpose, so that its end is no fatal error.

@@ -72,7 +72,7 @@ impl Proposer {
         }
         self.turn = (self.turn + 1) % stores.len();
         stores.rotate_left(self.turn);
-        self.leader.proposer_looks.fetch_add(stores.len() as u64, Ordering::Relaxed);
+        self.leader.databases_polled.fetch_add(stores.len() as u64, Ordering::Relaxed);
 
         let mut any = false;
         for store in stores {
@@ -98,7 +98,7 @@ impl Proposer {
             let term = first.id.term;
             let (command, ids) = self.entry(&store, first).await;
             let at = self.leader.shared.now();
-            self.leader.stamp(term).await;
+            self.leader.propose_timestamp(term).await;
             let written = match command {
                 Ok(command) => self.leader.shared.core.write(command, term).await,
                 Err(error) => {

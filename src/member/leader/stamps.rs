@@ -8,10 +8,10 @@ use std::time::Duration;
 
 /// Under load, a stamp is this far ahead of the clock, so that it covers many entries. A stamp for
 /// each entry would double the entries of the log.
-const BUSY_LEAD_MS: u64 = 10;
+const BUSY_AHEAD_MS: u64 = 10;
 
 /// The most by which a stamp is ahead of the clock, with the rounding.
-pub(crate) const STAMP_LEAD_MAX_MS: u64 = BUSY_LEAD_MS + 1;
+pub(crate) const TIMESTAMP_AHEAD_MAX_MS: u64 = BUSY_AHEAD_MS + 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogTimestamp {
@@ -21,7 +21,7 @@ pub(super) struct LogTimestamp {
 }
 
 /// Returns the stamp that must precede an entry, unless `last` covers it. `now` is Unix time.
-pub(super) fn next_stamp(
+pub(super) fn next_timestamp(
     last: Option<LogTimestamp>,
     term: u64,
     now: Duration,
@@ -31,11 +31,11 @@ pub(super) fn next_stamp(
     let Some(last) = last.filter(|last| last.term == term) else { return Some(exact) };
 
     if last.ms >= rounded_up {
-        let was_clock_set_back = last.ms - rounded_up > BUSY_LEAD_MS;
+        let was_clock_set_back = last.ms - rounded_up > BUSY_AHEAD_MS;
         return was_clock_set_back.then_some(exact);
     }
-    let is_busy = rounded_up - last.ms < BUSY_LEAD_MS;
-    Some(if is_busy { LogTimestamp { term, ms: rounded_up + BUSY_LEAD_MS } } else { exact })
+    let is_busy = rounded_up - last.ms < BUSY_AHEAD_MS;
+    Some(if is_busy { LogTimestamp { term, ms: rounded_up + BUSY_AHEAD_MS } } else { exact })
 }
 
 #[cfg(test)]
@@ -48,7 +48,7 @@ mod tests {
         let mut stamps = 0;
         let mut lead_max = Duration::ZERO;
         for now in micros.map(Duration::from_micros) {
-            let next = next_stamp(last, 1, now);
+            let next = next_timestamp(last, 1, now);
             stamps += usize::from(next.is_some());
             last = next.or(last);
 
@@ -66,7 +66,7 @@ mod tests {
         for step in [7, 130, 999, 1000, 4321, 9000, 10_500] {
             let (stamps, lead) = propose((0..1_000_000).step_by(step));
             assert!(stamps <= 101, "{stamps} stamps in a second, for a step of {step}");
-            assert!(lead <= Duration::from_millis(STAMP_LEAD_MAX_MS), "{lead:?}");
+            assert!(lead <= Duration::from_millis(TIMESTAMP_AHEAD_MAX_MS), "{lead:?}");
         }
     }
 
@@ -80,7 +80,7 @@ mod tests {
     fn a_new_term_needs_its_own_stamp() {
         let last = Some(LogTimestamp { term: 1, ms: 1005 });
         assert_eq!(
-            next_stamp(last, 2, Duration::from_secs(1)),
+            next_timestamp(last, 2, Duration::from_secs(1)),
             Some(LogTimestamp { term: 2, ms: 1001 })
         );
     }

@@ -32,12 +32,12 @@ pub(super) enum Admission {
 
 impl Membership {
     /// Refuses new clients from now on, for the reason `why`. Later calls replace the reason.
-    pub(crate) fn shut(&self, why: &str) {
+    pub(crate) fn close_gate(&self, why: &str) {
         *self.admission.write() = Admission::Shut(why.to_owned());
     }
 
-    /// Like [`Membership::shut`], for a gate that only waits for other members.
-    pub(crate) fn shut_while_waiting(&self, why: &str) {
+    /// Like [`Membership::close_gate`], for a gate that only waits for other members.
+    pub(crate) fn close_gate_while_waiting(&self, why: &str) {
         *self.admission.write() = Admission::Waiting(why.to_owned());
     }
 

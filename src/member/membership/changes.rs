@@ -16,7 +16,7 @@ use super::Membership;
 use crate::member::leader::handover::TRANSFER_MAX;
 use crate::raft::calls::CallError;
 use crate::raft::messages::{PeerQuestion, PeerRefusal};
-use crate::raft::{ChangeFailure, ChangeTurn};
+use crate::raft::{ChangeFailure, IfBusy};
 use quire_base::codec::Reader;
 use quire_base::quorum::votes_needed;
 use quire_base::{MemberInfo, NodeId, Role};
@@ -34,7 +34,7 @@ const CHANGE_MAX: Duration = Duration::from_secs(20);
 const ALIVE_MAX: Duration = Duration::from_secs(2);
 
 /// Pause before a retry when the leader does not accept membership changes yet.
-const ASK_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Membership {
     /// Adds a member as a spare, which has no vote. The new node need not be running yet.
@@ -44,11 +44,11 @@ impl Membership {
             return Err(ChangeFailure::IdNotValid);
         }
 
-        // The new node may ask to join before the change returns, so it is added to `untold` first.
-        let is_new = self.shared.listed(id).is_none() && self.untold.lock().insert(id);
-        let added = self.shared.core.add(id, address, ChangeTurn::Now).await;
+        // The new node may ask to join before the change returns, so it is added to `unnotified` first.
+        let is_new = self.shared.find_member(id).is_none() && self.unnotified.lock().insert(id);
+        let added = self.shared.core.add(id, address, IfBusy::Refuse).await;
         if is_new && added.is_err() {
-            self.untold.lock().remove(&id);
+            self.unnotified.lock().remove(&id);
         }
         added
     }
@@ -61,22 +61,22 @@ impl Membership {
         if role == Role::Voter {
             self.check_ready_to_vote(id).await?;
         }
-        self.shared.core.assign(id, role, ChangeTurn::Now).await
+        self.shared.core.assign(id, role, IfBusy::Refuse).await
     }
 
     async fn check_ready_to_vote(&self, id: NodeId) -> Result<(), ChangeFailure> {
-        self.wait_until_told(id).await;
+        self.wait_until_notified(id).await;
         self.check_alive(id).await
     }
 
     /// A new node cannot campaign until it is told that it is a member. A libdqlite program
     /// promotes it at once, so if the leader then died, no voter might take over.
-    async fn wait_until_told(&self, id: NodeId) {
+    async fn wait_until_notified(&self, id: NodeId) {
         let deadline = Instant::now() + ALIVE_MAX;
-        while self.untold.lock().contains(&id) && Instant::now() < deadline {
-            tokio::time::sleep(ASK_PAUSE).await;
+        while self.unnotified.lock().contains(&id) && Instant::now() < deadline {
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
-        self.untold.lock().remove(&id);
+        self.unnotified.lock().remove(&id);
     }
 
     /// Fails if a member that is to get a vote has died. In an idle cluster it lacks no entry, so
@@ -93,7 +93,7 @@ impl Membership {
             if Instant::now() >= deadline {
                 return Err(ChangeFailure::NotCaughtUp(id, "it does not answer"));
             }
-            tokio::time::sleep(ASK_PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
         Ok(())
     }
@@ -104,8 +104,8 @@ impl Membership {
             self.check_disks_without(id)?;
         }
         if id != self.shared.id {
-            self.untold.lock().remove(&id);
-            return self.shared.core.remove(id, ChangeTurn::Now).await;
+            self.unnotified.lock().remove(&id);
+            return self.shared.core.remove(id, IfBusy::Refuse).await;
         }
         self.hand_over_and_ask(REMOVE, Role::Spare).await?;
         self.set_removed(true);
@@ -152,9 +152,9 @@ impl Membership {
             }
             let successor = successor.ok_or(ChangeFailure::SuccessorNotReady(old))?;
             self.check_ready_to_vote(successor).await?;
-            self.shared.core.swap(old, successor, ChangeTurn::Wait).await?;
+            self.shared.core.swap(old, successor, IfBusy::Wait).await?;
         }
-        self.shared.core.remove(old, ChangeTurn::Wait).await
+        self.shared.core.remove(old, IfBusy::Wait).await
     }
 
     /// Hands leadership over, then asks the new leader to remove this member or change its role.
@@ -164,7 +164,7 @@ impl Membership {
             return Err(ChangeFailure::LastVoter(self.shared.id));
         }
         // Check the remaining quorum now: the next leader would refuse only after the handover.
-        self.shared.core.check_rest_answers(self.shared.id).await?;
+        self.shared.core.check_remaining_quorum(self.shared.id).await?;
 
         let _leaving = self.leaving.write().await;
         self.leader.transfer_to(0).await?;
@@ -179,7 +179,7 @@ impl Membership {
             Ok(_) => Ok(()),
             Err(CallError::Unreachable(_)) => Err(ChangeFailure::NotLeader),
             Err(CallError::Refused(refusal)) => Err(ChangeFailure::from_refusal(refusal)),
-            Err(CallError::Lost | CallError::Late) => Err(ChangeFailure::LeadershipLost),
+            Err(CallError::Lost | CallError::TimedOut) => Err(ChangeFailure::LeadershipLost),
         }
     }
 
@@ -241,8 +241,8 @@ impl Membership {
             match self.ask_leader(kind, Role::Spare, left).await {
                 Ok(()) => return,
                 // Retries, because a new leader refuses membership changes for a short time.
-                Err(failure) if failure.is_temporary() && Instant::now() + ASK_PAUSE < deadline => {
-                    tokio::time::sleep(ASK_PAUSE).await;
+                Err(failure) if failure.is_temporary() && Instant::now() + RETRY_PAUSE < deadline => {
+                    tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 Err(failure) => {
                     tracing::info!(why = %failure, "no other member took over this node's vote");
@@ -261,8 +261,8 @@ impl Membership {
         let kind = reader.u8().map_err(PeerRefusal::new)?;
         let role = Role::from_code(reader.u8().map_err(PeerRefusal::new)?.into());
         let done = match (kind, role) {
-            (REMOVE, _) => self.shared.core.remove(from, ChangeTurn::Wait).await,
-            (ASSIGN, Some(role)) => self.shared.core.assign(from, role, ChangeTurn::Wait).await,
+            (REMOVE, _) => self.shared.core.remove(from, IfBusy::Wait).await,
+            (ASSIGN, Some(role)) => self.shared.core.assign(from, role, IfBusy::Wait).await,
             // Runs in a task of its own, so that the change is completed even if the asking node
             // stops and its connection closes.
             (STOPPING, _) => {

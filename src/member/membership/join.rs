@@ -6,7 +6,7 @@ use super::Membership;
 use crate::member::shared::ANSWER_MAX;
 use crate::raft::calls::CallError;
 use crate::raft::machine::applied_members;
-use crate::raft::{ChangeFailure, ChangeTurn};
+use crate::raft::{ChangeFailure, IfBusy};
 use quire_base::{MemberInfo, NodeId, Role, address};
 
 /// Time limit of the leader's ping of a node that asks to join.
@@ -21,12 +21,12 @@ pub(crate) enum JoinerHistory {
     /// The node has no log and no vote.
     Fresh,
     /// The node has no log and no vote, but a leader has told the node that it is a member.
-    Told,
+    Notified,
     /// The node has seen itself in a membership. Or the node has a log or a vote, and a leader has
     /// told the node that it is a member.
     Member,
     /// The node is a member that may have forgotten its votes or acknowledgements.
-    Forgot,
+    LostState,
 }
 
 /// Answer to a node that asks to be a member.
@@ -43,7 +43,7 @@ pub(crate) enum JoinAnswer {
     Refused(String),
     /// Another process already runs as this member, at the address in this variant. So the asking
     /// node runs on a copy of the member's data directory.
-    Runs(String),
+    AlreadyRunning(String),
 }
 
 impl Membership {
@@ -59,7 +59,7 @@ impl Membership {
         let members = self.leader.leadership().members;
         // True if the node's data directory has no log and no stored vote. If such a node is listed
         // as a voter, it has lost entries that it had acknowledged.
-        let is_empty = matches!(past, JoinerHistory::Fresh | JoinerHistory::Told);
+        let is_empty = matches!(past, JoinerHistory::Fresh | JoinerHistory::Notified);
         let known = members.iter().find(|member| member.id == id);
         // In libdqlite, only the host program adds members and gives them addresses.
         let is_hosted = self.shared.config.hosted.is_some();
@@ -68,7 +68,7 @@ impl Membership {
         let changed = match known {
             None if matches!(
                 past,
-                JoinerHistory::Member | JoinerHistory::Told | JoinerHistory::Forgot
+                JoinerHistory::Member | JoinerHistory::Notified | JoinerHistory::LostState
             ) =>
             {
                 return self.is_certainly_not_member(id).await.then_some(JoinAnswer::Removed);
@@ -82,7 +82,7 @@ impl Membership {
                      other members can reach"
                 )));
             }
-            None => match self.shared.core.add(id, address, ChangeTurn::Wait).await {
+            None => match self.shared.core.add(id, address, IfBusy::Wait).await {
                 Ok(()) => {
                     tracing::info!(node = id, address, "a node has joined");
                     self.mark_joined(id);
@@ -95,9 +95,9 @@ impl Membership {
             Some(known)
                 if known.address != address && self.runs_elsewhere(known, address).await =>
             {
-                return Some(JoinAnswer::Runs(known.address.clone()));
+                return Some(JoinAnswer::AlreadyRunning(known.address.clone()));
             }
-            Some(known) if past == JoinerHistory::Forgot || is_empty && known.votes() => {
+            Some(known) if past == JoinerHistory::LostState || is_empty && known.votes() => {
                 self.remove_vote(known, address).await
             }
             Some(known) if known.address != address => {
@@ -110,10 +110,10 @@ impl Membership {
             // Checks the applied membership, because the newest one may not be committed yet.
             Ok(()) => {
                 let entries = self.shared.core.applied_index().map_or(0, |index| index + 1);
-                if !self.has_applied(id).await {
+                if !self.is_committed_member(id).await {
                     return None;
                 }
-                self.untold.lock().remove(&id);
+                self.unnotified.lock().remove(&id);
                 Some(JoinAnswer::Member { entries })
             }
             Err(ChangeFailure::AddressInUse) => Some(JoinAnswer::Refused(format!(
@@ -154,7 +154,7 @@ impl Membership {
              caught up"
         );
         self.shared.network.high_water_marks().forget(known.id);
-        self.shared.network.learn(&self.shared.core.view().members);
+        self.shared.network.set_members(&self.shared.core.view().members);
         self.mark_joined(known.id);
         // The member should vote again once it has caught up. The role manager arranges that
         // only if `roles.automatic` is on, and only if the number of voters was odd before the
@@ -164,7 +164,7 @@ impl Membership {
             let owed_votes = self.owed_votes.clone();
             owed_votes.lock().insert(id);
             tokio::spawn(async move {
-                let assigned = core.assign(id, Role::Voter, ChangeTurn::Wait).await;
+                let assigned = core.assign(id, Role::Voter, IfBusy::Wait).await;
                 owed_votes.lock().remove(&id);
                 if let Err(failure) = assigned {
                     let what = "a member did not get its vote back: make it a voter with `quire \
@@ -204,7 +204,7 @@ impl Membership {
 
     /// Returns true if the applied membership contains the node. Unlike the newest membership in
     /// the log, the applied membership is committed and cannot be undone.
-    pub(crate) async fn has_applied(&self, id: NodeId) -> bool {
+    pub(crate) async fn is_committed_member(&self, id: NodeId) -> bool {
         // Runs on a thread that may block: the apply thread may hold the lock of the applied
         // membership while it reads pages from the disk.
         let catalog = self.shared.catalog.clone();
@@ -218,7 +218,7 @@ impl Membership {
     /// committed yet may still fail.
     async fn is_certainly_not_member(&self, id: NodeId) -> bool {
         let confirmed = self.reads.confirm_by_quorum().await.is_ok();
-        confirmed && self.shared.listed(id).is_none() && !self.has_applied(id).await
+        confirmed && self.shared.find_member(id).is_none() && !self.is_committed_member(id).await
     }
 
     /// On the leader: stores its own new address in the membership.
@@ -230,10 +230,10 @@ impl Membership {
     /// that address yet. Does nothing if another process still answers as that member at the listed
     /// address.
     pub(crate) async fn redirect_member(&self, id: NodeId, address: &str) {
-        let listed = self.shared.listed(id).filter(|_| self.shared.config.hosted.is_none());
+        let listed = self.shared.find_member(id).filter(|_| self.shared.config.hosted.is_none());
         let Some(listed) = listed else { return };
         if listed.address == address || !self.runs_elsewhere(&listed, address).await {
-            self.shared.network.moved(id, &listed.address, address);
+            self.shared.network.record_new_address(id, &listed.address, address);
         }
     }
 }

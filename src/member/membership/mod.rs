@@ -37,14 +37,14 @@ pub(crate) struct Membership {
     closed_leader_checks: AtomicU64,
     weight: AtomicU64,
     /// Random number chosen at each start. Tells two processes with the same node id apart.
-    run: u64,
+    incarnation: u64,
     /// Set when the leader says that this node is not a member any more.
     removed: AtomicBool,
     /// Locked for writing while this leader hands over in order to be removed or demoted.
     leaving: tokio::sync::RwLock<()>,
     /// The members that a client has added here, until this leader has told them that they are
     /// members.
-    untold: Mutex<BTreeSet<NodeId>>,
+    unnotified: Mutex<BTreeSet<NodeId>>,
     /// Members demoted after a data loss, which this leader promotes without the role manager.
     owed_votes: Arc<Mutex<BTreeSet<NodeId>>>,
 }
@@ -53,7 +53,7 @@ impl Membership {
     pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>, reads: Arc<Reads>) -> Arc<Self> {
         Arc::new(Membership {
             weight: AtomicU64::new(shared.config.member.weight),
-            run: shared.env.random.next_u64(),
+            incarnation: shared.env.random.next_u64(),
             shared,
             leader,
             reads,
@@ -62,7 +62,7 @@ impl Membership {
             closed_leader_checks: AtomicU64::new(0),
             removed: AtomicBool::new(false),
             leaving: tokio::sync::RwLock::default(),
-            untold: Mutex::default(),
+            unnotified: Mutex::default(),
             owed_votes: Arc::default(),
         })
     }
@@ -104,7 +104,7 @@ impl Membership {
     }
 
     /// Returns an error if this node was removed.
-    pub(crate) fn check_belongs(&self) -> Result<(), Failure> {
+    pub(crate) fn check_not_removed(&self) -> Result<(), Failure> {
         if self.is_removed() {
             return Err(Failure::Stopped(REMOVED.to_owned()));
         }
@@ -120,6 +120,6 @@ impl Membership {
 
     /// Answers `PeerQuestion::Ping` with the number that identifies this process.
     pub(crate) fn answer_ping(&self) -> Bytes {
-        Bytes::copy_from_slice(&self.run.to_le_bytes())
+        Bytes::copy_from_slice(&self.incarnation.to_le_bytes())
     }
 }

@@ -21,7 +21,7 @@ use super::roles::{RoleCandidate, RoleChange, next_change, successor_of};
 use crate::member::description::MemberDescription;
 use crate::member::{Alarm, Shared};
 use crate::raft::messages::PeerQuestion;
-use crate::raft::{ChangeFailure, ChangeTurn};
+use crate::raft::{ChangeFailure, IfBusy};
 use quire_base::{MemberInfo, NodeId, Role, address};
 use quire_config::Roles;
 
@@ -74,7 +74,7 @@ struct RoleManager {
     /// promoted for [`STALLED_FOR`].
     stalled: BTreeMap<NodeId, Duration>,
     /// Members that were logged as not answering.
-    away: BTreeSet<NodeId>,
+    unresponsive: BTreeSet<NodeId>,
     /// Time at which this leader first saw each member in the list.
     listed_at: BTreeMap<NodeId, Duration>,
 }
@@ -134,7 +134,7 @@ impl RoleManager {
         known.iter_mut().for_each(|of| of.ready &= !self.stalled.contains_key(&of.id));
         let wanted = next_change(shared.id, &known, &shared.config.roles);
         self.set_wanted(wanted, now);
-        let Some(next) = wanted else { return candidates.forget(&known) };
+        let Some(next) = wanted else { return candidates.retain_unready(&known) };
 
         let promotes = !matches!(next, RoleChange::Assign(_, Role::Spare));
         let prompt = promotes && !candidates.joined.lock().is_empty();
@@ -162,27 +162,27 @@ impl RoleManager {
                 .get(&of.id)
                 .is_some_and(|unheard_for| unheard_for.unwrap_or(listed_for) > UNREACHABLE_AFTER)
         };
-        let away: Vec<&MemberInfo> = members.iter().filter(is_away).collect();
+        let unresponsive: Vec<&MemberInfo> = members.iter().filter(is_away).collect();
         let voters = members.iter().filter(|member| member.votes()).count();
-        let answering = voters - away.iter().filter(|member| member.votes()).count();
+        let answering = voters - unresponsive.iter().filter(|member| member.votes()).count();
         let writes = describe_write_safety(voters, answering);
-        for MemberInfo { id, address, .. } in &away {
-            if self.away.insert(*id) {
+        for MemberInfo { id, address, .. } in &unresponsive {
+            if self.unresponsive.insert(*id) {
                 tracing::warn!(node = id, address, "a member does not answer; {writes}");
             }
         }
         for MemberInfo { id, address, .. } in members {
-            if !away.iter().any(|of| of.id == *id) && self.away.remove(id) {
+            if !unresponsive.iter().any(|of| of.id == *id) && self.unresponsive.remove(id) {
                 tracing::info!(node = id, address, "a member answers again");
             }
         }
-        self.away.retain(|id| members.iter().any(|member| member.id == *id));
+        self.unresponsive.retain(|id| members.iter().any(|member| member.id == *id));
 
         let name = |member: &&MemberInfo| {
             let address = address::for_clients(&member.address);
             format!("member {} ({address}) does not answer", member.id)
         };
-        let names: Vec<String> = away.iter().map(name).collect();
+        let names: Vec<String> = unresponsive.iter().map(name).collect();
         let advice = "Start, replace or remove what is missing: see `quire cluster list`";
         (!names.is_empty()).then(|| format!("{}; {writes}. {advice}", names.join(", ")))
     }
@@ -201,8 +201,8 @@ impl RoleManager {
 
     async fn carry_out(&mut self, shared: &Shared, next: RoleChange) {
         let changed = match next {
-            RoleChange::Assign(id, role) => shared.core.assign(id, role, ChangeTurn::Now).await,
-            RoleChange::Swap(old, new) => shared.core.swap(old, new, ChangeTurn::Now).await,
+            RoleChange::Assign(id, role) => shared.core.assign(id, role, IfBusy::Refuse).await,
+            RoleChange::Swap(old, new) => shared.core.swap(old, new, IfBusy::Refuse).await,
         };
         match (changed, next) {
             (Ok(()), RoleChange::Assign(id, role)) => {
@@ -257,7 +257,7 @@ impl PromotionCandidates {
     }
 
     /// Keeps in `joined` only the members that are not yet ready for a promotion.
-    fn forget(&self, known: &[RoleCandidate]) {
+    fn retain_unready(&self, known: &[RoleCandidate]) {
         let waits = |id: &NodeId| known.iter().any(|known| known.id == *id && !known.ready);
         self.joined.lock().retain(waits);
     }
@@ -357,8 +357,8 @@ impl Membership {
         // If the leader itself stops, it only adds the successor as a voter here. The leader must
         // keep its own vote until it has handed leadership over.
         match leaver == self.shared.id {
-            true => self.shared.core.assign(successor, Role::Voter, ChangeTurn::Wait).await?,
-            false => self.shared.core.swap(leaver, successor, ChangeTurn::Wait).await?,
+            true => self.shared.core.assign(successor, Role::Voter, IfBusy::Wait).await?,
+            false => self.shared.core.swap(leaver, successor, IfBusy::Wait).await?,
         }
         let what = "a member replaced a voter that is stopping";
         tracing::info!(node = successor, instead_of = leaver, "{what}");

@@ -67,7 +67,7 @@ pub(crate) fn next_change(
             return Some(RoleChange::Assign(best.id, Role::Voter));
         }
         let all = voters.online.len() + voters.offline.len();
-        let surplus = voters.offline.first().copied().or_else(|| voters.worst_but(leader));
+        let surplus = voters.offline.first().copied().or_else(|| voters.worst_except(leader));
         if let Some(surplus) = surplus.filter(|_| all > targets.voters as usize) {
             return Some(RoleChange::Assign(surplus.id, Role::Spare));
         }
@@ -80,7 +80,7 @@ pub(crate) fn next_change(
     }
     let away = standbys.offline.first().copied();
     let surplus = standbys.online.len() > targets.standbys as usize;
-    let demoted = away.or_else(|| standbys.worst_but(leader).filter(|_| surplus));
+    let demoted = away.or_else(|| standbys.worst_except(leader).filter(|_| surplus));
     demoted.map(|member| RoleChange::Assign(member.id, Role::Spare))
 }
 
@@ -94,7 +94,7 @@ fn swap_for_open_gate(
     }
     let open = Vec::from_iter(members.iter().filter(|member| member.admits_clients).copied());
     let new = best_candidate(&open, &[Role::Standby, Role::Spare], voters)?;
-    let old = voters.offline.first().copied().or_else(|| voters.worst_but(leader))?;
+    let old = voters.offline.first().copied().or_else(|| voters.worst_except(leader))?;
     Some(RoleChange::Swap(old.id, new.id))
 }
 
@@ -178,7 +178,7 @@ impl RoleGroup {
 
     /// Returns the online member to demote first, never `leader`. Prefers a member that is not
     /// ready, then the failure domain with the most members in this role, then the highest weight.
-    fn worst_but(&self, leader: NodeId) -> Option<RoleCandidate> {
+    fn worst_except(&self, leader: NodeId) -> Option<RoleCandidate> {
         let others = self.online.iter().filter(|member| member.id != leader);
         let key = |member: &&RoleCandidate| {
             (!member.ready, self.in_domain(member), member.weight, member.id)
@@ -188,15 +188,15 @@ impl RoleGroup {
 }
 
 /// Returns the best ready member that has one of the roles in `from`. Prefers a failure domain that
-/// has no online member in `there`, then the lowest weight.
+/// has no online member in `group`, then the lowest weight.
 fn best_candidate(
     members: &[RoleCandidate],
     from: &[Role],
-    there: &RoleGroup,
+    group: &RoleGroup,
 ) -> Option<RoleCandidate> {
     let candidates = members.iter().filter(|member| member.ready && from.contains(&member.role));
     let key = |member: &&RoleCandidate| {
-        (there.in_domain(member) > 0, member.weight, member.role, member.id)
+        (group.in_domain(member) > 0, member.weight, member.role, member.id)
     };
     candidates.min_by_key(key).copied()
 }

@@ -42,7 +42,7 @@ const ELECTION_WAIT_MAX: Duration = Duration::from_millis(400);
 /// A quorum round has two forms. The *cheap round* only asks the fastest voters for their term.
 /// *openraft's round* asks all voters. A round waits this long for the cheap round, and then
 /// starts openraft's round as well.
-const TERMS_ALONE_MAX: Duration = Duration::from_millis(10);
+const CHEAP_ROUND_MAX: Duration = Duration::from_millis(10);
 
 pub(crate) struct Reads {
     shared: Arc<Shared>,
@@ -75,7 +75,7 @@ impl Reads {
         let mut terms = TermRounds::new(self.shared.log.clone(), self.shared.network.clone());
         let mut last = 0;
         // One timer is reused: a new earliest timer costs a system call, and a reset does not.
-        let mut terms_are_late = pin!(sleep(TERMS_ALONE_MAX));
+        let mut cheap_round_timeout = pin!(sleep(CHEAP_ROUND_MAX));
         loop {
             let waiting = self.rounds.gather(last).await;
             last = waiting.len();
@@ -83,8 +83,8 @@ impl Reads {
             // the commit index before it can apply entries and answer. Only openraft's round sends
             // the commit index to followers.
             let terms = (!waiting.iter().any(|reader| reader.is_remote)).then_some(&mut terms);
-            terms_are_late.as_mut().reset(Instant::now() + TERMS_ALONE_MAX);
-            let round = self.round(terms, terms_are_late.as_mut());
+            cheap_round_timeout.as_mut().reset(Instant::now() + CHEAP_ROUND_MAX);
+            let round = self.round(terms, cheap_round_timeout.as_mut());
             let index = timeout(COMMIT_TIMEOUT, round).await.ok().flatten();
             for reader in waiting {
                 // An error means that the reader has stopped waiting.
@@ -99,24 +99,24 @@ impl Reads {
     async fn round(
         &self,
         terms: Option<&mut TermRounds>,
-        terms_are_late: Pin<&mut Sleep>,
+        cheap_round_timeout: Pin<&mut Sleep>,
     ) -> Option<u64> {
         let by_openraft = async { self.shared.core.read_index().await.ok() };
-        let by_terms = async {
+        let cheap_round = async {
             let term = self.leader.leading_term().ok()?;
             terms?.read_index(term, &self.shared.core.other_voters(term)?).await
         };
-        let mut by_terms = pin!(by_terms.fuse());
+        let mut cheap_round = pin!(cheap_round.fuse());
         let in_time = tokio::select! {
             biased;
-            index = &mut by_terms => index,
-            () = terms_are_late => None,
+            index = &mut cheap_round => index,
+            () = cheap_round_timeout => None,
         };
         let index = match in_time {
             Some(index) => index,
             None => tokio::select! {
                 biased;
-                Some(index) = by_terms => index,
+                Some(index) = cheap_round => index,
                 applied = by_openraft => return applied,
             },
         };

@@ -12,7 +12,7 @@ use crate::member::Failure;
 use quire_base::threads::expect_requests;
 
 /// With at least this many concurrent reads, a round waits for more reads.
-const CROWD_MIN: usize = 12;
+const BATCHING_MIN: usize = 12;
 
 /// Longest wait of a round for more reads.
 const GATHER_MAX: Duration = Duration::from_millis(1);
@@ -34,8 +34,8 @@ struct ReadQueue {
 pub(crate) struct Rounds {
     waiting: Mutex<ReadQueue>,
     wake: Notify,
-    /// True while at least [`CROWD_MIN`] clients read.
-    is_crowded: AtomicBool,
+    /// True while at least [`BATCHING_MIN`] clients read.
+    is_batching: AtomicBool,
 }
 
 /// Record of the suspensions of this machine that this node has noticed.
@@ -74,7 +74,7 @@ impl Rounds {
     }
 
     pub(crate) fn batch_requests_if_busy(&self) {
-        if self.is_crowded.load(Ordering::Relaxed) {
+        if self.is_batching.load(Ordering::Relaxed) {
             expect_requests();
         }
     }
@@ -92,11 +92,11 @@ impl Rounds {
     /// function waits a moment until most of them have queued a read. It does not wait for all
     /// clients, because the cores would be idle meanwhile.
     pub(crate) async fn gather(&self, last: usize) -> Vec<QueuedRead> {
-        let crowd = last + self.waiting.lock().readers.len();
-        self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);
-        if crowd >= CROWD_MIN {
+        let reader_count = last + self.waiting.lock().readers.len();
+        self.is_batching.store(reader_count >= BATCHING_MIN, Ordering::Relaxed);
+        if reader_count >= BATCHING_MIN {
             // After the timeout, the round begins with fewer readers.
-            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(crowd * 3 / 4)).await;
+            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(reader_count * 3 / 4)).await;
         }
         self.until_waiting(1).await;
         std::mem::take(&mut self.waiting.lock().readers)

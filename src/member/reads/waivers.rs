@@ -47,8 +47,8 @@ const PROBE_PAUSE: Duration = Duration::from_millis(5);
 
 /// Time between the campaigns of two followers, and the number of campaigns of each. Afterwards the
 /// election timeout applies.
-const TURN: Duration = Duration::from_millis(30);
-const TURNS: u32 = 2;
+const CAMPAIGN_STAGGER: Duration = Duration::from_millis(30);
+const CAMPAIGN_ROUNDS: u32 = 2;
 
 /// The leader's message that grants or revokes a waiver. Notices are ordered by their term and
 /// their number, so that a delayed one cannot replace a newer one.
@@ -88,7 +88,7 @@ struct LeaderWaivers {
     /// Each member that got a notice in this term, with the time from which it may have a waiver.
     holders: BTreeMap<NodeId, Duration>,
     /// When a member that may have had a waiver last confirmed its revocation.
-    returned_at: Duration,
+    revoked_at: Duration,
     /// Time until which lease reads are expected.
     wanted_until: Duration,
 }
@@ -141,7 +141,7 @@ impl LeaseWaivers {
     }
 
     pub(crate) async fn run(&self) {
-        tokio::join!(self.give_and_take_back(), self.watch_leader());
+        tokio::join!(self.grant_and_revoke(), self.watch_leader());
     }
 
     /// Returns the short lease: how long a revocation lasts, in whole milliseconds.
@@ -167,7 +167,7 @@ impl LeaseWaivers {
         }
 
         // A member may have answered that heartbeat before it confirmed the revocation.
-        if given.returned_at + age > now {
+        if given.revoked_at + age > now {
             return false;
         }
         let has_waiver = |from: &Duration| *from <= now && !planted(Bug::ShortLeaseOutlived);
@@ -184,7 +184,7 @@ impl LeaseWaivers {
     }
 
     /// Sends notices to the other members, at intervals and whenever this member leads.
-    async fn give_and_take_back(&self) {
+    async fn grant_and_revoke(&self) {
         loop {
             let (view, changed) = self.shared.core.watch_view();
             let began = self.shared.now();
@@ -246,7 +246,7 @@ impl LeaseWaivers {
         let limit = if notice.is_waived { ANSWER_MAX } else { self.short_lease() / 2 };
         let sent_at = self.shared.now();
         let inquiry = network.call(member.id, &member.address, PeerQuestion::Waiver, body, limit);
-        let has_no_waiver = match timeout(limit, inquiry).await.unwrap_or(Err(CallError::Late)) {
+        let has_no_waiver = match timeout(limit, inquiry).await.unwrap_or(Err(CallError::TimedOut)) {
             Ok(answer) => answer[..] == [0],
             // The member has just started.
             Err(CallError::Refused(_)) => true,
@@ -260,7 +260,7 @@ impl LeaseWaivers {
             let before = given.holders.insert(member.id, self.end_of_short_lease(sent_at));
             let is_renewed_in_time = before.is_some_and(|end| now < end);
             if !is_renewed_in_time {
-                given.returned_at = now;
+                given.revoked_at = now;
             }
         }
     }
@@ -330,7 +330,7 @@ impl LeaseWaivers {
         // The others need a moment to end their leases.
         sleep(PROBE_PAUSE).await;
 
-        for _ in 0..TURNS {
+        for _ in 0..CAMPAIGN_ROUNDS {
             for id in followers {
                 if self.shared.core.view().term != term {
                     return;
@@ -338,7 +338,7 @@ impl LeaseWaivers {
                 if *id == self.shared.id {
                     self.shared.core.campaign().await;
                 }
-                sleep(TURN).await;
+                sleep(CAMPAIGN_STAGGER).await;
             }
         }
     }

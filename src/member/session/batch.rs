@@ -22,7 +22,7 @@ impl Session {
         sink: S,
     ) -> Result<QueryAnswer<S>, Failure> {
         let ending =
-            if self.client_has_transaction() { RequestEnding::None } else { RequestEnding::Alone };
+            if self.client_has_transaction() { RequestEnding::None } else { RequestEnding::Autocommit };
         let checked = self.check_batch(&statements);
         let work = checked.map(|()| Work::batch(statements, self.request, cancel, sink));
         let counters = self.counters;

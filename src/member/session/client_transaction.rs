@@ -138,7 +138,7 @@ impl ClientTransaction {
 
     /// Updates the state after a statement. `is_open` is true if SQLite has an open transaction
     /// now.
-    pub(crate) fn follow(
+    pub(crate) fn after_statement(
         &mut self,
         statement: SqlText<'_>,
         is_open: bool,
@@ -242,7 +242,7 @@ pub(super) enum RequestEnding {
     /// The client may have a transaction afterwards.
     None,
     /// The request is one statement outside of a transaction. A failed BEGIN begins none.
-    Alone,
+    Autocommit,
     /// After a failed COMMIT, Go's `database/sql` assumes that the transaction has ended. So the
     /// node ends the transaction, even if SQLite keeps it open.
     Commit,
@@ -253,7 +253,7 @@ impl RequestEnding {
     /// `had_no_transaction` is true if the client had no transaction before `sql`.
     pub(super) fn of(sql: &str, had_no_transaction: bool) -> RequestEnding {
         if had_no_transaction && only_statement(sql).is_ok() {
-            return RequestEnding::Alone;
+            return RequestEnding::Autocommit;
         }
 
         // The last BEGIN, COMMIT or ROLLBACK of the request decides.
@@ -272,7 +272,7 @@ impl RequestEnding {
 impl Session {
     /// Closes the session's own connection if that connection may have seen dropped versions, or if
     /// its database was renamed, dropped or replaced.
-    pub(super) fn leave_old_epoch(&mut self) -> Result<(), Failure> {
+    pub(super) fn drop_stale_connection(&mut self) -> Result<(), Failure> {
         let epoch = self.database.store().epoch();
         let is_old =
             |own: &OwnConnection| own.borrowed.epoch != epoch || self.database.is_outdated();
@@ -282,14 +282,14 @@ impl Session {
 
         // A client must not go on as if it still had its settings and temporary tables.
         if self.has_lost_state() {
-            return Err(self.explain_departure(Failure::NotLeader));
+            return Err(self.explain_database_gone(Failure::NotLeader));
         }
         Ok(())
     }
 
     /// If the last COMMIT has failed, refuses all statements until the client sends BEGIN or
     /// ROLLBACK.
-    pub(crate) fn hold_failed_commit(&mut self) {
+    pub(crate) fn require_rollback(&mut self) {
         if let ClientTransaction::CommitFailed(failed) = &mut self.client_transaction {
             failed.seems_open = true;
         }
@@ -323,7 +323,7 @@ impl Session {
         if let Some(connection) = self.own_connection() {
             connection.roll_back();
         }
-        self.counted = None;
+        self.drain_guard = None;
         self.once = None;
         self.is_exempt = false;
 
@@ -331,19 +331,19 @@ impl Session {
             // If SQLite could not roll back, closing the connection does it.
             self.drop_own();
         } else {
-            self.give_back();
+            self.release_connection();
         }
     }
 
     /// Updates the client's transaction after a failed request. Returns the error for the client.
     pub(super) fn after_failure(&mut self, ending: RequestEnding, failure: Failure) -> Failure {
-        let failure = self.explain_departure(failure);
+        let failure = self.explain_database_gone(failure);
         match ending {
             RequestEnding::None => {}
             RequestEnding::Commit => self.client_transaction.fail_commit(&failure),
             // A failed COMMIT is remembered until the client rolls back or begins again.
-            RequestEnding::Alone if self.client_transaction.has_failed_commit() => {}
-            RequestEnding::Alone | RequestEnding::Rollback => {
+            RequestEnding::Autocommit if self.client_transaction.has_failed_commit() => {}
+            RequestEnding::Autocommit | RequestEnding::Rollback => {
                 self.client_transaction = ClientTransaction::None
             }
         }
@@ -371,7 +371,7 @@ mod tests {
 
     fn ended(begin: &str) -> ClientTransaction {
         let mut client = ClientTransaction::default();
-        client.follow(SqlText::new(begin), true, None);
+        client.after_statement(SqlText::new(begin), true, None);
         client.end("it was idle for too long");
         client
     }
@@ -406,11 +406,11 @@ mod tests {
     #[test]
     fn statements_that_end_their_transaction_are_told_apart() {
         let mut client = ClientTransaction::default();
-        client.follow(SqlText::new("BEGIN"), true, None);
-        client.follow(SqlText::new("COMMIT"), false, None);
+        client.after_statement(SqlText::new("BEGIN"), true, None);
+        client.after_statement(SqlText::new("COMMIT"), false, None);
         assert!(matches!(client, ClientTransaction::None));
-        client.follow(SqlText::new("BEGIN"), true, None);
-        client.follow(SqlText::new("INSERT OR ROLLBACK INTO t VALUES(1)"), false, None);
+        client.after_statement(SqlText::new("BEGIN"), true, None);
+        client.after_statement(SqlText::new("INSERT OR ROLLBACK INTO t VALUES(1)"), false, None);
         assert!(matches!(client, ClientTransaction::Ended { .. }));
     }
 
@@ -418,7 +418,7 @@ mod tests {
     /// first".
     #[test]
     fn a_begin_that_failed_leaves_nothing_to_end() {
-        assert_eq!(RequestEnding::of("BEGIN", true), RequestEnding::Alone);
+        assert_eq!(RequestEnding::of("BEGIN", true), RequestEnding::Autocommit);
         // The script may have failed after its BEGIN.
         assert_eq!(RequestEnding::of("BEGIN; INSERT INTO t VALUES(1)", true), RequestEnding::None);
         assert_eq!(RequestEnding::of("INSERT INTO t VALUES(1)", false), RequestEnding::None);

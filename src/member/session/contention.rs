@@ -92,13 +92,13 @@ pub(super) enum ConcurrencyMode {
 pub(super) struct Contention {
     /// Keeps the database's rowid counters alive, from a concurrent transaction's BEGIN until its
     /// last answer.
-    counting: Option<RowidsGuard>,
+    rowids_guard: Option<RowidsGuard>,
     /// Why the last transaction that began was to take the slot at once, if it was.
     fallback: Option<Fallback>,
     /// Set if the client has begun that transaction with the word CONCURRENT.
     pub is_explicit: bool,
     /// Number of holders that had given the write slot back when that transaction began.
-    turns_before: u64,
+    releases_at_begin: u64,
     pub lookahead: Lookahead,
     /// Conflicts of concurrent transactions in a row.
     conflicts: u8,
@@ -169,13 +169,13 @@ impl Contention {
         let mode = if !self.wants_concurrency(database, account) {
             ConcurrencyMode::Plain
         } else if database.concurrency.admits() {
-            self.counting = Some(database.concurrency.rowids.count());
+            self.rowids_guard = Some(database.concurrency.rowids.register_user());
             ConcurrencyMode::Concurrent
         } else {
             ConcurrencyMode::Demoted
         };
 
-        self.turns_before = database.slot().turns();
+        self.releases_at_begin = database.slot().release_count();
         mode
     }
 
@@ -194,7 +194,7 @@ impl Contention {
 
     /// True from a concurrent transaction's BEGIN until its last answer, also after its replay.
     pub(super) fn began_concurrent(&self) -> bool {
-        self.counting.is_some()
+        self.rowids_guard.is_some()
     }
 
     /// True if the transaction has fallen back at its start, and so must not conflict.
@@ -204,7 +204,7 @@ impl Contention {
 
     /// Returns whether any writer has had a turn in the slot since the transaction began.
     pub(super) fn other_writers(&self, database: &Database) -> OtherWriters {
-        if database.slot().turns() == self.turns_before {
+        if database.slot().release_count() == self.releases_at_begin {
             OtherWriters::None
         } else {
             OtherWriters::Some
@@ -236,6 +236,6 @@ impl Contention {
     /// Releases the rowid counters once the transaction's commit is applied, or has failed. Until
     /// then, a transaction that begins does not see its rows, and could choose their rowids again.
     pub(super) fn end_transaction(&mut self) {
-        self.counting = None;
+        self.rowids_guard = None;
     }
 }

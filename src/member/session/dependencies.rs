@@ -27,7 +27,7 @@ pub(super) struct UsedVersions {
 
 impl UsedVersions {
     pub(super) fn take_from(connection: &Connection) -> UsedVersions {
-        UsedVersions { published: connection.take_published(), seen: connection.take_seen() }
+        UsedVersions { published: connection.take_published(), seen: connection.take_read_version() }
     }
 }
 
@@ -90,7 +90,7 @@ impl Dependencies {
 
     /// Forgets the check of the last snapshot, because the next statement may take a new one.
     pub(super) fn leave_snapshot(&mut self) {
-        if self.checked == LevelCheck::Snapshot && !planted(Bug::LevelOutlived) {
+        if self.checked == LevelCheck::Snapshot && !planted(Bug::ReadCheckReused) {
             self.checked = LevelCheck::Nothing;
         }
     }
@@ -124,7 +124,7 @@ impl Dependencies {
         store: &Arc<Store>,
         level: Freshness,
     ) -> Result<(), Failure> {
-        if planted(Bug::AnswerBeforeDebt) {
+        if planted(Bug::AnswerBeforeApply) {
             *self = Dependencies { checked: self.checked, ..Dependencies::default() };
             return Ok(());
         }

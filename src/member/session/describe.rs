@@ -63,7 +63,7 @@ impl Session {
             sink = Some(self.send_columns(statement, &described, columns).await?);
         }
         if needs_schema {
-            self.depend_on_own();
+            self.collect_dependencies();
         }
         Ok(Draft::new((described, sink)))
     }
@@ -71,7 +71,7 @@ impl Session {
     /// Prepares a statement on a reader if that will do, and else on the own connection.
     async fn describe_on_any(&mut self, statement: &Arc<str>) -> Result<StatementInfo, Failure> {
         if self.own.is_none() {
-            self.follow_replacement()?;
+            self.reopen_if_replaced()?;
             let described = self.describe_on_reader(statement).await?;
             if !described.needs_own_connection {
                 return Ok(described);
@@ -108,14 +108,14 @@ impl Session {
             },
         };
 
-        let tell = move || (lent.connection().describe_columns(&statement, &mut sink), sink, lent);
-        let (told, sink, lent) = self.inline_or_offload(tell).await?;
+        let fill_sink = move || (lent.connection().describe_columns(&statement, &mut sink), sink, lent);
+        let (result, sink, lent) = self.inline_or_offload(fill_sink).await?;
         if is_own {
             self.own = Some(lent);
         } else {
             self.database.return_reader(lent.borrowed);
         }
-        told?;
+        result?;
         Ok(sink)
     }
 

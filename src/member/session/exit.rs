@@ -55,7 +55,7 @@ pub(super) enum AnswerMode {
     /// The caller buffers the answers until [`Session::release_answers`].
     Held,
     /// A wait has failed, so the held answers may show what was never committed.
-    Void { is_outcome_unknown: bool },
+    Failed { is_outcome_unknown: bool },
 }
 
 impl Session {
@@ -74,7 +74,7 @@ impl Session {
         let result = draft.map(|Draft(answer)| answer).map_err(|Draft(failure)| failure);
         if result.is_err() {
             // An error can come from any step, and can reveal data just as a row does.
-            self.depend_on_own();
+            self.collect_dependencies();
         }
 
         // The caller may buffer a transaction's answers and wait once, later. But a commit waits
@@ -88,7 +88,7 @@ impl Session {
             Box::pin(self.wait_for_dependencies()).await
         };
 
-        self.follow_transaction(result.is_err());
+        self.release_if_no_transaction(result.is_err());
         let has_committed = self.dependencies.has_committed();
         self.dependencies.end_request(self.has_read_snapshot());
 
@@ -102,7 +102,7 @@ impl Session {
             Failure::NotLeader if has_committed => Failure::LeadershipLost,
             other => other,
         };
-        self.void_if_unknown(&failure);
+        self.fail_held_answers_if_in_doubt(&failure);
         Err(self.after_failure(ending(), failure))
     }
     // ANCHOR_END: deliver
@@ -115,8 +115,8 @@ impl Session {
     /// Waits until all answers so far may be sent. Later answers are not held.
     pub(crate) async fn release_answers(&mut self) -> Result<(), Failure> {
         let draft = match std::mem::replace(&mut self.answers, AnswerMode::Sent) {
-            AnswerMode::Void { is_outcome_unknown: true } => Err(Failure::LeadershipLost.into()),
-            AnswerMode::Void { is_outcome_unknown: false } => Err(Failure::NotLeader.into()),
+            AnswerMode::Failed { is_outcome_unknown: true } => Err(Failure::LeadershipLost.into()),
+            AnswerMode::Failed { is_outcome_unknown: false } => Err(Failure::NotLeader.into()),
             _ if self.dependencies.is_empty() || planted(Bug::HeldAnswerSent) => return Ok(()),
             AnswerMode::Held | AnswerMode::Sent => Ok(Draft(())),
         };
@@ -125,7 +125,7 @@ impl Session {
 
     /// Makes the answers depend on what the own connection has read and published. Call this after
     /// each statement on it.
-    pub(super) fn depend_on_own(&mut self) {
+    pub(super) fn collect_dependencies(&mut self) {
         if let Some(own) = &self.own {
             self.depend_on(UsedVersions::take_from(own.connection()));
         }
@@ -154,7 +154,7 @@ impl Session {
         let waited = self.dependencies.wait(&self.member, self.database.store(), self.level).await;
         if waited.is_err() {
             if self.answers == AnswerMode::Held {
-                self.answers = AnswerMode::Void { is_outcome_unknown: false };
+                self.answers = AnswerMode::Failed { is_outcome_unknown: false };
             }
             if self.in_transaction() {
                 self.drop_own();
@@ -165,9 +165,9 @@ impl Session {
 
     /// After a commit with an unknown outcome, `release_answers` must not say that nothing was
     /// executed.
-    fn void_if_unknown(&mut self, failure: &Failure) {
+    fn fail_held_answers_if_in_doubt(&mut self, failure: &Failure) {
         if self.answers != AnswerMode::Sent && failure.fate() == Fate::OutcomeUnknown {
-            self.answers = AnswerMode::Void { is_outcome_unknown: true };
+            self.answers = AnswerMode::Failed { is_outcome_unknown: true };
         }
     }
 
@@ -179,6 +179,6 @@ impl Session {
 
     /// True if an answer has come from that snapshot. BEGIN IMMEDIATE takes one, but shows no data.
     fn has_read_snapshot(&self) -> bool {
-        self.holds_snapshot() && self.own_connection().is_some_and(|it| it.link().seen().is_none())
+        self.holds_snapshot() && self.own_connection().is_some_and(|it| it.link().read_version().is_none())
     }
 }

@@ -48,7 +48,7 @@ pub(super) struct ForeignKeyState {
     pub actions: KeyActions,
     choice: KeyChoice,
     /// Set if a migration has announced that its next statement must fire the ON DELETE actions.
-    is_next_chosen: bool,
+    next_fires_actions: bool,
 }
 
 impl Session {
@@ -67,9 +67,9 @@ impl Session {
 
     /// Copies the client's setting to `work`, and updates it if `work` is `PRAGMA foreign_keys`.
     #[inline]
-    pub(super) fn follow_choice_of_keys<S>(&mut self, work: &mut Work<S>) {
-        let is_announced = std::mem::take(&mut self.foreign_keys.is_next_chosen);
-        work.keys.are_chosen = is_announced || self.has_chosen_foreign_keys();
+    pub(super) fn track_foreign_keys<S>(&mut self, work: &mut Work<S>) {
+        let is_announced = std::mem::take(&mut self.foreign_keys.next_fires_actions);
+        work.keys.is_explicitly_on = is_announced || self.has_chosen_foreign_keys();
         work.keys.is_migration = self.is_exempt;
         if !matches!(work.verb, Verb::Pragma | Verb::Explain) {
             return;
@@ -78,14 +78,14 @@ impl Session {
         // The transaction around a single request is not the client's.
         let in_transaction = self.in_transaction() && !self.is_single_request;
         let state = &mut self.foreign_keys;
-        state.is_next_chosen = &*work.sql == quire_schema::FIRE_ACTIONS;
+        state.next_fires_actions = &*work.sql == quire_schema::FIRE_ACTIONS;
         if let Some(is_on) = pragma::foreign_keys(&work.sql) {
             state.choice = state.choice.after(is_on, in_transaction);
         }
     }
 
     /// Runs a statement on the own connection, with foreign keys as the client has asked.
-    pub(super) async fn run_following_foreign_keys<S: RowSink + Send + 'static>(
+    pub(super) async fn run_with_foreign_keys<S: RowSink + Send + 'static>(
         &mut self,
         work: Box<Work<S>>,
     ) -> DraftResult<QueryAnswer<S>> {

@@ -71,7 +71,7 @@ impl Session {
 
     /// Reads a slice of a query from a pooled reader. `query` is `Some` for the first slice, and
     /// `None` for later slices.
-    pub(super) async fn read_on<S: RowSink + Send + 'static>(
+    pub(super) async fn read_pooled<S: RowSink + Send + 'static>(
         &mut self,
         reader: BorrowedConnection,
         query: Option<SlicedQuery>,
@@ -94,7 +94,7 @@ impl Session {
         Ok(Draft::new(QueryAnswer::Done(ran?, sink)))
     }
 
-    /// Like [`Session::read_on`], from the session's own connection.
+    /// Like [`Session::read_pooled`], from the session's own connection.
     pub(super) async fn read_own<S: RowSink + Send + 'static>(
         &mut self,
         own: OwnConnection,
@@ -105,11 +105,11 @@ impl Session {
         let RowSlice { own, sink, read, took } = self.read_slice(own, query, cancel, sink).await?;
         self.is_long |= took > quire_base::limits::SHORT_STATEMENT_MAX;
         self.own = Some(own);
-        self.depend_on_own();
-        self.follow_settings();
+        self.collect_dependencies();
+        self.copy_settings();
         // The read may have ended the transaction: SQLite can roll back even after a query, if
         // memory or disk space runs out.
-        self.client_transaction.follow(
+        self.client_transaction.after_statement(
             SqlText::new(""),
             self.in_transaction(),
             read.as_ref().err(),

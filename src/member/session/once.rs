@@ -70,7 +70,7 @@ impl Session {
     /// Stores `outcome`, bytes of the client's choice, with the open transaction. The client gets
     /// them back if it retries the transaction after a successful commit.
     pub fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
-        let Some(once) = &mut self.once else { return Err(Failure::Once(NO_TRANSACTION)) };
+        let Some(once) = &mut self.once else { return Err(Failure::RequestIdMisuse(NO_TRANSACTION)) };
         let fits = outcome.len() < limits::REQUEST_RESULT_BYTES_MAX;
         once.outcome = if fits { Some(outcome.to_vec()) } else { None };
         Ok(())
@@ -78,7 +78,7 @@ impl Session {
 
     /// Gives the id of [`Session::set_request`] to the transaction that is open already, with its
     /// outcome. If a duplicate has committed first, the COMMIT fails.
-    pub(crate) fn identify_transaction(&mut self, outcome: &[u8]) {
+    pub(crate) fn attach_request_id(&mut self, outcome: &[u8]) {
         if let Some(request) = self.request.take().filter(|_| self.in_transaction()) {
             self.once = Some(OnceTransaction { request, outcome: Some(outcome.to_vec()) });
         }
@@ -87,7 +87,7 @@ impl Session {
     /// Sets the counters, such as `last_insert_rowid()`, as if `sql` had run in this session. `ran`
     /// is its stored result.
     pub(crate) fn count_stored(&mut self, sql: &str, ran: ExecSummary) {
-        self.count(Verb::of(sql), Some(ran));
+        self.update_counters(Verb::of(sql), Some(ran));
         self.restore_counters();
     }
 
@@ -97,11 +97,11 @@ impl Session {
             return Ok(());
         }
         if self.in_transaction() {
-            return Err(Failure::Once(NOT_WITHIN));
+            return Err(Failure::RequestIdMisuse(NOT_WITHIN));
         }
-        let sql = SqlText::new(only_statement(sql).map_err(|_| Failure::Once(ONE_STATEMENT))?);
+        let sql = SqlText::new(only_statement(sql).map_err(|_| Failure::RequestIdMisuse(ONE_STATEMENT))?);
         if route_of(sql) == Route::Own && !matches!(sql.verb, Verb::Begin | Verb::Rollback) {
-            return Err(Failure::Once(NOT_THIS));
+            return Err(Failure::RequestIdMisuse(NOT_THIS));
         }
         Ok(())
     }
@@ -109,10 +109,10 @@ impl Session {
     /// Looks up the request id before BEGIN. If the transaction was already executed, returns an
     /// error with the stored result. The lookup runs outside the transaction, to avoid taking the
     /// transaction's snapshot early. COMMIT detects a duplicate that is committed after the lookup.
-    pub(super) fn begin_once(&mut self) -> Result<(), Failure> {
+    pub(super) fn check_duplicate_begin(&mut self) -> Result<(), Failure> {
         let (Some(request), Some(own)) = (self.request.take(), &self.own) else { return Ok(()) };
         let connection = own.connection();
-        let found = connection.keeping_deferral(|| connection.find_request(&request));
+        let found = connection.preserving_deferral(|| connection.find_request(&request));
 
         match found? {
             None => {
@@ -125,7 +125,7 @@ impl Session {
             Some(StoredResult::Failure { fingerprint: StoredResult::OF_TRANSACTION, .. }) => {
                 Err(OnceRequest::unstored().into())
             }
-            Some(_) => Err(Failure::Once(&NOT_FOR_TRANSACTION)),
+            Some(_) => Err(Failure::RequestIdMisuse(&NOT_FOR_TRANSACTION)),
         }
     }
 
@@ -137,14 +137,14 @@ impl Session {
             return Ok(());
         }
         let connection = own.connection();
-        let Some(outcome) = &once.outcome else { return Err(Failure::Once(OUTCOME_TOO_LARGE)) };
+        let Some(outcome) = &once.outcome else { return Err(Failure::RequestIdMisuse(OUTCOME_TOO_LARGE)) };
 
         let stored = StoredResult::Transaction {
             last_insert_rowid: self.counters.last_insert_rowid,
             changes: self.counters.changes,
             outcome: outcome.clone(),
         };
-        let remembered = connection.remember_transaction(&once.request, &stored);
+        let remembered = connection.store_transaction_result(&once.request, &stored);
         // Storing the id has changed the connection's counters, such as `last_insert_rowid()`.
         // Restore them, so that the answer to COMMIT has the client's values.
         self.restore_counters();
@@ -154,11 +154,11 @@ impl Session {
     /// Restores the connection's counters after a statement, because storing a request id changes
     /// them. After a failed COMMIT, also removes the stored id. `carried` is true if the statement
     /// had a request id.
-    pub(super) fn after_once(&mut self, carried: bool, commits: bool) {
+    pub(super) fn clean_up_request_id(&mut self, carried: bool, commits: bool) {
         let Some(own) = &self.own else { return };
         let committing = commits && self.once.is_some() && own.slot.is_some();
         if committing {
-            own.connection().forget_transaction();
+            own.connection().undo_transaction_result();
         }
         if carried || committing {
             self.restore_counters();

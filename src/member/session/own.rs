@@ -33,14 +33,14 @@ impl Session {
         let begins = work.verb == Verb::Begin;
         let commits = work.verb == Verb::Commit;
         if begins {
-            self.begin_once()?;
+            self.check_duplicate_begin()?;
         }
         if commits {
             self.remember_transaction()?;
         }
 
         if !writes && matches!(work.verb, Verb::Select | Verb::With) && !self.in_transaction() {
-            return Box::pin(self.query_alone(work)).await;
+            return Box::pin(self.query_autocommit(work)).await;
         }
         let Some(own) = self.own.take() else { return Err(Failure::NotLeader.into()) };
         if !writes && work.route == Route::Reader {
@@ -78,8 +78,8 @@ impl Session {
         self.database.quick.set(shape, was_quick && done.result.is_ok());
 
         self.usage.add(&done);
-        self.count(work.verb, done.counters);
-        self.after_once(work.request.is_some(), commits);
+        self.update_counters(work.verb, done.counters);
+        self.clean_up_request_id(work.request.is_some(), commits);
         if begins && done.result.is_ok() {
             self.begin_transcript(work.statement());
         }
@@ -88,14 +88,14 @@ impl Session {
         let has_written = self.own_connection().is_some_and(|connection| connection.is_writing());
         if writes && !has_written && !self.contention.must_keep_slot() {
             // The statement changed only a temp table, or failed early.
-            self.give_back_slot();
+            self.release_slot();
         }
         Ok(Draft::new(QueryAnswer::Done(done.result?, work.sink)))
     }
 
     /// Runs a query outside of a transaction. Like a reader, it reads the applied version, and so
     /// waits for no other session's commit.
-    async fn query_alone<S: RowSink + Send + 'static>(
+    async fn query_autocommit<S: RowSink + Send + 'static>(
         &mut self,
         work: Box<Work<S>>,
     ) -> DraftResult<QueryAnswer<S>> {
@@ -161,7 +161,7 @@ impl Session {
     /// Updates the session's settings and transaction state after a statement on the own
     /// connection.
     fn after_own(&mut self, sql: SqlText<'_>, error: Option<&SqlError>) {
-        self.follow_settings();
+        self.copy_settings();
 
         let has_old_snapshot = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
         if has_old_snapshot {
@@ -178,9 +178,9 @@ impl Session {
         // BEGIN has read, as for its request id, does not matter to the transaction.
         let shows_nothing = error.is_none() && self.in_transaction() && sql.control().is_some();
         if !shows_nothing {
-            self.depend_on_own();
+            self.collect_dependencies();
         } else if !self.holds_snapshot() {
-            connection.take_seen();
+            connection.take_read_version();
         }
         if self.dependencies.has_published() {
             if self.contention.began_concurrent() {
@@ -191,14 +191,14 @@ impl Session {
             }
         }
 
-        self.client_transaction.follow(sql, self.in_transaction(), error);
+        self.client_transaction.after_statement(sql, self.in_transaction(), error);
         if !self.in_transaction() {
             if error.is_none() && sql.verb == Verb::Commit {
                 // Return the connection now, so that the next writer can use it while this answer
                 // waits for the quorum.
-                self.give_back();
+                self.release_connection();
             }
-            self.give_back_slot();
+            self.release_slot();
 
             // Reset the transaction's state now: a later statement of this request may begin
             // another transaction.
@@ -208,12 +208,12 @@ impl Session {
         } else if has_old_snapshot {
             // Another session has written since this transaction's snapshot. So this transaction
             // can never write, and must not keep the slot.
-            self.give_back_slot();
+            self.release_slot();
         }
     }
 
     /// Copies to the session what the last statement has set on the own connection.
-    pub(super) fn follow_settings(&mut self) {
+    pub(super) fn copy_settings(&mut self) {
         let Some(own) = &self.own else { return };
         self.has_client_state |= own.connection().has_client_state();
         self.busy_timeout = own.connection().findings().busy_timeout.unwrap_or(self.busy_timeout);
@@ -235,9 +235,9 @@ impl Session {
     }
 
     /// Releases the write slot, and keeps the connection.
-    pub(super) fn give_back_slot(&mut self) {
+    pub(super) fn release_slot(&mut self) {
         if let Some(own) = &mut self.own {
-            own.connection().follow_transaction();
+            own.connection().clean_up_if_autocommit();
             // The connection loses its right to write before the next holder can get the slot.
             own.connection().link().allow_write(false);
             own.slot = None;
@@ -245,9 +245,9 @@ impl Session {
     }
 
     /// Returns the connection to the pool, unless it has client state. Then releases the slot.
-    pub(super) fn give_back(&mut self) {
+    pub(super) fn release_connection(&mut self) {
         if self.has_client_state {
-            self.give_back_slot();
+            self.release_slot();
         } else if let Some(OwnConnection { borrowed, slot }) = self.own.take() {
             self.database.return_own(borrowed);
             drop(slot);
@@ -255,7 +255,7 @@ impl Session {
     }
 
     /// Releases the slot and the connection after a request, if no transaction is open.
-    pub(super) fn follow_transaction(&mut self, failed: bool) {
+    pub(super) fn release_if_no_transaction(&mut self, failed: bool) {
         if matches!(self.reading, Some(QueryConnection::Session)) {
             // The next slice of the query needs the connection.
             return;
@@ -265,11 +265,11 @@ impl Session {
             // After a COMMIT or ROLLBACK, `after_own` has already closed the client's transaction.
             // So if that is still open, a failed statement has ended the transaction.
             self.client_transaction.end("a statement in it failed");
-            self.counted = None;
+            self.drain_guard = None;
             self.once = None;
             self.is_long = false;
             if self.own.is_some() {
-                self.give_back();
+                self.release_connection();
             }
             self.contention.end_transaction();
         }
@@ -289,13 +289,13 @@ impl Session {
         }
         self.state_lost |= self.has_client_state;
         self.own = None;
-        self.counted = None;
+        self.drain_guard = None;
         self.has_client_state = false;
         self.once = None;
         self.reading = None;
         self.is_exempt = false;
 
-        let why = self.database.departure();
+        let why = self.database.why_gone();
         self.client_transaction.end(why.as_deref().unwrap_or("the leadership changed"));
     }
 }

@@ -60,7 +60,7 @@ impl Database for PrivateCopy {
                 executor,
                 cancel: Cancel::default(),
                 has_less_room,
-                is_next_chosen: false,
+                next_fires_actions: false,
             };
             transaction.execute("BEGIN IMMEDIATE", Vec::new()).await?;
             Ok(Box::new(transaction) as Box<dyn Tx>)
@@ -82,7 +82,7 @@ struct Transaction {
     /// Set if the copy has less room than a transaction may change.
     has_less_room: bool,
     /// Set if the next statement must fire the actions of foreign keys.
-    is_next_chosen: bool,
+    next_fires_actions: bool,
 }
 
 impl Transaction {
@@ -94,8 +94,8 @@ impl Transaction {
     ) -> Result<(ExecSummary, S), DatabaseError> {
         let mut work = Work::new(sql, params, ExtraParams::Refused, None, &self.cancel, sink);
         work.keys.is_migration = true;
-        work.keys.are_chosen =
-            std::mem::replace(&mut self.is_next_chosen, sql.text == FIRE_ACTIONS);
+        work.keys.is_explicitly_on =
+            std::mem::replace(&mut self.next_fires_actions, sql.text == FIRE_ACTIONS);
 
         let connection = self.connection.take().ok_or_else(ended)?;
         let write = move || (work.write(&connection).result, work.sink, connection);
@@ -135,7 +135,7 @@ impl Tx for Transaction {
 
     fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
         Box::pin(async move {
-            let held = self.account.hold_nothing();
+            let held = self.account.empty_reservation();
             let sink = ChargedRows { columns: Vec::new(), rows: Vec::new(), held };
             let (_, ChargedRows { columns, rows, .. }) =
                 self.run(SqlText::new(sql), params, sink).await?;
@@ -185,7 +185,7 @@ fn classify(error: SqlError) -> DatabaseError {
     use ffi::{SQLITE_CORRUPT, SQLITE_FULL, SQLITE_INTERRUPT, SQLITE_IOERR};
     let of_copy = [SQLITE_CORRUPT, SQLITE_FULL, SQLITE_INTERRUPT, SQLITE_IOERR];
     let is_of_copy = error.cause.is_some() || of_copy.contains(&error.primary());
-    if is_of_copy && !phrases::names_limit(&error.message) {
+    if is_of_copy && !phrases::is_limit_error(&error.message) {
         return DatabaseError::new(DatabaseErrorKind::Lost, error.message);
     }
     DatabaseError::refused(error.message)

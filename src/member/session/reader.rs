@@ -19,7 +19,7 @@ impl Session {
     ) -> Result<RouteResult<S>, Draft<Failure>> {
         self.wait_until_fresh().await?;
         // While it waited, a follower may have applied a change of the database's name.
-        self.follow_replacement()?;
+        self.reopen_if_replaced()?;
         // A SELECT without a request id is tried at once, because it cannot write. For any other
         // statement, SQLite is first asked if the statement belongs on a reader.
         let is_select = work.verb == Verb::Select && work.request.is_none();
@@ -42,7 +42,7 @@ impl Session {
         may_be_short: bool,
     ) -> Result<RouteResult<S>, Draft<Failure>> {
         let (described, reader) = self.reader_for(&work.sql).await?;
-        let belongs = match described {
+        let other_route = match described {
             Ok(described) if described.needs_own_connection => Some(Route::Own),
             Ok(described) if !described.readonly => Some(Route::Slot),
             Ok(_) => None,
@@ -55,7 +55,7 @@ impl Session {
                 return Err(error.into());
             }
         };
-        if let Some(route) = belongs {
+        if let Some(route) = other_route {
             self.database.return_reader(reader);
             return Ok(RouteResult::Elsewhere(route, work));
         }
@@ -63,7 +63,7 @@ impl Session {
             return self.answer_short(work, reader, ran);
         }
         let (query, cancel, sink) = work.into_query();
-        self.read_on(reader, Some(query), &cancel, sink).await.map(RouteResult::Finished)
+        self.read_pooled(reader, Some(query), &cancel, sink).await.map(RouteResult::Finished)
     }
 
     /// Runs the statement on this thread, which also serves sockets. Returns `None`, without any
@@ -89,10 +89,10 @@ impl Session {
         ran: Result<ExecSummary, SqlError>,
     ) -> Result<RouteResult<S>, Draft<Failure>> {
         self.usage.has_scanned |= reader.connection.take_has_scanned();
-        let notes = reader.connection.findings();
-        self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
+        let findings = reader.connection.findings();
+        self.busy_timeout = findings.busy_timeout.unwrap_or(self.busy_timeout);
         self.database.return_reader(reader);
-        if ran.is_err() && notes.needs_own_connection {
+        if ran.is_err() && findings.needs_own_connection {
             return Ok(RouteResult::Elsewhere(Route::Own, work));
         }
         Ok(RouteResult::Finished(Draft::new(QueryAnswer::Done(ran?, work.sink))))

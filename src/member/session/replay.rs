@@ -15,7 +15,7 @@
 //! 2. **Recording.** The statements read the applied version, and write to pages that stay private
 //!    in SQLite's cache. `concurrent/transcript.rs` records each statement, and
 //!    `concurrent/answer_hash.rs` hashes its answer. Before each statement,
-//!    [`Session::follow_transcript`] checks that a replay could repeat it.
+//!    [`Session::continue_transcript`] checks that a replay could repeat it.
 //! 3. **Reserved rowids.** SQLite would give the same new rowid to all concurrent transactions. So
 //!    `concurrent/numbering.rs` rewrites an INSERT to use numbers from
 //!    `sqlite/concurrent/rowids.rs`.
@@ -96,7 +96,7 @@ impl Session {
             self.fall_back(Fallback::Conflicts);
         }
         let is_concurrent = mode == ConcurrencyMode::Concurrent;
-        own.connection().begin_transcript(is_concurrent, self.account.hold_nothing());
+        own.connection().begin_transcript(is_concurrent, self.account.empty_reservation());
     }
 
     /// Counts a transaction which was to be concurrent, but writes with the slot.
@@ -105,7 +105,7 @@ impl Session {
 
         // If its inserts took the rowids that others have reserved, those others would conflict.
         if let Some(connection) = self.own_connection() {
-            connection.spare_reserved_rowids();
+            connection.avoid_reserved_rowids();
         }
     }
 
@@ -137,7 +137,7 @@ impl Session {
 
     /// Prepares a transaction with a transcript for its next statement. Returns true if the
     /// recording continues, so that the statement needs no slot. Fails after a conflict.
-    pub(super) async fn follow_transcript<S>(
+    pub(super) async fn continue_transcript<S>(
         &mut self,
         work: &Work<S>,
         writes: bool,
@@ -270,9 +270,9 @@ impl Session {
         self.client_transaction.end(why);
 
         // The error waits for the version that the replay has seen. So a retry sees it, too.
-        self.depend_on_own();
+        self.collect_dependencies();
         self.roll_back();
-        self.give_back();
+        self.release_connection();
     }
 
     // ---- the first write of a plain transaction
@@ -293,7 +293,7 @@ impl Session {
         }
         if caught_up.is_err() {
             // The transaction has written nothing, so it must not block other writers.
-            self.give_back_slot();
+            self.release_slot();
         }
 
         match caught_up {

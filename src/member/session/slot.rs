@@ -37,8 +37,8 @@ impl Session {
         // which may need them. Nor does a script that has committed a part, because its client
         // could not repeat it.
         let may_wait = self.number != 0 && !self.dependencies.has_published();
-        if opens && self.counted.is_none() && may_wait {
-            self.counted = Some(self.member.enter_transaction().await);
+        if opens && self.drain_guard.is_none() && may_wait {
+            self.drain_guard = Some(self.member.enter_transaction().await);
         }
         // BEGIN reveals no data, and so needs no check of the read level. But a client repeats a
         // failed BEGIN on the next leader, whereas a failed first statement costs it the
@@ -61,7 +61,7 @@ impl Session {
         let writes = self.will_write(work).await?;
 
         // A statement that is recorded for a replay needs no slot, even if it writes.
-        if self.transcribing().is_some() && Box::pin(self.follow_transcript(work, writes)).await? {
+        if self.transcribing().is_some() && Box::pin(self.continue_transcript(work, writes)).await? {
             return Ok(writes);
         }
 
@@ -126,7 +126,7 @@ impl Session {
             metrics.busy.inc();
         }
         let slot = slot?;
-        self.member.databases.check_takes_sql(self.database.name()).await?;
+        self.member.databases.check_not_supervised(self.database.name()).await?;
         Ok(slot)
     }
 

@@ -58,7 +58,7 @@ pub(crate) struct Work<S> {
     batch: Vec<BatchStatement>,
     pub request: Option<OnceRequest>,
     /// Set if an error must undo the statement, even with ON CONFLICT FAIL.
-    pub is_whole: bool,
+    pub is_atomic: bool,
     /// How foreign key actions are handled.
     pub keys: KeyRules,
     pub cancel: Cancel,
@@ -127,7 +127,7 @@ impl<S: RowSink> Work<S> {
             surplus,
             batch: Vec::new(),
             request,
-            is_whole: false,
+            is_atomic: false,
             keys: KeyRules::default(),
             cancel: cancel.clone(),
             sink,
@@ -168,7 +168,7 @@ impl<S: RowSink> Work<S> {
         connection: &Connection,
     ) -> Option<Result<ExecSummary, SqlError>> {
         let sql = SqlText { text: &self.sql, verb: self.verb };
-        let statements = InvokedSql::One { sql, params: &self.params, surplus: self.surplus };
+        let statements = InvokedSql::One { sql, params: &self.params, extra_params: self.surplus };
         let query = Invocation { statements, request: None };
         if_within_budget(connection.execute(query, StepBudget::Short, &self.cancel, &mut self.sink))
     }
@@ -193,7 +193,7 @@ impl<S: RowSink> Work<S> {
 
     /// Runs the statement to its end, however long that takes. The sink holds all of its rows.
     pub(crate) fn write(&mut self, connection: &Connection) -> WriteSummary {
-        self.sink.begin(Delivery::Hold);
+        self.sink.begin(Delivery::Buffered);
         let changes_before = connection.total_changes();
 
         let rules = || {
@@ -217,9 +217,9 @@ impl<S: RowSink> Work<S> {
         let statements = if !self.batch.is_empty() {
             InvokedSql::Batch(&self.batch)
         } else if budget == StepBudget::Unlimited && self.needs_undo(connection) {
-            InvokedSql::Whole { sql, params: &self.params }
+            InvokedSql::Atomic { sql, params: &self.params }
         } else {
-            InvokedSql::One { sql, params: &self.params, surplus: self.surplus }
+            InvokedSql::One { sql, params: &self.params, extra_params: self.surplus }
         };
         let invocation = Invocation { statements, request: self.request.as_ref() };
         connection.execute(invocation, budget, &self.cancel, &mut self.sink)
@@ -235,7 +235,7 @@ impl<S: RowSink> Work<S> {
 
     /// True if an error must undo the whole statement, but SQLite might keep a part of it.
     fn needs_undo(&self, connection: &Connection) -> bool {
-        self.is_whole && connection.may_keep_part(&self.sql)
+        self.is_atomic && connection.may_fail_partially(&self.sql)
     }
 }
 
@@ -293,5 +293,5 @@ pub(crate) fn read_slice(
         sink.begin(Delivery::Stream);
         connection.open_query(&sql, params, surplus)?;
     }
-    connection.read_on(cancel, sink)
+    connection.fetch_rows(cancel, sink)
 }

@@ -21,7 +21,7 @@ use super::tables::{
     self, ARCHIVE_INTERVALS, ARCHIVE_RULES, ARCHIVE_STARTS, ARCHIVES, ARCHIVES_OFF, ENCRYPTION,
     statement,
 };
-pub(crate) use intervals::{EVERY_MIN, Intervals};
+pub(crate) use intervals::{INTERVAL_MIN, Intervals};
 pub(crate) use rules::{ArchiveRules, ArchiveTarget};
 
 /// The node's own database is archived to each destination, with the longest retention there.
@@ -33,7 +33,7 @@ const SHORTEN_SYSTEM: &str = "UPDATE archives SET keep_ms = (SELECT max(keep_ms)
     WHERE destination = ?1 AND id = ?2";
 
 /// Deletes the oldest rules for single names, if there are too many.
-const LIMIT_WAITING: &str = "DELETE FROM archive_rules WHERE rowid IN (SELECT rowid \
+const TRIM_NAME_RULES: &str = "DELETE FROM archive_rules WHERE rowid IN (SELECT rowid \
     FROM archive_rules WHERE destination IS NOT NULL AND pattern NOT GLOB '*[*]' \
     ORDER BY rowid DESC LIMIT -1 OFFSET ?)";
 
@@ -165,7 +165,7 @@ impl ArchiveEdit {
                 };
                 vec![
                     statement("REPLACE INTO archive_rules VALUES(?, ?, ?)", row),
-                    statement(LIMIT_WAITING, params![limits::ARCHIVES_MAX as u64]),
+                    statement(TRIM_NAME_RULES, params![limits::ARCHIVES_MAX as u64]),
                 ]
             }
             ArchiveEdit::RemoveRule { pattern } => {
@@ -235,7 +235,7 @@ impl<'a> ArchiveSettings<'a> {
             self.archives = list(self.member).await?;
             self.rules = rules(self.member).await?;
             edits = self.corrections();
-            self.follow_ended(&list_off(self.member).await?, &mut edits);
+            self.reconcile_turned_off(&list_off(self.member).await?, &mut edits);
             if edits.is_empty() {
                 return Ok(());
             }
@@ -283,7 +283,7 @@ impl<'a> ArchiveSettings<'a> {
         }
 
         // A single-name rule ends when the database with its name has an archive.
-        for name in self.rules.waiting() {
+        for name in self.rules.single_names() {
             let holder = DatabaseName::stored(name).ok().and_then(|it| catalog.by_name(&it));
             let is_held = |id| self.archives.iter().any(|it| it.id == id && it.database == name);
             if holder.is_some_and(|it| is_held(it.id())) {
@@ -337,7 +337,7 @@ impl<'a> ArchiveSettings<'a> {
 
     /// After a rename, `edits` may turn on an archive in `off` again. It then gets at least its
     /// earlier retention. Also adds edits that delete the obsolete rows of `off`.
-    fn follow_ended(&self, off: &[Archive], edits: &mut Vec<ArchiveEdit>) {
+    fn reconcile_turned_off(&self, off: &[Archive], edits: &mut Vec<ArchiveEdit>) {
         let kept: BTreeMap<_, _> = off.iter().map(|it| (it.key(), it.keep_ms)).collect();
         for edit in edits.iter_mut() {
             if let ArchiveEdit::Put { id, target, .. } = edit
@@ -382,7 +382,7 @@ impl<'a> ArchiveSettings<'a> {
 }
 
 /// On the leader: adapts the archives to new, renamed and replaced databases. Returns them.
-pub(crate) async fn follow_catalog(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
+pub(crate) async fn reconcile_with_catalog(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
     Ok(ArchiveSettings::lock(member).await?.archives)
 }
 

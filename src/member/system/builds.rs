@@ -7,27 +7,27 @@ use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, Cancel, preupdate};
 use quire_base::{DatabaseId, DatabaseName, ReadLevel};
 
-pub(crate) async fn keep(member: Arc<Member>) {
-    let mut plain = BTreeMap::new();
+pub(crate) async fn run(member: Arc<Member>) {
+    let mut without_capture = BTreeMap::new();
     loop {
         if !preupdate::IS_BUILT_IN {
-            let recorded = find_recorded(&member, &mut plain).await;
-            member.builds.report_missing_hook(recorded.as_ref()).await;
+            let with_capture = find_with_capture(&member, &mut without_capture).await;
+            member.builds.report_missing_hook(with_capture.as_ref()).await;
         }
-        member.builds.review().await;
+        member.builds.update_alarm().await;
     }
 }
 
-/// Returns a database with change data capture on. `plain` caches the version at which each other
+/// Returns a database with change data capture on. `without_capture` caches the version at which each other
 /// database had it off, so that only changed databases are read again.
-async fn find_recorded(
+async fn find_with_capture(
     member: &Arc<Member>,
-    plain: &mut BTreeMap<DatabaseId, u64>,
+    without_capture: &mut BTreeMap<DatabaseId, u64>,
 ) -> Option<DatabaseName> {
-    plain.retain(|id, _| member.catalog().by_id(*id).is_some());
+    without_capture.retain(|id, _| member.catalog().by_id(*id).is_some());
     for store in member.catalog().all() {
         let (name, version) = (store.name(), store.applied().version);
-        if plain.get(&store.id()) == Some(&version) {
+        if without_capture.get(&store.id()) == Some(&version) {
             continue;
         }
         let Some(database) = member.find_database(&name) else { continue };
@@ -37,7 +37,7 @@ async fn find_recorded(
         match session.query(sql, Vec::new(), &cancel, AllRows::default()).await {
             Ok(_) => return Some(name),
             Err(Failure::Sql(error)) if error.is_no_table() => {
-                plain.insert(store.id(), version);
+                without_capture.insert(store.id(), version);
             }
             // The next search tries again.
             Err(_) => {}

@@ -56,7 +56,7 @@ pub(crate) async fn may_delete(member: &Member) -> bool {
 }
 
 /// True if the record keeps an archive or a schedule from deleting. Reads this member's copy.
-pub(crate) async fn holds_files(member: &Member) -> Result<bool, Failure> {
+pub(crate) async fn blocks_deletion(member: &Member) -> Result<bool, Failure> {
     if !is_recorded(member).await? {
         return Ok(false);
     }

@@ -118,7 +118,7 @@ impl ForeignKeysOff<'_> {
         session: i64,
         created: &[NameHash],
     ) -> Result<(), Failure> {
-        let values = [session, self.time_in(OFF_VALID_FOR), OWN_ROWS_MAX];
+        let values = [session, self.unix_time_after(OFF_VALID_FOR), OWN_ROWS_MAX];
         let mut statements = self.addition_of(created, session);
         statements.push(self.statement(ADD_UNUSED, &values));
         self.write(statements).await
@@ -131,10 +131,10 @@ impl ForeignKeysOff<'_> {
         session: Option<i64>,
         created: Option<&[NameHash]>,
     ) -> Result<(), Failure> {
-        let mut statements = created.map(|it| self.keeping_of(it, session)).unwrap_or_default();
+        let mut statements = created.map(|it| self.retain_statements(it, session)).unwrap_or_default();
         statements.extend(self.removal_of(session));
         if !self.has(OffScope::Drops, OFF_VALID_FOR.saturating_sub(RENEW_AFTER)).await? {
-            statements.push(self.statement(ADD_USED, &[self.time_in(OFF_VALID_FOR)]));
+            statements.push(self.statement(ADD_USED, &[self.unix_time_after(OFF_VALID_FOR)]));
         }
         self.write(statements).await
     }
@@ -179,12 +179,12 @@ impl ForeignKeysOff<'_> {
 
     /// True if one of the user's rows has this scope, and lasts longer than this time.
     fn lasts(&self, rows: &[ForeignKeysRow], scope: OffScope, longer_than: Duration) -> bool {
-        let time = self.time_in(longer_than);
+        let time = self.unix_time_after(longer_than);
         rows.iter().any(|row| scope_of(row, self.database_id(), self.user, time) == Some(scope))
     }
 
     /// Returns the seconds since 1970 after `wait`.
-    fn time_in(&self, wait: Duration) -> i64 {
+    fn unix_time_after(&self, wait: Duration) -> i64 {
         self.member.env().clock.unix().saturating_add(wait).as_secs().cast_signed()
     }
 
@@ -199,7 +199,7 @@ impl ForeignKeysOff<'_> {
         if statements.is_empty() {
             return Ok(());
         }
-        let now = self.time_in(Duration::ZERO);
+        let now = self.unix_time_after(Duration::ZERO);
         let mut batch =
             vec![statement(EXPIRE, params![now]), statement(new_tables::EXPIRE, params![now])];
         batch.extend(statements);

@@ -32,7 +32,7 @@ const UNRECORDED_MAX: usize = 64;
 #[derive(Default)]
 pub(crate) struct GateCommits {
     unrecorded: Mutex<UnrecordedCommits>,
-    has_news: AtomicBool,
+    has_new_commits: AtomicBool,
     recording: tokio::sync::Mutex<()>,
 }
 
@@ -52,7 +52,7 @@ impl GateCommits {
         }
         if unrecorded.epochs.len() < UNRECORDED_MAX {
             unrecorded.epochs.insert(version, epoch);
-            self.has_news.store(true, Ordering::Release);
+            self.has_new_commits.store(true, Ordering::Release);
         }
     }
 }
@@ -62,7 +62,7 @@ impl GateCommits {
 pub(crate) async fn run_and_record<T>(member: &Arc<Member>, request: impl Future<Output = T>) -> T {
     let _no_handover = member.leader.delay_handover().await;
     let outcome = request.await;
-    if member.gate_commits.has_news.swap(false, Ordering::Acquire)
+    if member.gate_commits.has_new_commits.swap(false, Ordering::Acquire)
         && let Err(error) = record_commits(member).await
     {
         tracing::debug!(%error, "the commits of the schema gate were not recorded");

@@ -36,8 +36,8 @@ impl Member {
                 Some(replaced) => {
                     // The session that writes the recording needs the slot.
                     drop(slot);
-                    self.continue_recording(&replaced, &import, account, cancel).await?;
-                    self.databases.take_import(id, cancel).await?.1
+                    self.continue_capture(&replaced, &import, account, cancel).await?;
+                    self.databases.lock_import(id, cancel).await?.1
                 }
             };
             if self.config().schema.guards(target.name.as_str()) {
@@ -55,7 +55,7 @@ impl Member {
     }
 
     /// Gives `import` the retention of the recording of `replaced`, if that database has one.
-    pub(super) async fn continue_recording(
+    pub(super) async fn continue_capture(
         self: &Arc<Member>,
         replaced: &Database,
         import: &Arc<Database>,
@@ -63,11 +63,11 @@ impl Member {
         cancel: &Cancel,
     ) -> Result<(), Failure> {
         let Some(ChangeRecording { seconds, bytes, .. }) =
-            self.databases.read_recording(replaced, account).await?
+            self.databases.read_capture(replaced, account).await?
         else {
             return Ok(());
         };
-        let own = self.databases.read_recording(import, account).await?;
+        let own = self.databases.read_capture(import, account).await?;
         if own.is_some_and(|own| (own.seconds, own.bytes) == (seconds, bytes)) {
             return Ok(());
         }
@@ -76,7 +76,7 @@ impl Member {
         let set = format!(
             "REPLACE INTO _quire_changes_kept(rowid, recording, seconds, bytes) \
              VALUES(1, {}, {seconds}, {bytes})",
-            self.databases.recording_number(import.store().id())
+            self.databases.capture_id(import.store().id())
         );
         let statement =
             |sql| BatchStatement { sql, params: Vec::new(), changes: None, may_return: false };

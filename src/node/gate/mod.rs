@@ -88,7 +88,7 @@ pub(crate) struct NodeGate {
     notice: Mutex<GateNotice>,
     state: watch::Sender<Gate>,
     failures: watch::Sender<BTreeMap<NodeId, String>>,
-    /// Wakes the waiting gate, so that it checks the schema levels again. `follow` and
+    /// Wakes the waiting gate, so that it checks the schema levels again. `watch_schema_levels` and
     /// `wake_for_upgrade` send this signal.
     signal: Arc<Signal>,
     /// True once the gate has opened, or a check has left it closed without stopping the node.
@@ -215,21 +215,21 @@ impl NodeGate {
         let for_gate = self.clone();
         let for_heartbeats = self.clone();
         vec![
-            tokio::spawn(async move { for_gate.guard().await }),
-            tokio::spawn(async move { for_heartbeats.keep_nodes().await }),
+            tokio::spawn(async move { for_gate.run().await }),
+            tokio::spawn(async move { for_heartbeats.run_heartbeats().await }),
         ]
     }
 
     /// Runs the gate. Closes it and checks again after an import or a restore has replaced the
     /// database, because the new database may have another schema.
-    async fn guard(&self) {
+    async fn run(&self) {
         let mut was_replaced = false;
         loop {
             let checked_id = OnceLock::new();
             tokio::select! {
                 biased;
                 () = self.wait_replaced(&checked_id) => {}
-                never = self.pass(was_replaced, &checked_id) => match never {},
+                never = self.admit_while_open(was_replaced, &checked_id) => match never {},
             }
             was_replaced = true;
             self.close();
@@ -268,7 +268,7 @@ impl NodeGate {
     }
 
     /// Lets clients in whenever the gate is open.
-    async fn pass(&self, was_replaced: bool, checked_id: &OnceLock<DatabaseId>) -> Infallible {
+    async fn admit_while_open(&self, was_replaced: bool, checked_id: &OnceLock<DatabaseId>) -> Infallible {
         let node = self.member.id();
         loop {
             tokio::select! {
@@ -303,7 +303,7 @@ impl NodeGate {
                 // Starts again when the leader changes, because the attempt may be waiting for an
                 // answer from the old leader.
                 () = self.wait_for_leadership(is_other) => {}
-                never = self.follow() => match never {},
+                never = self.watch_schema_levels() => match never {},
                 never = self.announce_migration() => match never {},
             }
         }
@@ -327,7 +327,7 @@ impl NodeGate {
             };
             let took = began.elapsed();
             let why = self.announce_check(error.as_ref(), was_replaced);
-            let is_news = std::mem::replace(&mut last_error, error.clone()) != error;
+            let is_new_error = std::mem::replace(&mut last_error, error.clone()) != error;
 
             let pause = match &error {
                 None => {
@@ -335,7 +335,7 @@ impl NodeGate {
                     RECHECK
                 }
                 Some(error) if let Some(remark) = transient_remark(error) => {
-                    if is_news {
+                    if is_new_error {
                         tracing::warn!(node, %error, "{remark}");
                     }
                     HEARTBEAT_EVERY
@@ -348,7 +348,7 @@ impl NodeGate {
                     if !was_replaced && self.exits_for(error).await {
                         tracing::error!(node, %error, "the schema gate stays closed");
                         self.failed.send_replace(Some(error.to_string()));
-                    } else if is_news {
+                    } else if is_new_error {
                         tracing::error!(
                             node,
                             why,
@@ -451,7 +451,7 @@ impl NodeGate {
 
     /// Wakes the gate when the nodes' schema levels, the schema version or the publications change.
     /// Heartbeats do not count.
-    async fn follow(&self) -> Infallible {
+    async fn watch_schema_levels(&self) -> Infallible {
         const PUBLISHED: &str = "SELECT node_id, database_id FROM quire_publications ORDER BY 1";
         let mut last = None;
         loop {
@@ -493,7 +493,7 @@ async fn with_present_names(database: &quire_client::Database, sql: &str) -> Opt
 /// Returns a log message if the error is transient, and `None` if it needs an operator.
 fn transient_remark(error: &Error) -> Option<&'static str> {
     match error.root() {
-        // That row may belong to a member that was removed or has a new address: see `keep_rows`.
+        // That row may belong to a member that was removed or has a new address: see `reconcile_rows`.
         Error::AddressTaken(_) | Error::NameTaken(_) => {
             Some("the schema gate waits until the leader removes or corrects that row")
         }

@@ -53,10 +53,10 @@ impl NodeGate {
         loop {
             let began = Instant::now();
             let outcome = self.rehearse().await;
-            let is_news = self.notice.lock().rehearsal != outcome;
+            let has_changed = self.notice.lock().rehearsal != outcome;
             self.announce(|notice| notice.rehearsal = outcome.clone());
             match outcome {
-                RehearsalState::Failed(error) if is_news => {
+                RehearsalState::Failed(error) if has_changed => {
                     tracing::error!(node, error, "the update has failed in its rehearsal");
                 }
                 RehearsalState::Failed(_) => {}
@@ -113,7 +113,7 @@ impl NodeGate {
             shared: false,
             transaction_bytes_max: config.limits.transaction_bytes,
             cache_kib: limits::CACHE_KIB.min(account.cache_kib_max()),
-            space: TempSpace::beside(pages, self.disk.clone(), bytes_max),
+            space: TempSpace::with_spill_space(pages, self.disk.clone(), bytes_max),
             time_limit: config.timeouts.statement.map(time_limit),
             requests: Arc::default(),
         };
@@ -123,7 +123,7 @@ impl NodeGate {
     /// Returns the free bytes beyond the node's reserve.
     async fn measure_room(&self) -> Option<u64> {
         let catalog = self.member.catalog().clone();
-        let measure = move || catalog.measure_free_space().map(|()| catalog.room().beyond_bytes());
+        let measure = move || catalog.measure_free_space().map(|()| catalog.room().bytes_above_reserve());
         self.member.env().executor.blocking(measure).await?.ok()
     }
 

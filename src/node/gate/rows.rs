@@ -15,14 +15,14 @@ const ANSWER_AGE_MAX: Duration = Duration::from_secs(4);
 
 impl NodeGate {
     /// Writes heartbeats and removes the rows of removed members, while this node leads.
-    pub(super) async fn keep_nodes(&self) {
+    pub(super) async fn run_heartbeats(&self) {
         const ROWS: &str = "SELECT id, name, address FROM quire_nodes";
         let mut every = tokio::time::interval(HEARTBEAT_EVERY);
         every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             every.tick().await;
-            let asked = *self.cluster.gate().borrow() != Gate::Starting;
-            if !asked || self.member.leading_term().is_err() {
+            let has_checked = *self.cluster.gate().borrow() != Gate::Starting;
+            if !has_checked || self.member.leading_term().is_err() {
                 continue;
             }
 
@@ -74,7 +74,7 @@ impl NodeGate {
                 if self.member.leading_term().is_err() {
                     return Ok(Vec::new());
                 }
-                keep_rows(&mut *tx, &members).await
+                reconcile_rows(&mut *tx, &members).await
             })
             .await;
         for id in removed.iter().flatten() {
@@ -102,7 +102,7 @@ impl NodeGate {
 
 /// Updates the rows of nodes that registered themselves: corrects addresses, and deletes the rows
 /// of removed members. Returns the ids of the removed members.
-async fn keep_rows(
+async fn reconcile_rows(
     tx: &mut dyn quire_schema::Tx,
     members: &BTreeMap<NodeId, String>,
 ) -> Result<Vec<NodeId>, Error> {

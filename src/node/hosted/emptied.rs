@@ -27,9 +27,9 @@ pub(crate) async fn invite(member: Arc<Member>) {
             continue;
         };
 
-        let state = FoundingState::Belongs;
+        let state = FoundingState::Joined;
         let status =
-            FoundingStatus { state, cluster: 0, id: 0, address, list: Vec::new() }.encode();
+            FoundingStatus { state, cluster: 0, id: 0, address, founders: Vec::new() }.encode();
         let refusing =
             leadership.members.iter().filter(|it| network.identity().is_refused_by(it.id));
         // An emptied voter refuses calls that are addressed to its id, so these use the id 0.

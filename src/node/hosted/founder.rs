@@ -4,7 +4,7 @@
 //! cluster". So an emptied first member looks like a new one. Three things tell them apart:
 //!
 //! 1. The program's directory shows that the node was a member (`HostDir::start`).
-//! 2. Its cluster calls it while it listens ([`Founder`], [`keep_calling`]).
+//! 2. Its cluster calls it while it listens ([`Founder`], [`ping_periodically`]).
 //! 3. Its cluster calls it later. The node has founded a cluster by then, and stops
 //!    (`recovery::losses`). The other members call it before their own start
 //!    returns ([`call`]), so that their programs do not find it first.
@@ -131,7 +131,7 @@ pub(crate) async fn call(member: &Member) {
     let members = member.core().view().members;
     let network = member.network();
     // The handshake tells the founder that this cluster lists it, which needs the member list.
-    network.learn(&members);
+    network.set_members(&members);
     for founder in members.iter().filter(|it| FOUNDERS.contains(&it.id) && it.id != member.id()) {
         let limit = limits::PEER_CONNECT_TIMEOUT;
         // Only the call's arrival matters, not its answer.
@@ -143,7 +143,7 @@ pub(crate) async fn call(member: &Member) {
 
 /// Pings the first member periodically, on every member. The leader's calls are not enough: a host
 /// program dials one address at a time, so they can wait for seconds behind a dead machine.
-pub(crate) async fn keep_calling(member: Arc<Member>) {
+pub(crate) async fn ping_periodically(member: Arc<Member>) {
     loop {
         sleep(CALL_PAUSE).await;
         call(&member).await;

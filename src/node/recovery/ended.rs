@@ -54,12 +54,12 @@ impl ClusterEndNotice {
     }
 }
 
-/// Explains why a member of an ended cluster does not run. `goes_on` is the new cluster's address.
-pub(crate) fn ended_message(goes_on: &str) -> String {
+/// Explains why a member of an ended cluster does not run. `successor` is the new cluster's address.
+pub(crate) fn ended_message(successor: &str) -> String {
     format!(
         "the cluster of this data directory has ended: it was recovered without this node, and the \
-         new cluster runs at {goes_on}. Move the directory away, and start with an empty one and \
-         --join {goes_on}. If that was only a drill on a copy, stop it, and go on from the newest \
+         new cluster runs at {successor}. Move the directory away, and start with an empty one and \
+         --join {successor}. If that was only a drill on a copy, stop it, and go on from the newest \
          old directory with `quire cluster recover`"
     )
 }
@@ -85,7 +85,7 @@ pub(crate) async fn ask(
 }
 
 /// Stops this node when a recovered node refuses it as a member of an ended cluster.
-pub(crate) async fn listen(hooks: Arc<Hooks>, member: Arc<Member>) {
+pub(crate) async fn stop_when_replaced(hooks: Arc<Hooks>, member: Arc<Member>) {
     let identity = member.network().identity();
     let address = identity.other_clusters().wait_for_successor().await.to_owned();
     if let Err(error) = hooks.stop_as_replaced(&member, address).await {

@@ -99,7 +99,7 @@ pub(crate) struct LossWatch {
 }
 
 impl LossWatch {
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         let (mut learned, mut read, mut recorded, mut said) = (None, None, Vec::new(), None);
         loop {
             // In libdqlite an alarm is not enough, because the host programs would keep using this
@@ -110,7 +110,7 @@ impl LossWatch {
 
             let committed = self.history.committed();
             if committed != learned && self.member.leadership().members.len() > 1 {
-                self.learn().await;
+                self.record_terms().await;
                 learned = committed;
             }
             for (holder, suspect) in self.history.suspects(self.member.core().leads_in()) {
@@ -147,9 +147,9 @@ impl LossWatch {
         self.member.catalog().node_end().fail(&format!("{why}. {advice}"));
     }
 
-    async fn learn(&self) {
+    async fn record_terms(&self) {
         let (history, disk) = (self.history.clone(), self.disk.clone());
-        let learn = move || if history.learn()? { store(&*disk, &history) } else { Ok(()) };
+        let learn = move || if history.extend_spans()? { store(&*disk, &history) } else { Ok(()) };
         if let Some(Err(error)) = self.member.env().executor.blocking(learn).await {
             tracing::debug!(%error, "cannot record the terms of the log");
         }

@@ -59,16 +59,16 @@ impl OfflineNode {
     /// or if its log or checkpoint record cannot be read.
     pub fn open(path: &Path) -> Result<OfflineNode, NodeError> {
         let disk = open_at_rest(path)?;
-        OfflineNode::look_at(disk).map_err(|error| wrong(path, &error))
+        OfflineNode::from_disk(disk).map_err(|error| wrong(path, &error))
     }
 
     /// Reads the data directory on `disk`.
-    pub fn look_at(disk: Arc<dyn Disk>) -> Result<OfflineNode, NodeError> {
+    pub fn from_disk(disk: Arc<dyn Disk>) -> Result<OfflineNode, NodeError> {
         let stored = StoredIdentity::load(&*disk)?.unwrap_or_default();
         if stored.cluster_id() == 0 {
             return Err(failed("it has never been a member of a cluster"));
         }
-        let (recorded, described) = Catalog::recorded_on(&*disk).map_err(failed)?;
+        let (recorded, described) = Catalog::read_checkpoint(&*disk).map_err(failed)?;
         let look = ReadOnlyLog::at(&*disk, recorded.last).map_err(|error| match error {
             LogError::Damaged { segment, offset, .. } => failed(format!(
                 "segment {segment:016x} of its Raft log is damaged at byte {offset}: {}",
@@ -164,7 +164,7 @@ impl OfflineNode {
         stored.old_members.extend(gone.map(|(_, address)| old_member(old, address)));
         log::forget_end(&*disk).map_err(failed)?;
         recovering::forget_high_water_marks(&*disk).map_err(failed)?;
-        let (recorded, _) = Catalog::recorded_on(&*disk).map_err(failed)?;
+        let (recorded, _) = Catalog::read_checkpoint(&*disk).map_err(failed)?;
         let options = LogOptions { covered: recorded.last, ..LogOptions::default() };
         let log = Log::open(disk.clone(), Executor::Inline, options).map_err(failed)?;
         // An interrupted install may have left a snapshot that is newer than the log.
@@ -241,7 +241,7 @@ impl LoggedVersions {
         match decode(command) {
             Ok(DecodedCommand::Deltas(deltas)) => {
                 for header in deltas.into_iter().filter_map(header) {
-                    self.made(header.database, header.base_version + 1);
+                    self.raise_version(header.database, header.base_version + 1);
                 }
             }
             Ok(DecodedCommand::Part(part)) => {
@@ -253,7 +253,7 @@ impl LoggedVersions {
                 if part.last
                     && let Some(version) = self.staged.remove(&part.database)
                 {
-                    self.made(part.database, version);
+                    self.raise_version(part.database, version);
                 }
             }
             Ok(DecodedCommand::Create { name, .. }) => {
@@ -284,7 +284,7 @@ impl LoggedVersions {
         }
     }
 
-    fn made(&mut self, database: DatabaseId, made: u64) {
+    fn raise_version(&mut self, database: DatabaseId, made: u64) {
         if let Some((_, version)) = self.known.get_mut(&database) {
             *version = made.max(*version);
         }
@@ -333,7 +333,7 @@ pub(super) mod tests {
     }
 
     pub(crate) fn look(disk: &FakeDisk) -> OfflineNode {
-        OfflineNode::look_at(Arc::new(disk.clone())).unwrap()
+        OfflineNode::from_disk(Arc::new(disk.clone())).unwrap()
     }
 
     #[test]

@@ -81,7 +81,7 @@ pub(crate) fn has_recovered(log: &LogState) -> bool {
 }
 
 /// Stores the member list for the next start, in place of any pending one.
-pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), NodeError> {
+pub(crate) fn schedule(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), NodeError> {
     let wrong = |why: &str| NodeError::Configuration(format!("the list of members: {why}"));
     let ids: BTreeSet<_> = members.iter().map(|it| it.id).filter(|id| *id != 0).collect();
     let addresses: BTreeSet<_> = members.iter().map(|it| &it.address).collect();
@@ -90,7 +90,7 @@ pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), No
     }
     addresses.iter().try_for_each(|it| address::check_opaque(it)).map_err(|why| wrong(&why))?;
     let membership = encode_listed(members).ok_or_else(|| wrong("it has no voter"))?;
-    let offline = OfflineNode::look_at(disk.clone())?;
+    let offline = OfflineNode::from_disk(disk.clone())?;
     // All members compute the same new cluster id, and members of other clusters another one.
     let cluster = xxhash_rust::xxh3::xxh3_64_with_seed(&membership, offline.cluster()).max(1);
     let term = offline.last().map_or(0, |last| last.term) + TERMS_SKIPPED;
@@ -99,7 +99,7 @@ pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), No
 }
 
 /// Appends the pending member list to the log. After a power cut, the next start resumes this.
-pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), NodeError> {
+pub(crate) fn apply_pending(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), NodeError> {
     let Some((PendingRecovery { cluster, term, membership }, members)) = pending(&**disk)? else {
         return Ok(());
     };
@@ -118,7 +118,7 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), Nod
 
     // An entry of this term is already there if an earlier start was interrupted.
     let stays = |id| members.iter().any(|it| it.id == id);
-    let offline = OfflineNode::look_at(disk.clone())?;
+    let offline = OfflineNode::from_disk(disk.clone())?;
     let log = offline.enter_cluster(cluster, own.id, config.address.clone(), stays)?;
     let LogState { vote, last, .. } = log.state();
     if last.is_none_or(|last| last.term < term) {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     fn start(disk: &FakeDisk, id: u64) -> Result<(), NodeError> {
-        carry_out(&shared(disk), &Config { id: Some(id), ..Config::default() })
+        apply_pending(&shared(disk), &Config { id: Some(id), ..Config::default() })
     }
 
     /// The bytes are those that docs/format.md shows.
@@ -167,7 +167,7 @@ mod tests {
     fn format_1_is_read_and_written() {
         const STORED: &[u8] = include_bytes!("relist-1.bin");
         let disk = survivor();
-        ask(&shared(&disk), &list()).unwrap();
+        schedule(&shared(&disk), &list()).unwrap();
         assert_eq!(disk.bytes(PATH).unwrap(), STORED);
         assert_eq!(pending(&disk).unwrap().unwrap().1, list());
         for at in 0..STORED.len() {
@@ -185,10 +185,10 @@ mod tests {
         let (disk, [voter, other]) = (survivor(), list().try_into().unwrap());
         let blank = MemberInfo { address: "a b".into(), ..voter.clone() };
         for wrong in [vec![], vec![other], vec![voter.clone(), voter], vec![blank]] {
-            assert!(ask(&shared(&disk), &wrong).unwrap_err().is_configuration(), "{wrong:?}");
+            assert!(schedule(&shared(&disk), &wrong).unwrap_err().is_configuration(), "{wrong:?}");
         }
         assert_eq!(pending(&disk).unwrap(), None);
-        ask(&shared(&disk), &list()).unwrap();
+        schedule(&shared(&disk), &list()).unwrap();
         assert!(start(&disk, 3).unwrap_err().to_string().contains("for other nodes: 2 at b:2"));
         assert_eq!(look(&disk).cluster(), 77);
     }
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn the_list_is_appended_once_whenever_the_power_fails() {
         let disk = survivor();
-        ask(&shared(&disk), &list()).unwrap();
+        schedule(&shared(&disk), &list()).unwrap();
         let disk = disk.cut(PowerCut::Keep);
         start(&disk, u64::MAX).unwrap();
         let cluster = look(&disk).cluster();

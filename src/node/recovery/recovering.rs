@@ -32,7 +32,7 @@ const PATH: &str = "promises";
 /// Reads the membership from the checkpoint record, or from a newer readable entry of the log.
 pub(crate) fn members(disk: &dyn Disk) -> Result<MemberSet, NodeError> {
     let newest = repair::newest_membership(disk).map_err(failed)?;
-    let (recorded, _) = Catalog::recorded_on(disk).map_err(cannot_open)?;
+    let (recorded, _) = Catalog::read_checkpoint(disk).map_err(cannot_open)?;
     let record = MemberSet::of_record(recorded.membership.into());
     let (recorded, members) = record.map_err(failed)?;
     match newest.filter(|newest| Some(newest.id) > recorded) {
@@ -115,7 +115,7 @@ pub(crate) fn load_high_water_marks(disk: &dyn Disk, identity: &LocalIdentity) -
 }
 
 /// Keeps the file of high-water marks up to date until the node stops.
-pub(crate) async fn keep_high_water_marks(
+pub(crate) async fn persist_high_water_marks(
     disk: Arc<dyn Disk>,
     identity: Arc<LocalIdentity>,
     executor: Executor,

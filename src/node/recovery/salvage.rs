@@ -47,8 +47,8 @@ pub(crate) fn open(path: &Path) -> Result<Vec<SalvagedDatabase>, NodeError> {
     let disk = open_at_rest(path)?;
     let catalog = Catalog::open(disk.clone()).map_err(failed)?;
     catalog.all().iter().for_each(|store| store.serve_undamaged_pages());
-    let after_checkpoint = match ReadOnlyLog::at(&*disk, catalog.recorded().last) {
-        Ok(look) => apply_log(&catalog, &look).err().map(|error| error.to_string()),
+    let after_checkpoint = match ReadOnlyLog::at(&*disk, catalog.checkpointed().last) {
+        Ok(read_only_log) => apply_log(&catalog, &read_only_log).err().map(|error| error.to_string()),
         Err(error) => Some(error.to_string()),
     };
     let salvaged = catalog.all().into_iter().filter(|it| !it.name().is_hidden()).map(|store| {
@@ -64,8 +64,8 @@ pub(crate) fn open(path: &Path) -> Result<Vec<SalvagedDatabase>, NodeError> {
 /// True if one of `queries` finds a row in the node's own database, after all entries of the log.
 pub(crate) fn finds_in_system(disk: &Arc<dyn Disk>, queries: &[&str]) -> Result<bool, NodeError> {
     let catalog = Catalog::open(disk.clone()).map_err(failed)?;
-    let look = ReadOnlyLog::at(&**disk, catalog.recorded().last).map_err(failed)?;
-    apply_log(&catalog, &look).map_err(failed)?;
+    let read_only_log = ReadOnlyLog::at(&**disk, catalog.checkpointed().last).map_err(failed)?;
+    apply_log(&catalog, &read_only_log).map_err(failed)?;
     let Some(store) = catalog.by_name(&DatabaseName::system()) else { return Ok(false) };
     store.finish_catching_up();
 
@@ -95,11 +95,11 @@ pub(crate) fn finds_in_system(disk: &Arc<dyn Disk>, queries: &[&str]) -> Result<
     Ok(false)
 }
 
-fn apply_log(catalog: &Catalog, look: &ReadOnlyLog) -> std::io::Result<()> {
-    let recorded = catalog.recorded().last.map_or(0, |last| last.index + 1);
-    let (first, last) = look.indices().unwrap_or((1, 0));
+fn apply_log(catalog: &Catalog, read_only_log: &ReadOnlyLog) -> std::io::Result<()> {
+    let recorded = catalog.checkpointed().last.map_or(0, |last| last.index + 1);
+    let (first, last) = read_only_log.indices().unwrap_or((1, 0));
     for index in first.max(recorded)..=last {
-        if let Some(entry) = look.entry(index)? {
+        if let Some(entry) = read_only_log.entry(index)? {
             replay(catalog, &entry)?;
         }
     }

@@ -140,12 +140,12 @@ pub(crate) const NO_IDENTITY: &str = "the data directory has a log, but no node.
                            directory, and start the node with its --id and --join ADDRESS: it then \
                            copies its data from the other members";
 
-const NO_PURPOSE: &str = "the data directory is new: name the nodes of its cluster with --cluster \
+const NO_STARTUP_MODE: &str = "the data directory is new: name the nodes of its cluster with --cluster \
                           A,B,C (the same on each), or use --join ADDRESS to join one, --bootstrap \
                           to found one alone, or --wait to be added to one";
 
 /// True when the configuration says how an empty node gets into a cluster.
-fn has_purpose(config: &Config) -> bool {
+fn has_startup_mode(config: &Config) -> bool {
     config.bootstrap || config.wait || !config.join.is_empty() || !config.cluster.is_empty()
 }
 
@@ -162,8 +162,8 @@ pub(crate) async fn at_own_address(config: Config, names: &HostNames) -> Result<
 
 fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
     let path = config.data_dir.display();
-    if !has_purpose(config) && !config.data_dir.exists() {
-        return Err(NodeError::Configuration(NO_PURPOSE.to_owned()));
+    if !has_startup_mode(config) && !config.data_dir.exists() {
+        return Err(NodeError::Configuration(NO_STARTUP_MODE.to_owned()));
     }
     let disk = RealDisk::open(&config.data_dir).map_err(|error| match error.kind() {
         std::io::ErrorKind::WouldBlock => NodeError::Configuration(format!(
@@ -194,14 +194,14 @@ pub(crate) fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
 
 /// True if the stored id is binding. With a `cluster` list, the id comes from the list or from the
 /// other nodes until the node belongs to a cluster.
-fn binds(known: &StoredIdentity, config: &Config) -> bool {
+fn is_id_fixed(known: &StoredIdentity, config: &Config) -> bool {
     config.cluster.is_empty() || known.cluster.is_some()
 }
 
 /// Fails if the directory belongs to another node than the configuration names.
 pub(crate) fn check_id(config: &Config, known: &StoredIdentity) -> Result<(), NodeError> {
     match config.id {
-        Some(id) if id != known.id && binds(known, config) => {
+        Some(id) if id != known.id && is_id_fixed(known, config) => {
             Err(NodeError::Configuration(format!(
                 "the data directory belongs to node {}, not {id}: choose its own with --dir, or leave \
              --id out",
@@ -219,9 +219,9 @@ pub(crate) async fn identify(
 ) -> Result<StoredIdentity, NodeError> {
     let Startup { config, dialer, env, .. } = start;
     let wrong = |what: String| Err(NodeError::Configuration(what));
-    let Some(known) = known.filter(|known| binds(known, config)) else {
-        if !has_purpose(config) {
-            return wrong(NO_PURPOSE.to_owned());
+    let Some(known) = known.filter(|known| is_id_fixed(known, config)) else {
+        if !has_startup_mode(config) {
+            return wrong(NO_STARTUP_MODE.to_owned());
         }
         let found = search::find(config, dialer, limits::JOIN_CHECK_MAX).await;
         let cluster =
@@ -287,7 +287,7 @@ pub(crate) fn check_not_ended(
 /// record is an old copy.
 pub(crate) fn check_log_reaches(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
     let state = log.state();
-    let recorded = catalog.recorded().last.map(|last| last.index);
+    let recorded = catalog.checkpointed().last.map(|last| last.index);
     let advice = "part of the data directory is missing: restore the whole directory from a \
                   backup, or remove this member and join the cluster again";
     if let Some(purged) = state.purged.filter(|purged| recorded < Some(purged.index)) {
@@ -310,5 +310,5 @@ pub(crate) fn check_log_reaches(log: &Log, catalog: &Catalog) -> Result<(), Node
 pub(crate) fn covered_beyond_log(log: &Log, catalog: &Catalog) -> Option<LogId> {
     let state = log.state();
     let last = state.last.max(state.purged).map(|last| last.index);
-    catalog.recorded().last.filter(|covered| last < Some(covered.index))
+    catalog.checkpointed().last.filter(|covered| last < Some(covered.index))
 }

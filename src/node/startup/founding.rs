@@ -47,14 +47,14 @@ use quire_config::Config;
 /// Time limit of a question to another founder.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// Progress of a node from having no cluster (`Empty`) to being part of one (`Belongs`).
+/// Progress of a node from having no cluster (`Empty`) to being part of one (`Joined`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum FoundingState {
     Empty = 0,
     /// The node has stored the new cluster's id, and has not heard from a leader yet.
-    Founds = 1,
-    Belongs = 2,
+    InProgress = 1,
+    Joined = 2,
 }
 
 /// Status of the sending node. It is the body of [`PeerQuestion::Found`], and also of the answer.
@@ -62,15 +62,15 @@ pub(crate) enum FoundingState {
 pub(crate) struct FoundingStatus {
     pub state: FoundingState,
     /// Id of the sender's cluster, or 0 if the sender has none. An answer has the id only if the
-    /// sender is in the state `Founds` and has the same `list` as the asking node. In the state
-    /// `Belongs`, an answer has the id's fingerprint instead.
+    /// sender is in the state `InProgress` and has the same `founders` as the asking node. In the state
+    /// `Joined`, an answer has the id's fingerprint instead.
     pub cluster: u64,
     /// In an answer: the asking node's id in the answering node's membership, found by address. 0
     /// if no member has that address.
     pub id: NodeId,
     pub address: String,
     /// Value of `cluster` in the configuration.
-    pub list: Vec<String>,
+    pub founders: Vec<String>,
 }
 
 impl FoundingStatus {
@@ -80,7 +80,7 @@ impl FoundingStatus {
         out.put_u64_le(self.cluster);
         out.put_u64_le(self.id);
         out.put_slice(self.address.as_bytes());
-        for address in &self.list {
+        for address in &self.founders {
             out.put_u8(b'\n');
             out.put_slice(address.as_bytes());
         }
@@ -92,15 +92,15 @@ impl FoundingStatus {
         let mut reader = Reader::new(bytes);
         let state = match reader.u8()? {
             0 => FoundingState::Empty,
-            1 => FoundingState::Founds,
-            2 => FoundingState::Belongs,
+            1 => FoundingState::InProgress,
+            2 => FoundingState::Joined,
             _ => return Err(malformed),
         };
         let (cluster, id) = (reader.u64()?, reader.u64()?);
         let text = std::str::from_utf8(reader.rest()).map_err(|_| malformed)?;
         let mut lines = text.split('\n').map(ToOwned::to_owned);
         let address = lines.next().unwrap_or_default();
-        Ok(FoundingStatus { state, cluster, id, address, list: lines.collect() })
+        Ok(FoundingStatus { state, cluster, id, address, founders: lines.collect() })
     }
 }
 
@@ -122,14 +122,14 @@ impl Founding {
     pub(crate) async fn attempt(&self) -> Result<(), String> {
         let Config { address: here, cluster: list, .. } = self.member.config();
         let own = self.hooks.status_for(here);
-        let has_begun = own.state == FoundingState::Founds && self.hooks.has_history();
-        if list.is_empty() || own.state == FoundingState::Belongs || has_begun {
+        let has_begun = own.state == FoundingState::InProgress && self.hooks.has_history();
+        if list.is_empty() || own.state == FoundingState::Joined || has_begun {
             return Ok(());
         }
 
         let (id, network) = (self.member.id(), self.member.network());
         let others = list.iter().filter(|address| *address != here);
-        // The question always has the state `Empty`. `Founds` would make the receiver write its
+        // The question always has the state `Empty`. `InProgress` would make the receiver write its
         // first log entry, which must not happen before all nodes have answered.
         let question = FoundingStatus { state: FoundingState::Empty, ..own.clone() }.encode();
         let ask = |address: &String| {
@@ -150,19 +150,19 @@ impl Founding {
 
         // If a cluster exists, this node joins it instead.
         let reply = || answers.iter().filter_map(|(_, reply)| reply.as_ref());
-        let has_cluster = reply().any(|reply| reply.state == FoundingState::Belongs);
+        let has_cluster = reply().any(|reply| reply.state == FoundingState::Joined);
         self.member.set_founders(if has_cluster { Vec::new() } else { reachabilities });
         if has_cluster {
             return Ok(());
         }
 
         // A second cluster is ruled out only if all founders have answered with the same list.
-        if let Some(other) = reply().find(|reply| reply.list != *list) {
+        if let Some(other) = reply().find(|reply| reply.founders != *list) {
             return Err(format!(
                 "{} has the cluster list {}, but this node has {}: start all nodes with the same \
                  list",
                 other.address,
-                other.list.join(", "),
+                other.founders.join(", "),
                 list.join(", ")
             ));
         }
@@ -192,7 +192,7 @@ impl Founding {
         let cluster =
             if founded == 0 { self.member.env().random.next_u64().max(1) } else { founded };
         self.enter(cluster).await?;
-        let status = FoundingStatus { state: FoundingState::Founds, cluster, ..own }.encode();
+        let status = FoundingStatus { state: FoundingState::InProgress, cluster, ..own }.encode();
         let tell = answers.iter().map(|(address, _)| {
             network.call_address(0, address, PeerQuestion::Found, status.clone(), ANSWER_MAX)
         });
@@ -337,7 +337,7 @@ mod tests {
         let list = vec!["a:1".to_owned(), "b:2".to_owned()];
         let address = "a:1".to_owned();
         let reply =
-            FoundingStatus { state: FoundingState::Founds, cluster: 7, id: 1, address, list };
+            FoundingStatus { state: FoundingState::InProgress, cluster: 7, id: 1, address, founders: list };
         let bytes = reply.encode();
         assert_eq!(bytes, &b"\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0a:1\na:1\nb:2"[..]);
         assert_eq!(FoundingStatus::decode(&bytes), Ok(reply));

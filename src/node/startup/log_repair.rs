@@ -48,7 +48,7 @@ pub(crate) async fn open_log(
 ) -> Result<Log, NodeError> {
     let Startup { config, disk, env, .. } = start;
     // Ignores an unreadable checkpoint record. A later step of the start reports that error.
-    let covered = Catalog::recorded_on(&**disk).ok().and_then(|(applied, _)| applied.last);
+    let covered = Catalog::read_checkpoint(&**disk).ok().and_then(|(applied, _)| applied.last);
     recovering::accept_loss(&**disk, stored, config)?;
     for _ in 0..DAMAGES_MAX {
         let segment_bytes = config.limits.log_segment_bytes;
@@ -140,7 +140,7 @@ async fn while_serving_entries<T>(
     let (disk, executor) = (disk.clone(), env.executor);
     let lend = move |body| -> BoxFuture<'static, _> {
         let disk = disk.clone();
-        let read = move |wanted| repair::readable(&*disk, wanted, limits::LOG_READ_BYTES_MAX);
+        let read = move |wanted| repair::read_intact_entries(&*disk, wanted, limits::LOG_READ_BYTES_MAX);
         Box::pin(calls::entries(executor, body, read))
     };
     tokio::select! {
@@ -162,9 +162,9 @@ async fn give_vote_up(start: Startup<'_>, stored: &StoredIdentity) -> Result<(),
         for address in peers.keys() {
             let client = CallClient::new(dialer.clone(), identity.clone(), 0, address.clone());
             let body =
-                calls::encode_join(stored.id, JoinerHistory::Forgot, &config.listed_address());
+                calls::encode_join(stored.id, JoinerHistory::LostState, &config.listed_address());
             let request = PeerRequest::of(PeerQuestion::Join, body);
-            what = match client.ask_patiently(request, limits::JOIN_TIMEOUT).await {
+            what = match client.ask_with_pings(request, limits::JOIN_TIMEOUT).await {
                 Ok(answer) => match calls::decode_join_response(&answer) {
                     Ok(JoinResponse::Answered(JoinAnswer::Member { .. })) => {
                         tracing::info!("this node's vote was removed until it has caught up");
@@ -243,7 +243,7 @@ impl LogRepair<'_> {
                 return Ok(Err(self.why_not_repaired()));
             }
             if waits_for != unreachable {
-                let (first, end) = (self.gap.needs().start, self.gap.needs().end);
+                let (first, end) = (self.gap.missing_indices().start, self.gap.missing_indices().end);
                 let entries = format!("{first} to {}", end - 1);
                 tracing::warn!(
                     entries,
@@ -258,7 +258,7 @@ impl LogRepair<'_> {
     }
 
     fn why_not_repaired(&self) -> String {
-        let Range { start, end } = self.gap.needs();
+        let Range { start, end } = self.gap.missing_indices();
         let asked = match self.peers.is_empty() {
             true => "this node knows no other member to ask".to_owned(),
             false => {
@@ -271,7 +271,7 @@ impl LogRepair<'_> {
 
     async fn ask(&self, client: &CallClient) -> Result<RepairAttempt, NodeError> {
         let mut entries: Vec<Entry> = Vec::new();
-        let (mut wanted, mut bytes) = (self.gap.needs(), 0);
+        let (mut wanted, mut bytes) = (self.gap.missing_indices(), 0);
         while !wanted.is_empty() && bytes < self.gap.bytes_lost() {
             let body = encode_entries_wanted(&wanted);
             let asked = client.ask(PeerRequest::of(PeerQuestion::Entries, body), ANSWER_MAX).await;

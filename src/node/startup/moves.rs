@@ -37,7 +37,7 @@ use crate::node::salvage;
 /// Empty file that marks a directory from its recovery until its next start.
 const RECOVERED: &str = "just-recovered";
 
-/// Limits of [`hear_own_call`]: its total time, the pause between its calls, and the connections
+/// Limits of [`probe_own_address`]: its total time, the pause between its calls, and the connections
 /// that it reads at a time.
 const ARRIVAL_MAX: Duration = Duration::from_secs(5);
 const CALL_PAUSE: Duration = Duration::from_millis(500);
@@ -49,7 +49,7 @@ pub(crate) fn allow_next(disk: &dyn Disk) -> io::Result<()> {
 }
 
 /// Ties the directory to the address that `node.toml` has now.
-pub(crate) fn settle(disk: &dyn Disk) -> Result<(), NodeError> {
+pub(crate) fn pin_address(disk: &dyn Disk) -> Result<(), NodeError> {
     quire_disk::discard(disk, RECOVERED).map_err(failed(RECOVERED))
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn check_address(
         || config.hosted.is_some()
         || stored.cluster.is_none()
         || disk.exists(RECOVERED).map_err(failed(RECOVERED))?
-        || touches_nothing(disk);
+        || is_standalone(disk);
     if may_start {
         return Ok(());
     }
@@ -81,9 +81,9 @@ pub(crate) fn check_address(
 }
 
 /// True if the directory certainly knows no other member, no archive and no schedule.
-fn touches_nothing(disk: &Arc<dyn Disk>) -> bool {
+fn is_standalone(disk: &Arc<dyn Disk>) -> bool {
     let is_alone =
-        OfflineNode::look_at(disk.clone()).is_ok_and(|it| it.members.addresses.len() <= 1);
+        OfflineNode::from_disk(disk.clone()).is_ok_and(|it| it.members.addresses.len() <= 1);
     is_alone && salvage::finds_in_system(disk, &DESTINATIONS).is_ok_and(|is_found| !is_found)
 }
 
@@ -161,8 +161,8 @@ pub(crate) async fn check_copy_has_address(
     let listed = timeout(ANSWER_MAX, names.addresses(address)).await;
     let is_direct = matches!(listed, Ok(Ok(all)) if all.iter().any(|at| is_bound(*at, bound)));
     if is_direct
-        || touches_nothing(disk)
-        || timeout(ARRIVAL_MAX, hear_own_call(tcp, address)).await.is_ok()
+        || is_standalone(disk)
+        || timeout(ARRIVAL_MAX, probe_own_address(tcp, address)).await.is_ok()
     {
         return Ok(());
     }
@@ -174,7 +174,7 @@ pub(crate) async fn check_copy_has_address(
 }
 
 /// Calls `address` until the call arrives at `listener`. Other callers are dropped, and will retry.
-async fn hear_own_call(listener: &tokio::net::TcpListener, address: &str) {
+async fn probe_own_address(listener: &tokio::net::TcpListener, address: &str) {
     // To any other node, this is a harmless health check.
     let call = &format!("GET /livez?{:016x} HTTP/1.0\r\n\r\n", RandomState::new().hash_one(0));
     let send = async {

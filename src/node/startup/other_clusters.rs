@@ -69,7 +69,7 @@ pub(crate) async fn check(start: Startup<'_>, stored: &StoredIdentity) -> Result
 async fn is_misplaced(start: Startup<'_>, known: &[String], stored: &StoredIdentity) -> bool {
     let Startup { disk, dialer, .. } = start;
     // A damaged log is repaired later, from the members.
-    let Ok(OfflineNode { listed, .. }) = OfflineNode::look_at(disk.clone()) else { return false };
+    let Ok(OfflineNode { listed, .. }) = OfflineNode::from_disk(disk.clone()) else { return false };
     let others = listed.iter().filter(|member| member.id != stored.id);
     let others: Vec<String> = others.map(|it| for_members(&it.address).to_owned()).collect();
     !listed.is_empty()

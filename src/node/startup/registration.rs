@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, JoinerHistory};
-use crate::raft::clusters::SoughtCluster;
+use crate::raft::clusters::JoinTarget;
 use crate::raft::messages::PeerQuestion;
 use quire_base::{NodeId, limits};
 
@@ -67,11 +67,11 @@ pub(crate) struct MembershipTask {
 }
 
 impl MembershipTask {
-    pub(crate) async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
+    pub(crate) async fn run(mut self, mut stopping: watch::Receiver<bool>) {
         let network = self.member.network().clone();
         let high_water_marks = network.high_water_marks();
         let mut said = String::new();
-        let mut listed = self.past().await == JoinerHistory::Member;
+        let mut listed = self.joiner_history().await == JoinerHistory::Member;
         let mut leadership = self.member.watch_leadership();
         loop {
             let is_recovering = high_water_marks.is_recovering();
@@ -168,11 +168,11 @@ impl MembershipTask {
                 what = why;
                 continue;
             }
-            let past = self.past().await;
-            let body = calls::encode_join(self.id, past, &self.address);
+            let joiner_history = self.joiner_history().await;
+            let body = calls::encode_join(self.id, joiner_history, &self.address);
             let network = self.member.network();
             let answer =
-                network.call_patiently(&next, PeerQuestion::Join, body, limits::JOIN_TIMEOUT).await;
+                network.call_with_pings(&next, PeerQuestion::Join, body, limits::JOIN_TIMEOUT).await;
             what = match answer.as_deref().map(calls::decode_join_response) {
                 Ok(Ok(JoinResponse::AskLeader(leader))) if leader != next && redirects > 0 => {
                     redirects -= 1;
@@ -184,7 +184,7 @@ impl MembershipTask {
                 }
                 Ok(Ok(JoinResponse::AskLeader(_))) => format!("{next} knows no leader"),
                 Ok(Ok(JoinResponse::Answered(answer))) => {
-                    return self.handle_answer(past, answer).await;
+                    return self.handle_answer(joiner_history, answer).await;
                 }
                 Ok(Err(error)) => error.to_string(),
                 Err(_) if next == self.address => {
@@ -212,7 +212,7 @@ impl MembershipTask {
         network
             .identity()
             .other_clusters()
-            .seek(cluster.map_or(SoughtCluster::NotFound, SoughtCluster::Found));
+            .set_join_target(cluster.map_or(JoinTarget::NotFound, JoinTarget::Found));
         found.map(|found| found.is_some())
     }
 
@@ -225,23 +225,23 @@ impl MembershipTask {
         let network = self.member.network();
         let there =
             search::ask(self.member.config(), network.dialer(), address, ANSWER_MAX).await?;
-        let is_sought = network.identity().other_clusters().is_sought(there.cluster);
+        let is_sought = network.identity().other_clusters().may_join(there.cluster);
         is_sought
             .then_some(())
             .ok_or_else(|| format!("the cluster at {address} was not found through the list"))
     }
 
-    /// Handles the leader's answer. `past` is what this node said in its question.
-    async fn handle_answer(&self, past: JoinerHistory, answer: JoinAnswer) -> Result<(), String> {
+    /// Handles the leader's answer. `joiner_history` is what this node said in its question.
+    async fn handle_answer(&self, joiner_history: JoinerHistory, answer: JoinAnswer) -> Result<(), String> {
         match answer {
             JoinAnswer::Member { entries } => {
                 self.member.set_removed(false);
                 // A recovering node may take part again only after the leader has removed its vote.
-                // The leader does that if `past` is `Forgot`, `Fresh` or `Told`. With another
-                // `past`, the node began to recover after it had asked, so it must ask again.
+                // The leader does that if `joiner_history` is `LostState`, `Fresh` or `Notified`. With another
+                // `joiner_history`, the node began to recover after it had asked, so it must ask again.
                 let has_no_vote = matches!(
-                    past,
-                    JoinerHistory::Forgot | JoinerHistory::Fresh | JoinerHistory::Told
+                    joiner_history,
+                    JoinerHistory::LostState | JoinerHistory::Fresh | JoinerHistory::Notified
                 );
                 if self.member.network().high_water_marks().is_recovering() && has_no_vote {
                     let noted = self.hooks.record_recovering(false).await;
@@ -257,7 +257,7 @@ impl MembershipTask {
                 Err("this node was removed from the cluster".to_owned())
             }
             JoinAnswer::Refused(why) => Err(why),
-            JoinAnswer::Runs(at) => {
+            JoinAnswer::AlreadyRunning(at) => {
                 self.member.network().high_water_marks().begin_recovering();
                 let why = format!(
                     "node {} already runs at {at}, and this is a copy of its data directory: stop \
@@ -321,17 +321,17 @@ impl MembershipTask {
         all
     }
 
-    async fn past(&self) -> JoinerHistory {
+    async fn joiner_history(&self) -> JoinerHistory {
         let seen = self.member.has_applied(self.id).await;
         let empty = self.member.log().state().is_empty();
         let is_recovering = self.member.network().high_water_marks().is_recovering();
         match (seen, self.hooks.has_joined(), empty) {
             (false, false, true) => JoinerHistory::Fresh,
-            _ if is_recovering => JoinerHistory::Forgot,
+            _ if is_recovering => JoinerHistory::LostState,
             (false, false, false) => JoinerHistory::Unknown,
             // A leader has said that this node is a member, but the log is empty. This can happen
             // while the node receives its first snapshot.
-            (false, true, true) => JoinerHistory::Told,
+            (false, true, true) => JoinerHistory::Notified,
             (true, _, _) | (false, true, false) => JoinerHistory::Member,
         }
     }

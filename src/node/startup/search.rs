@@ -53,14 +53,14 @@ pub(crate) async fn ask(
         cluster: 0,
         id: 0,
         address: config.address.clone(),
-        list: config.cluster.clone(),
+        founders: config.cluster.clone(),
     };
     let client =
         CallClient::new(dialer.clone(), LocalIdentity::new(ASKER, 0), 0, address.to_owned());
     let answer = client.ask(PeerRequest::of(PeerQuestion::Found, own.encode()), limit).await;
     let answer = answer.map_err(|error| error.to_string())?;
     match FoundingStatus::decode(&answer).map_err(|error| error.to_string())? {
-        FoundingStatus { state: FoundingState::Belongs, cluster, id, .. } => {
+        FoundingStatus { state: FoundingState::Joined, cluster, id, .. } => {
             Ok(FoundCluster { cluster: Fingerprint(cluster), id: (id != 0).then_some(id) })
         }
         _ => Err(format!("{address} belongs to no cluster yet")),

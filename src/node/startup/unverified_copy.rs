@@ -107,13 +107,13 @@ pub(crate) struct CopyVerification {
 }
 
 impl CopyVerification {
-    pub(crate) async fn keep(self, mut stopping: watch::Receiver<bool>) {
+    pub(crate) async fn run(self, mut stopping: watch::Receiver<bool>) {
         let mut stamped = Some(HighWaterMark::of(&self.member.log().state()));
         if let Some(cause) = self.cause {
             // In libdqlite, other members may be unable to call this node before its first client.
             self.member.network().identity().other_clusters().listening().wait_for_client().await;
             if let Some(floor) = self.find_floor(cause).await {
-                self.reach(floor, cause).await;
+                self.catch_up_to_floor(floor, cause).await;
             }
             self.member.core().set_unverified(false);
         }
@@ -179,7 +179,7 @@ impl CopyVerification {
                 Err(missing) => Some(missing),
             };
             if let Some(missing) = missing {
-                let waits = waits_for(cause, &missing, &troubles, self.member.config());
+                let waits = waiting_message(cause, &missing, &troubles, self.member.config());
                 if said != waits {
                     tracing::warn!("this node waits, because {waits}");
                     said.clone_from(&waits);
@@ -252,7 +252,7 @@ impl CopyVerification {
     }
 
     /// Votes and acknowledges as if the own log ended at the floor, until it really does.
-    async fn reach(&self, floor: Floor, cause: &str) {
+    async fn catch_up_to_floor(&self, floor: Floor, cause: &str) {
         let trust = self.high_water_marks().trust();
         let last = floor.last.map(|last| last.index);
         match cause {
@@ -278,7 +278,7 @@ impl CopyVerification {
     }
 }
 
-fn waits_for(
+fn waiting_message(
     cause: &str,
     missing: &MemberSet,
     troubles: &BTreeMap<String, String>,

@@ -26,7 +26,7 @@ const CHANGE_DROP: u8 = 3;
 
 /// A discard for this id, which no database has, is a timestamp entry: its sequence number is the
 /// leader's clock. Encoding it as a discard lets older releases apply it, as a no-op.
-pub(crate) const STAMP: DatabaseId = 0;
+pub(crate) const TIMESTAMP_ID: DatabaseId = 0;
 
 /// Bytes that a command adds to each delta.
 pub(crate) const DELTA_OVERHEAD_BYTES: usize = 4;
@@ -84,8 +84,8 @@ pub fn discard(database: DatabaseId, id: DeltaId) -> Command {
 }
 
 /// Encodes a timestamp entry. `ms` is Unix time.
-pub(crate) fn stamp(ms: u64) -> Command {
-    discard(STAMP, DeltaId { term: 0, sequence: ms })
+pub(crate) fn timestamp(ms: u64) -> Command {
+    discard(TIMESTAMP_ID, DeltaId { term: 0, sequence: ms })
 }
 
 pub fn change(change: &CatalogChange) -> Command {

@@ -58,7 +58,7 @@ pub struct DatabaseOffer {
     /// The transfer does not decode these bytes. At most [`limits::SNAPSHOT_ABOUT_BYTES_MAX`] long.
     ///
     /// [`limits::SNAPSHOT_ABOUT_BYTES_MAX`]: quire_base::limits::SNAPSHOT_ABOUT_BYTES_MAX
-    pub about: Bytes,
+    pub description: Bytes,
 }
 
 /// Description of a snapshot: everything except its pages.
@@ -110,7 +110,7 @@ pub struct ReadySnapshot(pub Box<dyn Any + Send>);
 /// Snapshot data that openraft passes on.
 pub enum SnapshotHandle {
     /// A snapshot without pages. It represents the last checkpoint on this node's disk.
-    Record,
+    MetadataOnly,
     Source(Arc<dyn SnapshotSource>),
     Ready(ReadySnapshot),
 }

@@ -54,7 +54,7 @@ fn invalid(what: &'static str) -> TransferError {
 }
 
 /// Runs a call of a source or a sink on a thread that may block.
-async fn local<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     executor: Executor,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, TransferError> {
@@ -63,13 +63,13 @@ async fn local<T: Send + 'static>(
 }
 
 /// Waits for a read or write of the connection, unless the peer is unresponsive.
-async fn in_time<T>(io: impl Future<Output = io::Result<T>>) -> Result<T, TransferError> {
+async fn with_idle_timeout<T>(io: impl Future<Output = io::Result<T>>) -> Result<T, TransferError> {
     let done = tokio::time::timeout(limits::SNAPSHOT_IDLE_MAX, io).await;
     Ok(done.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?)
 }
 
 async fn next(connection: &mut PeerConnection) -> Result<(u8, Reader<Bytes>), TransferError> {
-    let (frame_kind, body) = in_time(connection.expect()).await?;
+    let (frame_kind, body) = with_idle_timeout(connection.expect()).await?;
     Ok((frame_kind, Reader::shared(body)))
 }
 
@@ -113,7 +113,7 @@ pub(crate) async fn send(
 ) -> Result<RaftVote, TransferError> {
     let databases = {
         let source = source.clone();
-        local(executor, move || Ok(source.databases())).await?
+        run_blocking(executor, move || Ok(source.databases())).await?
     };
     let offer = SnapshotOffer { from, meta, databases };
     push_offer(connection, vote, &offer);
@@ -127,11 +127,11 @@ pub(crate) async fn send(
     };
     let mut blocks = blocks(&offer.databases).peekable();
     if let Some(first) = blocks.peek() {
-        sender.ask(*first).await?;
+        sender.send_hashes(*first).await?;
     }
     while let Some(block) = blocks.next() {
         if let Some(following) = blocks.peek() {
-            sender.ask(*following).await?;
+            sender.send_hashes(*following).await?;
         }
         sender.send_missing(block).await?;
     }
@@ -140,15 +140,15 @@ pub(crate) async fn send(
         if let Some(vote) = sender.installed {
             return Ok(vote);
         }
-        sender.hear().await?;
+        sender.receive_frame().await?;
     }
 }
 
 impl Sender<'_> {
-    async fn ask(&mut self, block: PageBlock) -> Result<(), TransferError> {
+    async fn send_hashes(&mut self, block: PageBlock) -> Result<(), TransferError> {
         let source = self.source.clone();
         let hashes =
-            local(self.executor, move || source.hashes(block.database, block.pages)).await?;
+            run_blocking(self.executor, move || source.hashes(block.database, block.pages)).await?;
         if hashes.len() != block.pages.count as usize {
             let what = format!("read {} hashes of {} pages", hashes.len(), block.pages.count);
             return Err(TransferError::Local(io::Error::other(what)));
@@ -169,7 +169,7 @@ impl Sender<'_> {
         let missing = loop {
             match self.answers.pop_front() {
                 Some(missing) => break missing,
-                None => self.hear().await?,
+                None => self.receive_frame().await?,
             }
         };
         check_ranges(&missing, block.pages)?;
@@ -179,7 +179,7 @@ impl Sender<'_> {
             for first in (range.first..end).step_by(pages_max as usize) {
                 let count = pages_max.min(end - first);
                 while self.in_flight >= limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX {
-                    self.hear().await?;
+                    self.receive_frame().await?;
                 }
                 self.send_chunk(block, PageRange { first, count }).await?;
             }
@@ -194,7 +194,7 @@ impl Sender<'_> {
     ) -> Result<(), TransferError> {
         let source = self.source.clone();
         let bytes = pages.count as usize * block.page_bytes as usize;
-        let compressed = local(self.executor, move || {
+        let compressed = run_blocking(self.executor, move || {
             let mut raw = Vec::with_capacity(bytes);
             source.read(block.database, pages, &mut raw)?;
             if raw.len() != bytes {
@@ -232,17 +232,17 @@ impl Sender<'_> {
                 }
             };
             let (frame_kind, body) = frame.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
-            self.heard(frame_kind, Reader::shared(body))?;
+            self.handle_frame(frame_kind, Reader::shared(body))?;
         }
         Ok(())
     }
 
-    async fn hear(&mut self) -> Result<(), TransferError> {
+    async fn receive_frame(&mut self) -> Result<(), TransferError> {
         let (frame_kind, reader) = next(self.connection).await?;
-        self.heard(frame_kind, reader)
+        self.handle_frame(frame_kind, reader)
     }
 
-    fn heard(&mut self, frame_kind: u8, mut reader: Reader<Bytes>) -> Result<(), TransferError> {
+    fn handle_frame(&mut self, frame_kind: u8, mut reader: Reader<Bytes>) -> Result<(), TransferError> {
         match frame_kind {
             kind::MISSING => {
                 let mut missing = Vec::new();
@@ -290,12 +290,12 @@ fn push_offer(connection: &mut PeerConnection, vote: &RaftVote, offer: &Snapshot
     fields.put_u32_le(offer.databases.len() as u32);
     connection.writer.push(frame.finish());
     for database in &offer.databases {
-        let mut frame = FrameBuilder::new(kind::DATABASE, 16 + database.about.len());
+        let mut frame = FrameBuilder::new(kind::DATABASE, 16 + database.description.len());
         let fields = frame.fields();
         fields.put_u64_le(database.id);
         fields.put_u32_le(database.page_bytes);
         fields.put_u32_le(database.page_count);
-        frame.payload(&database.about);
+        frame.payload(&database.description);
         connection.writer.push(frame.finish());
     }
 }
@@ -328,7 +328,7 @@ async fn read_offer(
         if !sound || page_count == u32::MAX || about.len() > limits::SNAPSHOT_ABOUT_BYTES_MAX {
             return Err(invalid("database of an offer"));
         }
-        databases.push(DatabaseOffer { id, page_bytes, page_count, about });
+        databases.push(DatabaseOffer { id, page_bytes, page_count, description: about });
     }
     let meta = SnapshotMeta { last_log_id, last_membership };
     Ok(Some((vote, SnapshotOffer { from, meta, databases })))
@@ -363,7 +363,7 @@ where
         let reason = error.to_string();
         let mut frame = FrameBuilder::new(kind::FAILED, reason.len() + 2);
         put_text(frame.fields(), &reason);
-        in_time(receiver.connection.send(frame.finish())).await?;
+        with_idle_timeout(receiver.connection.send(frame.finish())).await?;
         // The sender is still writing. If this side closed now, the error message could be lost. So
         // wait for the sender to close first.
         let closed = async { while let Ok(Some(_)) = receiver.connection.reader.next().await {} };
@@ -385,12 +385,12 @@ impl Receiver<'_> {
         F: Future<Output = io::Result<RaftVote>>,
     {
         let meta = offer.meta.clone();
-        let sink = local(self.executor, move || {
+        let sink = run_blocking(self.executor, move || {
             let mut sink = open()?;
             sink.begin(&offer)?;
             Ok(sink)
         });
-        self.sink = Some(alive(self.connection, sink).await?);
+        self.sink = Some(with_keepalive(self.connection, sink).await?);
         loop {
             match next(self.connection).await? {
                 (kind::HASHES, reader) => self.hashes(reader).await?,
@@ -402,13 +402,13 @@ impl Receiver<'_> {
         let executor = self.executor;
         let Some(sink) = self.sink.take() else { return Err(invalid("second end")) };
         let finish = async {
-            let ready = local(executor, move || sink.finish()).await?;
+            let ready = run_blocking(executor, move || sink.finish()).await?;
             install(vote, meta, ready).await.map_err(TransferError::Local)
         };
-        let vote = alive(self.connection, finish).await?;
+        let vote = with_keepalive(self.connection, finish).await?;
         let mut frame = FrameBuilder::new(kind::INSTALLED, 24);
         put_vote(frame.fields(), log_vote(&vote));
-        in_time(self.connection.send(frame.finish())).await
+        with_idle_timeout(self.connection.send(frame.finish())).await
     }
 
     /// Returns the offer of the database `id`. Fails if the database was not offered, or if `pages`
@@ -441,7 +441,7 @@ impl Receiver<'_> {
             fields.put_u32_le(range.first);
             fields.put_u32_le(range.count);
         }
-        in_time(self.connection.send(frame.finish())).await
+        with_idle_timeout(self.connection.send(frame.finish())).await
     }
 
     async fn pages(&mut self, mut reader: Reader<Bytes>) -> Result<(), TransferError> {
@@ -462,7 +462,7 @@ impl Receiver<'_> {
             }
         });
         taken.await?;
-        in_time(self.connection.send(FrameBuilder::new(kind::TAKEN, 0).finish())).await
+        with_idle_timeout(self.connection.send(FrameBuilder::new(kind::TAKEN, 0).finish())).await
     }
 
     async fn with_sink<T: Send + 'static>(
@@ -470,18 +470,18 @@ impl Receiver<'_> {
         work: impl FnOnce(&mut dyn SnapshotSink) -> io::Result<T> + Send + 'static,
     ) -> Result<T, TransferError> {
         let Some(mut sink) = self.sink.take() else { return Err(invalid("frame after the end")) };
-        let working = local(self.executor, move || {
+        let working = run_blocking(self.executor, move || {
             let result = work(&mut *sink);
             Ok((sink, result))
         });
-        let (sink, result) = alive(self.connection, working).await?;
+        let (sink, result) = with_keepalive(self.connection, working).await?;
         self.sink = Some(sink);
         result.map_err(TransferError::Local)
     }
 }
 
 /// Waits for `work`, and sends `ALIVE` frames meanwhile, so that the sender does not time out.
-async fn alive<T>(
+async fn with_keepalive<T>(
     connection: &mut PeerConnection,
     work: impl Future<Output = Result<T, TransferError>>,
 ) -> Result<T, TransferError> {
@@ -491,7 +491,7 @@ async fn alive<T>(
             biased;
             result = work.as_mut() => return result,
             () = tokio::time::sleep(limits::SNAPSHOT_IDLE_MAX / 10) => {
-                in_time(connection.send(FrameBuilder::new(kind::ALIVE, 0).finish())).await?;
+                with_idle_timeout(connection.send(FrameBuilder::new(kind::ALIVE, 0).finish())).await?;
             }
         }
     }

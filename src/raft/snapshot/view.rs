@@ -25,13 +25,13 @@ use quire_store::pages::{
 
 pub(crate) struct ViewSource {
     view: CatalogView,
-    _log_behind: PurgeHold,
+    _purge_hold: PurgeHold,
 }
 
 impl ViewSource {
-    /// Creates a source that sends `view`. `log_behind` keeps the log entries after the view.
-    pub(crate) fn new(view: CatalogView, log_behind: PurgeHold) -> ViewSource {
-        ViewSource { view, _log_behind: log_behind }
+    /// Creates a source that sends `view`. `purge_hold` keeps the log entries after the view.
+    pub(crate) fn new(view: CatalogView, purge_hold: PurgeHold) -> ViewSource {
+        ViewSource { view, _purge_hold: purge_hold }
     }
 
     fn viewed(&self, database: DatabaseId) -> io::Result<&ViewedDatabase> {
@@ -52,7 +52,7 @@ pub(crate) fn offer_of(
         id: description.id,
         page_bytes: u32::try_from(description.page_size).expect("a page has at most 64 KiB"),
         page_count: description.position.point.page_count,
-        about: Bytes::from(about),
+        description: Bytes::from(about),
     }
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn description_of(
     offer: &DatabaseOffer,
 ) -> io::Result<(DatabaseDescription, Option<LogId>)> {
     let page_size = offer.page_bytes as usize;
-    let mut reader = Reader::new(&offer.about);
+    let mut reader = Reader::new(&offer.description);
     let description =
         DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
     let last_change = if reader.rest().is_empty() {
@@ -111,7 +111,7 @@ impl IncomingSink {
     }
 
     /// Reports the error that ends this transfer, in the logs and in the node's health.
-    fn refusal(&self, error: PagesError) -> io::Error {
+    fn report_failure(&self, error: PagesError) -> io::Error {
         let error = io_error(error);
         tracing::warn!(%error, "cannot receive a snapshot; the sender will try again");
         self.catalog.record_incoming_failure(error.to_string());
@@ -147,7 +147,7 @@ impl SnapshotSink for IncomingSink {
         );
         let scope = TransferScope::Whole { applied: applied_of(&offer.meta), last_change };
         let incoming = IncomingTransfer::begin(&self.catalog, scope, databases);
-        self.incoming = Some(incoming.map_err(|error| self.refusal(error))?);
+        self.incoming = Some(incoming.map_err(|error| self.report_failure(error))?);
         Ok(())
     }
 
@@ -158,18 +158,18 @@ impl SnapshotSink for IncomingSink {
         hashes: &[PageHash],
     ) -> io::Result<Vec<PageRange>> {
         let missing = self.incoming()?.missing(database, first, hashes);
-        Ok(ranges(&missing.map_err(|error| self.refusal(error))?))
+        Ok(ranges(&missing.map_err(|error| self.report_failure(error))?))
     }
 
     fn receive(&mut self, database: DatabaseId, first: u32, pages: &[u8]) -> io::Result<()> {
-        self.incoming()?.receive(database, first, pages).map_err(|error| self.refusal(error))
+        self.incoming()?.receive(database, first, pages).map_err(|error| self.report_failure(error))
     }
 
     fn finish(mut self: Box<Self>) -> io::Result<ReadySnapshot> {
         let none = || io::Error::other("received the end of a snapshot before its offer");
         let incoming = self.incoming.take().ok_or_else(none)?;
         let count = incoming.page_count();
-        let ready = incoming.finish().map_err(|error| self.refusal(error))?;
+        let ready = incoming.finish().map_err(|error| self.report_failure(error))?;
         tracing::info!(
             received = count.received,
             found = count.found,

@@ -4,8 +4,8 @@
 //! - `snapshot_meta` and `transfer_snapshot` expect a new snapshot to cover all applied entries.
 //!   Quire's snapshot covers only the entries up to the last checkpoint. So the adapter makes a
 //!   checkpoint before it builds a snapshot.
-//! - `transfer_snapshot` expects no snapshot before the first build. After `Machine::open_views`,
-//!   Quire always offers the applied state as a snapshot. So the adapter calls `open_views` only
+//! - `transfer_snapshot` expects no snapshot before the first build. After `Machine::enable_views`,
+//!   Quire always offers the applied state as a snapshot. So the adapter calls `enable_views` only
 //!   when it builds a snapshot.
 //! - `transfer_snapshot` hands a snapshot directly to another state machine. Quire installs only a
 //!   snapshot that a sink has received. So the adapter first copies the pages into the real sink.
@@ -50,7 +50,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Adapted {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         self.catalog.checkpoint().map_err(io::Error::other)?;
-        self.machine.open_views();
+        self.machine.enable_views();
         self.machine.build_snapshot().await
     }
 }
@@ -244,7 +244,7 @@ async fn a_cut_install_leaves_log_and_checkpoint_that_fit() {
     let names = ["one", "two", "three", "four", "five"];
     let (mut leader, _log) = machine_on(&FakeDisk::unrecorded());
     apply(&mut leader, entries(&names)).await;
-    leader.machine.open_views();
+    leader.machine.enable_views();
     let disk = FakeDisk::new();
     let (mut follower, log) = machine_on(&disk);
     let (tell, receiver) = TypeConfig::oneshot();
@@ -267,7 +267,7 @@ async fn a_cut_install_leaves_log_and_checkpoint_that_fit() {
                 purge(&log, last).unwrap();
                 machine.catalog.forget_install().unwrap();
             }
-            let recorded = machine.catalog.recorded().last.unwrap();
+            let recorded = machine.catalog.checkpointed().last.unwrap();
             let state = log.state();
             assert!(state.last.max(state.purged) >= Some(recorded), "call {call} seed {seed}");
             match (recorded.index, machine.catalog.all().len()) {

@@ -54,7 +54,7 @@ impl Replica {
 
     /// Applies the entries after the checkpoint record, as a start does.
     fn replay(&self, log: &[RaftEntry]) {
-        let from = self.catalog.recorded().last.map_or(0, |last| last.index + 1);
+        let from = self.catalog.checkpointed().last.map_or(0, |last| last.index + 1);
         for entry in log.iter().filter(|entry| entry.log_id.index >= from) {
             self.apply(entry);
         }

@@ -37,7 +37,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Toy {
         let meta =
             SnapshotMeta { last_log_id: state.applied, last_membership: state.membership.clone() };
         state.built = Some(meta.clone());
-        Ok(Snapshot { meta, snapshot: SnapshotHandle::Record })
+        Ok(Snapshot { meta, snapshot: SnapshotHandle::MetadataOnly })
     }
 }
 
@@ -85,7 +85,7 @@ impl RaftStateMachine<TypeConfig> for Toy {
         snapshot: SnapshotHandle,
     ) -> io::Result<()> {
         let content = match snapshot {
-            SnapshotHandle::Record => panic!("a record has no data"),
+            SnapshotHandle::MetadataOnly => panic!("a record has no data"),
             SnapshotHandle::Source(source) => {
                 let mut sink = ToySink::default();
                 copy(&*source, meta, &mut sink)?;
@@ -131,7 +131,7 @@ impl SnapshotSource for ToySource {
     fn databases(&self) -> Vec<DatabaseOffer> {
         let about = Bytes::from((self.content.len() as u64).to_le_bytes().to_vec());
         let page_count = self.content.len().div_ceil(PAGE_BYTES) as u32;
-        vec![DatabaseOffer { id: 1, page_bytes: PAGE_BYTES as u32, page_count, about }]
+        vec![DatabaseOffer { id: 1, page_bytes: PAGE_BYTES as u32, page_count, description: about }]
     }
 
     fn hashes(&self, _: DatabaseId, pages: PageRange) -> io::Result<Vec<PageHash>> {
@@ -160,7 +160,7 @@ impl ToySink {
 
 impl SnapshotSink for ToySink {
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()> {
-        self.len = u64::from_le_bytes(offer.databases[0].about[..].try_into().unwrap()) as usize;
+        self.len = u64::from_le_bytes(offer.databases[0].description[..].try_into().unwrap()) as usize;
         Ok(())
     }
 

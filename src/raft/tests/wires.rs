@@ -147,7 +147,7 @@ impl PeerHooks for Hooks {
         Ok(Box::new(Sink { offer: None, incoming, received }))
     }
 
-    fn knows(&self, command: &Command) -> bool {
+    fn supports_command(&self, command: &Command) -> bool {
         !command.0.starts_with(UNKNOWN)
     }
 
@@ -262,7 +262,7 @@ struct Sink {
 
 impl SnapshotSink for Sink {
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()> {
-        if offer.databases.iter().any(|database| &database.about[..] == b"refuse me") {
+        if offer.databases.iter().any(|database| &database.description[..] == b"refuse me") {
             return Err(io::Error::other("this disk is too small"));
         }
         self.offer = Some(offer.clone());

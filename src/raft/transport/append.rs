@@ -84,7 +84,7 @@ struct AppendLink {
     waiting_bytes: usize,
     next_sequence: u64,
     /// Time when the peer last answered or read data.
-    heard: Instant,
+    last_activity: Instant,
     timeout_timer: Pin<Box<Sleep>>,
     /// Request without entries that is held back, and the time at which to send it.
     lingering: Option<(AppendRequest, Instant)>,
@@ -119,7 +119,7 @@ impl AppendLink {
             live: 0,
             waiting_bytes: 0,
             next_sequence: 0,
-            heard: now,
+            last_activity: now,
             timeout_timer: Box::pin(tokio::time::sleep(limits::PEER_UNANSWERED_MAX)),
             lingering: None,
             next_commit_at: now,
@@ -139,7 +139,7 @@ impl AppendLink {
     fn deadline(&self) -> Option<Instant> {
         let oldest = self.waiting.front()?;
         let sending = Duration::from_secs((oldest.bytes / BYTES_PER_SECOND_MIN) as u64);
-        Some(oldest.sent.max(self.heard) + sending + limits::PEER_UNANSWERED_MAX)
+        Some(oldest.sent.max(self.last_activity) + sending + limits::PEER_UNANSWERED_MAX)
     }
 
     /// Prepares the connection for a new session, so that answers to earlier requests are skipped.
@@ -152,7 +152,7 @@ impl AppendLink {
         self.lingering = None;
         // Reads the frames that have arrived, to detect a connection that broke while it was idle.
         while let Some(frame) = self.connection.reader.next().now_or_never() {
-            if frame.and_then(|frame| self.answered(frame)).is_err() {
+            if frame.and_then(|frame| self.handle_answer(frame)).is_err() {
                 return false;
             }
         }
@@ -162,7 +162,7 @@ impl AppendLink {
 
     /// Sends `request`, or lets it linger. A request that already lingers is dropped, because the
     /// new request makes it unnecessary.
-    fn take(&mut self, mut request: AppendRequest) {
+    fn send_or_linger(&mut self, mut request: AppendRequest) {
         self.lingering = None;
         if let Some(last) = request.entries.last() {
             // Each new commit index wakes the follower's apply thread. So requests with entries
@@ -219,7 +219,7 @@ impl AppendLink {
 
     /// Matches an answer with the oldest waiting request. `None` if that request's session has
     /// ended.
-    fn answered(&mut self, frame: Option<(u8, Bytes)>) -> io::Result<Option<AppendResult>> {
+    fn handle_answer(&mut self, frame: Option<(u8, Bytes)>) -> io::Result<Option<AppendResult>> {
         let (sequence, room_bytes, answer) = match frame {
             Some((kind::APPENDED, body)) => decode_appended(body)?,
             Some(_) => return Err(invalid("unexpected frame")),
@@ -233,7 +233,7 @@ impl AppendLink {
         }
         self.identity.check_not_recovering().map_err(io::Error::other)?;
         self.waiting_bytes -= waiting.bytes;
-        self.heard = Instant::now();
+        self.last_activity = Instant::now();
         self.room_bytes.store(room_bytes, Ordering::Relaxed);
         if let (AppendAnswer::Success, Some(mark)) = (&answer, waiting.mark) {
             self.identity.high_water_marks().record(self.target, mark);
@@ -263,7 +263,7 @@ impl AppendLink {
             }
             match self.event(input).await {
                 LinkEvent::Frame(frame) => {
-                    if let Some(answer) = self.answered(frame?)? {
+                    if let Some(answer) = self.handle_answer(frame?)? {
                         return Ok(Some(answer));
                     }
                 }
@@ -273,7 +273,7 @@ impl AppendLink {
                 }
                 LinkEvent::Request(Some(request)) => {
                     let committed = request.leader_commit;
-                    self.take(request);
+                    self.send_or_linger(request);
                     self.pause_if_behind(committed);
                 }
                 LinkEvent::Request(None) => {
@@ -297,8 +297,8 @@ impl AppendLink {
                     }
                     // Wakes up in time for a later, smaller request, whose deadline may be earlier.
                     Some(deadline) => {
-                        let next_look = Instant::now() + limits::PEER_UNANSWERED_MAX;
-                        self.timeout_timer.as_mut().reset(deadline.min(next_look));
+                        let next_check = Instant::now() + limits::PEER_UNANSWERED_MAX;
+                        self.timeout_timer.as_mut().reset(deadline.min(next_check));
                     }
                     None => {}
                 },
@@ -333,7 +333,7 @@ impl AppendLink {
             request = next_request => LinkEvent::Request(request),
             written = self.connection.writer.write_some() => {
                 if queued > PROGRESS_BYTES_MIN {
-                    self.heard = Instant::now();
+                    self.last_activity = Instant::now();
                 }
                 LinkEvent::Written(written)
             }

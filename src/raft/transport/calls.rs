@@ -44,7 +44,7 @@ pub(crate) enum CallError {
     #[error("the connection broke before the answer arrived")]
     Lost,
     #[error("the answer did not arrive in time")]
-    Late,
+    TimedOut,
 }
 
 struct PendingCall {
@@ -53,14 +53,14 @@ struct PendingCall {
 }
 
 struct WaitingCaller {
-    tell: oneshot::Sender<Result<Bytes, CallError>>,
+    reply: oneshot::Sender<Result<Bytes, CallError>>,
     deadline: Instant,
 }
 
 impl WaitingCaller {
-    fn tell(self, result: Result<Bytes, CallError>) {
+    fn reply(self, result: Result<Bytes, CallError>) {
         // The caller may have stopped waiting.
-        let _ = self.tell.send(result);
+        let _ = self.reply.send(result);
     }
 }
 
@@ -68,7 +68,7 @@ impl WaitingCaller {
 /// connection closes when the last clone of this client is dropped.
 #[derive(Clone)]
 pub(crate) struct CallClient {
-    asked: mpsc::Sender<PendingCall>,
+    queue: mpsc::Sender<PendingCall>,
     /// Longest expected round trip. It equals the lease, because a slower cluster could not write.
     round_trip_max: Duration,
     /// True while there is no connection, and no reason to believe that the peer is frozen or gone.
@@ -85,26 +85,26 @@ impl CallClient {
         address: impl Into<PeerAddress>,
     ) -> CallClient {
         let address = address.into();
-        let (asked, mut questions) = mpsc::channel(limits::PEER_REQUESTS_IN_FLIGHT_MAX);
+        let (asked, mut requests) = mpsc::channel(limits::PEER_REQUESTS_IN_FLIGHT_MAX);
         let expects_handshake = Arc::new(AtomicBool::new(true));
         let client = CallClient {
-            asked,
+            queue: asked,
             round_trip_max: Duration::from_millis(identity.lease_ms().into()),
             expects_handshake: expects_handshake.clone(),
         };
         tokio::spawn(async move {
-            while let Some(first) = questions.recv().await {
+            while let Some(first) = requests.recv().await {
                 let to = connect(&dialer, &identity, target, &address.get(), Channel::Requests);
                 let was_unresponsive = match to.await {
                     Ok(connection) => {
                         expects_handshake.store(false, Ordering::Relaxed);
-                        ask(connection, first, &mut questions)
+                        ask(connection, first, &mut requests)
                             .await
                             .is_err_and(|it| is_unresponsive(&it))
                     }
                     Err(error) => {
                         let error = Arc::new(error);
-                        fail(&error, first, &mut questions);
+                        fail(&error, first, &mut requests);
                         matches!(&*error, ConnectError::Unreachable { error, .. } if is_unresponsive(error))
                     }
                 };
@@ -124,20 +124,20 @@ impl CallClient {
             deadline += self.round_trip_max * HANDSHAKE_ROUND_TRIPS;
         }
         let (tell, receiver) = oneshot::channel();
-        let asked = PendingCall { request, answer: WaitingCaller { tell, deadline } };
+        let asked = PendingCall { request, answer: WaitingCaller { reply: tell, deadline } };
         let answer = async {
-            if self.asked.send(asked).await.is_err() {
+            if self.queue.send(asked).await.is_err() {
                 // This node is stopping.
                 return Err(CallError::Lost);
             }
             receiver.await.unwrap_or(Err(CallError::Lost))
         };
-        tokio::time::timeout_at(deadline, answer).await.unwrap_or(Err(CallError::Late))
+        tokio::time::timeout_at(deadline, answer).await.unwrap_or(Err(CallError::TimedOut))
     }
 
     /// Sends a request that may take long. Also fails when the peer stops answering pings, for
     /// example because its machine was switched off.
-    pub(crate) async fn ask_patiently(
+    pub(crate) async fn ask_with_pings(
         &self,
         request: PeerRequest,
         limit: Duration,
@@ -145,8 +145,8 @@ impl CallClient {
         let is_gone = async {
             loop {
                 tokio::time::sleep(limits::PEER_UNANSWERED_MAX).await;
-                let there = PeerRequest::of(PeerQuestion::Ping, Bytes::new());
-                match self.ask(there, limits::PEER_UNANSWERED_MAX).await {
+                let ping = PeerRequest::of(PeerQuestion::Ping, Bytes::new());
+                match self.ask(ping, limits::PEER_UNANSWERED_MAX).await {
                     Ok(_) | Err(CallError::Refused(_)) => {}
                     Err(error) => return error,
                 }
@@ -168,10 +168,10 @@ fn is_unresponsive(error: &io::Error) -> bool {
 fn fail(
     error: &Arc<ConnectError>,
     first: PendingCall,
-    questions: &mut mpsc::Receiver<PendingCall>,
+    requests: &mut mpsc::Receiver<PendingCall>,
 ) {
-    for asked in iter::once(first).chain(iter::from_fn(|| questions.try_recv().ok())) {
-        asked.answer.tell(Err(CallError::Unreachable(error.clone())));
+    for asked in iter::once(first).chain(iter::from_fn(|| requests.try_recv().ok())) {
+        asked.answer.reply(Err(CallError::Unreachable(error.clone())));
     }
 }
 
@@ -179,12 +179,12 @@ fn fail(
 async fn ask(
     connection: PeerConnection,
     first: PendingCall,
-    questions: &mut mpsc::Receiver<PendingCall>,
+    requests: &mut mpsc::Receiver<PendingCall>,
 ) -> io::Result<()> {
     let mut waiting = BTreeMap::new();
-    let ended = exchange(connection, first, questions, &mut waiting).await;
+    let ended = exchange(connection, first, requests, &mut waiting).await;
     for caller in waiting.into_values() {
-        caller.tell(Err(CallError::Lost));
+        caller.reply(Err(CallError::Lost));
     }
     ended
         .inspect_err(|error| tracing::debug!(%error, "the connection for requests to a peer ended"))
@@ -193,7 +193,7 @@ async fn ask(
 async fn exchange(
     mut connection: PeerConnection,
     first: PendingCall,
-    questions: &mut mpsc::Receiver<PendingCall>,
+    requests: &mut mpsc::Receiver<PendingCall>,
     waiting: &mut BTreeMap<u64, WaitingCaller>,
 ) -> io::Result<()> {
     let mut next_id = 0;
@@ -221,10 +221,10 @@ async fn exchange(
                     None => return Err(io::ErrorKind::UnexpectedEof.into()),
                 };
                 if let Some(waiting) = waiting.remove(&id) {
-                    waiting.tell(answer.map_err(CallError::Refused));
+                    waiting.reply(answer.map_err(CallError::Refused));
                 }
             }
-            asked = questions.recv(), if room => match asked {
+            asked = requests.recv(), if room => match asked {
                 Some(asked) => next = Some(asked),
                 None => return Ok(()),
             },

@@ -46,14 +46,14 @@ impl Fingerprint {
     }
 
     /// False if the two certainly belong to different clusters.
-    pub(crate) fn fits(self, other: Fingerprint) -> bool {
+    pub(crate) fn may_match(self, other: Fingerprint) -> bool {
         self == other || !self.is_known() || !other.is_known()
     }
 }
 
 /// The cluster that may make an empty node its member.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) enum SoughtCluster {
+pub(crate) enum JoinTarget {
     /// The node has no addresses to join, and waits to be added.
     #[default]
     Any,
@@ -63,7 +63,7 @@ pub(crate) enum SoughtCluster {
 
 #[derive(Default)]
 pub(crate) struct OtherClusters {
-    sought: Mutex<SoughtCluster>,
+    join_target: Mutex<JoinTarget>,
     /// Clusters that this one was recovered or restored from.
     ancestors: Mutex<Vec<Fingerprint>>,
     has_met_descendant: AtomicBool,
@@ -87,16 +87,16 @@ impl OtherClusters {
         *self.ancestors.lock() = clusters;
     }
 
-    pub(crate) fn seek(&self, sought: SoughtCluster) {
-        *self.sought.lock() = sought;
+    pub(crate) fn set_join_target(&self, join_target: JoinTarget) {
+        *self.join_target.lock() = join_target;
     }
 
     /// True if this node, while it is empty, may join the cluster with this fingerprint.
-    pub(crate) fn is_sought(&self, cluster: Fingerprint) -> bool {
-        match *self.sought.lock() {
-            SoughtCluster::Any => true,
-            SoughtCluster::NotFound => false,
-            SoughtCluster::Found(found) => found.fits(cluster),
+    pub(crate) fn may_join(&self, cluster: Fingerprint) -> bool {
+        match *self.join_target.lock() {
+            JoinTarget::Any => true,
+            JoinTarget::NotFound => false,
+            JoinTarget::Found(found) => found.may_match(cluster),
         }
     }
 

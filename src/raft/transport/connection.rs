@@ -220,9 +220,9 @@ impl LocalIdentity {
     }
 
     /// Copies the members and their roles from the membership.
-    pub fn learn(&self, members: &[MemberInfo]) {
+    pub fn set_members(&self, members: &[MemberInfo]) {
         if let Some(names) = self.names.get() {
-            names.keep(members);
+            names.pin_members(members);
         }
         let listed_role = |member: &MemberInfo| {
             if member.votes() { ListedRole::Votes } else { ListedRole::DoesNotVote }
@@ -233,7 +233,7 @@ impl LocalIdentity {
         refusing.retain(|id| listed_roles.contains_key(id));
         refusals.retain(|id, _| listed_roles.contains_key(id));
         leases.retain(|id, _| listed_roles.contains_key(id));
-        self.high_water_marks.learn(members);
+        self.high_water_marks.set_members(members);
     }
 
     fn listed_role_of(&self, node: NodeId) -> ListedRole {
@@ -461,7 +461,7 @@ pub fn connect(
     let address = address::for_members(address).to_owned();
     let (dialer, identity) = (dialer.clone(), identity.clone());
     async move {
-        let attempt = || greet(&*dialer, &identity, to, &address, channel);
+        let attempt = || handshake(&*dialer, &identity, to, &address, channel);
         let attempts = async {
             // A relay may connect one at a time, so overlapping attempts would delay other peers.
             if !dialer.has_relay() {
@@ -481,14 +481,14 @@ pub fn connect(
         };
 
         let limited = tokio::time::timeout(CONNECT_MAX, attempts).await;
-        let greeted = limited.unwrap_or_else(|_| Err(timed_out(&identity, &address)));
+        let handshake_result = limited.unwrap_or_else(|_| Err(timed_out(&identity, &address)));
         let is_admitted =
-            matches!(greeted, Ok(PeerHandshake { answer: HelloAnswer::Admitted { .. }, .. }));
+            matches!(handshake_result, Ok(PeerHandshake { answer: HelloAnswer::Admitted { .. }, .. }));
         if !is_admitted && let Some(names) = identity.names.get() {
             names.mark_not_admitted(&address);
         }
-        let PeerHandshake { connection, answer } = match greeted {
-            Ok(greeted) => greeted,
+        let PeerHandshake { connection, answer } = match handshake_result {
+            Ok(handshake_result) => handshake_result,
             Err(error) => return Err(ConnectError::Unreachable { address, error }),
         };
 
@@ -508,7 +508,7 @@ pub fn connect(
                 // This node begins recovering if the peer remembers more than this node's log
                 // has. The error is ignored, because a recovering node may still connect. Before
                 // this node asks for a vote, `network.rs` checks that it is not recovering.
-                let _ = identity.high_water_marks.compare_own(identity.node(), mark);
+                let _ = identity.high_water_marks.check_own_mark(identity.node(), mark);
                 if let Some(history) = identity.history().filter(|_| !claim.is_empty())
                     && history.is_contradicted(node, claim).await
                 {
@@ -538,7 +538,7 @@ struct PeerHandshake {
     answer: HelloAnswer,
 }
 
-async fn greet(
+async fn handshake(
     dialer: &dyn Dial,
     identity: &LocalIdentity,
     to: u64,
@@ -639,7 +639,7 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     }
     // An empty node may have a dead member's address, and must not join that member's cluster by
     // accident. Nodes that found a cluster send `to == 0`.
-    let is_sought = || identity.other_clusters.is_sought(Fingerprint::of(hello.cluster));
+    let is_sought = || identity.other_clusters.may_join(Fingerprint::of(hello.cluster));
     if local == 0 && hello.cluster != 0 && hello.to != 0 && !is_sought() {
         return Err(not_listed_yet());
     }
@@ -677,7 +677,7 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     // has less, this node begins recovering, and refuses appends and snapshots. A peer without a
     // cluster id is not a member, so the mark in its hello is ignored.
     if hello.cluster != 0
-        && let Err(recovering) = identity.high_water_marks.compare_own(identity.node(), hello.mark)
+        && let Err(recovering) = identity.high_water_marks.check_own_mark(identity.node(), hello.mark)
         && appends
     {
         return Err(recovering.to_string().into());
@@ -750,7 +750,7 @@ mod tests {
         let identity = LocalIdentity::new(1, 77);
         let member = |id, role| MemberInfo { id, address: format!("a:{id}"), role };
         assert!(identity.shortest_lease().is_some(), "alone");
-        identity.learn(&[1, 2, 3].map(|id| member(id, Role::Voter)));
+        identity.set_members(&[1, 2, 3].map(|id| member(id, Role::Voter)));
         let granted = |node, ms| identity.members.lock().leases.insert(node, ms);
         granted(2, 450);
         assert_eq!(identity.shortest_lease(), None, "the lease of node 3 is unknown");
@@ -758,7 +758,7 @@ mod tests {
         assert_eq!(identity.shortest_lease(), None, "a node that repairs its log may report none");
         granted(3, 300);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(300)));
-        identity.learn(&[member(1, Role::Voter), member(2, Role::Voter), member(3, Role::Spare)]);
+        identity.set_members(&[member(1, Role::Voter), member(2, Role::Voter), member(3, Role::Spare)]);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(450)));
     }
 

@@ -67,17 +67,17 @@ impl AbandonedDials {
     }
 
     fn spawn(&self, dial: impl Future<Output = DialResult> + Send + 'static) -> RunningDial {
-        let (mut tell, outcome) = oneshot::channel();
+        let (mut sender, outcome) = oneshot::channel();
         let dials = self.clone();
         let task = tokio::spawn(async move {
             let dialed = tokio::select! {
                 biased;
-                () = tell.closed() => return,
+                () = sender.closed() => return,
                 dialed = dial => dialed,
             };
             // A failure is not kept, because the peer may be back for the next caller.
             let is_connected = dialed.is_ok();
-            if tell.send(dialed).is_ok() && is_connected {
+            if sender.send(dialed).is_ok() && is_connected {
                 sleep(UNCLAIMED_MAX).await;
             }
             dials.0.lock().retain(|_, running| running.task != tokio::task::id());

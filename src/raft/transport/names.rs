@@ -63,10 +63,10 @@ impl NameService for SystemNameService {
     fn look_up(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         let address = address.to_owned();
         Box::pin(async move {
-            let (tell, answer) = oneshot::channel();
+            let (sender, answer) = oneshot::channel();
             std::thread::Builder::new().name("quire-lookup".to_owned()).spawn(move || {
                 // The node may have stopped.
-                let _ = tell.send(address.to_socket_addrs().map(Vec::from_iter));
+                let _ = sender.send(address.to_socket_addrs().map(Vec::from_iter));
             })?;
             answer.await.map_err(io::Error::other)?
         })
@@ -137,7 +137,7 @@ impl HostNames {
     }
 
     /// Pins the names of these members in the cache, and unpins those of former members.
-    pub(crate) fn keep(&self, members: &[MemberInfo]) {
+    pub(crate) fn pin_members(&self, members: &[MemberInfo]) {
         let addresses = members.iter().map(|member| for_members(&member.address));
         let named = addresses.filter(|address| needs_lookup(address));
         self.table.lock().of_members = named.clone().map(str::to_owned).collect();
@@ -215,7 +215,7 @@ impl HostNames {
             order: Mutex::default(),
         });
         table.names.insert(address.to_owned(), name.clone());
-        let task = name.clone().keep_fresh(self.lookup.clone(), Arc::downgrade(&self.table));
+        let task = name.clone().run_refresh(self.lookup.clone(), Arc::downgrade(&self.table));
         self.runtime.spawn(task);
         Ok(name)
     }
@@ -256,7 +256,7 @@ impl HostName {
     }
 
     /// The name's task. It ends when the name is unused, or the node has ended.
-    async fn keep_fresh(
+    async fn run_refresh(
         self: Arc<HostName>,
         lookup: Arc<dyn NameService>,
         table: Weak<Mutex<Table>>,

@@ -155,7 +155,7 @@ impl Network {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
-        let known = self.shared.known(target, address);
+        let known = self.shared.peer_state(target, address);
         known.calls.ask(PeerRequest::of(question, body), limit).await
     }
 
@@ -169,26 +169,26 @@ impl Network {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
-        let calls = self.shared.new_calls(target, address.to_owned().into());
+        let calls = self.shared.new_call_client(target, address.to_owned().into());
         calls.ask(PeerRequest::of(question, body), limit).await
     }
 
     /// Sends a request to any node at `address`. The answer may take long: see
-    /// [`CallClient::ask_patiently`].
-    pub(crate) async fn call_patiently(
+    /// [`CallClient::ask_with_pings`].
+    pub(crate) async fn call_with_pings(
         &self,
         address: &str,
         question: PeerQuestion,
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
-        let calls = self.shared.new_calls(0, address.to_owned().into());
-        calls.ask_patiently(PeerRequest::of(question, body), limit).await
+        let calls = self.shared.new_call_client(0, address.to_owned().into());
+        calls.ask_with_pings(PeerRequest::of(question, body), limit).await
     }
 
     /// Makes a client for requests to the member `target`. The client has its own connection, which
     /// runs on the caller's runtime. Returns `None` if `target` is not a known peer.
-    pub(crate) fn new_calls(&self, target: NodeId) -> Option<CallClient> {
+    pub(crate) fn new_call_client(&self, target: NodeId) -> Option<CallClient> {
         let Shared { dialer, identity, peers, .. } = &*self.shared;
         let address = peers.lock().get(&target)?.address.clone();
         Some(CallClient::new(dialer.clone(), identity.clone(), target, address))
@@ -210,11 +210,11 @@ impl Network {
     }
 
     /// Copies the addresses from the membership, and forgets removed members.
-    pub(crate) fn learn(&self, members: &[MemberInfo]) {
-        self.shared.identity.learn(members);
+    pub(crate) fn set_members(&self, members: &[MemberInfo]) {
+        self.shared.identity.set_members(members);
         self.shared.peers.lock().retain(|id, _| members.iter().any(|member| member.id == *id));
         for member in members.iter().filter(|member| member.id != self.shared.identity.node()) {
-            self.shared.known(member.id, &member.address);
+            self.shared.peer_state(member.id, &member.address);
         }
     }
 
@@ -241,8 +241,8 @@ impl Network {
 
     /// Stores the new `address` that the member `target` has reported. New connections use
     /// `address` as long as the membership still has the old address, `listed`.
-    pub(crate) fn moved(&self, target: NodeId, listed: &str, address: &str) {
-        self.shared.known(target, listed).address.set(address);
+    pub(crate) fn record_new_address(&self, target: NodeId, listed: &str, address: &str) {
+        self.shared.peer_state(target, listed).address.set(address);
     }
 
     pub(crate) fn address_of(&self, target: NodeId) -> Option<String> {
@@ -272,7 +272,7 @@ impl Network {
 impl Shared {
     /// Holds each request back during a quiet period, and records its commit index. The delay is
     /// safe: it only shortens the lease that the request earns.
-    fn let_out(
+    fn hold_while_quiet(
         self: Arc<Self>,
         requests: impl Stream<Item = AppendRequest> + Unpin,
     ) -> impl Stream<Item = AppendRequest> {
@@ -286,18 +286,18 @@ impl Shared {
         })
     }
 
-    fn new_calls(&self, target: NodeId, address: PeerAddress) -> CallClient {
+    fn new_call_client(&self, target: NodeId, address: PeerAddress) -> CallClient {
         let _runtime = self.runtime.enter();
         CallClient::new(self.dialer.clone(), self.identity.clone(), target, address)
     }
 
-    fn known(&self, target: NodeId, listed: &str) -> PeerState {
+    fn peer_state(&self, target: NodeId, listed: &str) -> PeerState {
         let mut peers = self.peers.lock();
         let known = peers.entry(target).or_insert_with(|| {
             let address = PeerAddress::from(listed.to_owned());
             PeerState {
                 listed: listed.to_owned(),
-                calls: self.new_calls(target, address.clone()),
+                calls: self.new_call_client(target, address.clone()),
                 address,
                 room_bytes: Arc::new(AtomicU64::new(u64::MAX)),
                 log_end: Arc::default(),
@@ -315,7 +315,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: NodeId, peer: &Peer) -> PeerClient {
-        let known = self.shared.known(target, &peer.address);
+        let known = self.shared.peer_state(target, &peer.address);
         let append = AppendClient::new(
             self.shared.dialer.clone(),
             self.shared.identity.clone(),
@@ -422,7 +422,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let input = Box::pin(self.shared.clone().let_out(input));
+            let input = Box::pin(self.shared.clone().hold_while_quiet(input));
             let answers = self.append.session(input).await.map_err(append_error)?;
             let log_end = &self.known.log_end;
             Ok(answers.map_ok(|answer| log_end.add_hint(answer)).map_err(append_error).boxed())

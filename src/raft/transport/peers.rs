@@ -148,7 +148,7 @@ pub(crate) trait PeerHooks: Send + Sync + 'static {
     /// True when this build can apply `command`. An unknown command must not enter the log. The
     /// node would exit when it tries to apply the command, and again after each restart. Must be
     /// cheap.
-    fn knows(&self, command: &Command) -> bool {
+    fn supports_command(&self, command: &Command) -> bool {
         let _ = command;
         true
     }
@@ -241,7 +241,7 @@ async fn admit_peer(
     let hello = read_hello(connection).await?;
     let identity = &handler.identity;
     let entered = match screen(&hello) {
-        Ok(()) => enter(handler, &hello).await,
+        Ok(()) => admit_and_join(handler, &hello).await,
         Err(reason) => Err(reason.into()),
     };
     match entered {
@@ -306,7 +306,7 @@ impl PeerHandler {
             // separate connection.
             return Err(io::ErrorKind::StorageFull.into());
         }
-        if commands().all(|command| self.hooks.knows(command)) {
+        if commands().all(|command| self.hooks.supports_command(command)) {
             return Ok(());
         }
         let reason =
@@ -329,7 +329,7 @@ impl PeerHandler {
     }
 }
 
-async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, HelloRejection> {
+async fn admit_and_join(handler: &PeerHandler, hello: &Hello) -> Result<Channel, HelloRejection> {
     let channel = admit(&handler.identity, hello)?;
     // A new member stores the cluster's id and gets log entries before it becomes a voter. So if
     // the peer lists this node as a voter, but the id or the log is missing, this node has lost its
@@ -460,13 +460,13 @@ async fn serve_requests(
     hello: &Hello,
 ) -> io::Result<()> {
     let (from, names_cluster) = (hello.from, hello.cluster != 0);
-    let mut at_work = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     loop {
-        let room = at_work.len() < limits::PEER_REQUESTS_IN_FLIGHT_MAX
+        let room = in_flight.len() < limits::PEER_REQUESTS_IN_FLIGHT_MAX
             && connection.writer.queued_bytes() < limits::PEER_QUEUE_BYTES_MAX;
         tokio::select! {
             biased;
-            Some((id, answer)) = at_work.next() => {
+            Some((id, answer)) = in_flight.next() => {
                 connection.writer.push(encode_answer(id, &answer));
             }
             frame = connection.reader.next(), if room => match frame? {
@@ -478,7 +478,7 @@ async fn serve_requests(
                         return Err(io::Error::other("only members may send this request"));
                     }
                     let handler = handler.clone();
-                    at_work.push(async move { (id, answer(&handler, from, request).await) });
+                    in_flight.push(async move { (id, answer(&handler, from, request).await) });
                 }
                 Some(_) => return Err(io::ErrorKind::InvalidData.into()),
                 None => return Ok(()),
@@ -491,7 +491,7 @@ async fn serve_requests(
 /// Serves one connection while this node repairs its log and has no consensus yet. Answers only
 /// requests for log entries, which come from other members that repair their logs. The caller has
 /// already read the first eight bytes (the preamble) from `stream`.
-pub(crate) async fn lend_entries(
+pub(crate) async fn serve_entries_only(
     stream: Box<dyn Stream>,
     identity: &LocalIdentity,
     read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,

@@ -25,9 +25,9 @@ use quire_store::log::Log;
 /// Longest wait for the answer of one voter.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Each round lowers every voter's recorded answer time (`Voter::took`) by 1/1024. So a voter that
+/// Each round lowers every voter's recorded answer time (`Voter::latency`) by 1/1024. So a voter that
 /// was slow once counts as fast after many rounds, and is asked again.
-const FORGOTTEN_PART: u32 = 1024;
+const LATENCY_DECAY_PART: u32 = 1024;
 
 pub(crate) struct TermRounds {
     log: Log,
@@ -41,21 +41,21 @@ struct Voter {
     calls: CallClient,
     /// Time that the voter's last answer took, or [`ANSWER_MAX`] if the voter did not confirm the
     /// term.
-    took: Duration,
+    latency: Duration,
 }
 
 impl Voter {
-    async fn is_in(&mut self, term: u64) -> bool {
+    async fn confirms_term(&mut self, term: u64) -> bool {
         // Set before asking, so that the voter counts as slow if the round is cancelled.
-        self.took = ANSWER_MAX;
+        self.latency = ANSWER_MAX;
         let began = Instant::now();
         let asked =
             self.calls.ask(PeerRequest::of(PeerQuestion::Term, Bytes::new()), ANSWER_MAX).await;
-        let is_in = asked.is_ok_and(|answer| answer[..] == term.to_le_bytes());
-        if is_in {
-            self.took = began.elapsed();
+        let confirms_term = asked.is_ok_and(|answer| answer[..] == term.to_le_bytes());
+        if confirms_term {
+            self.latency = began.elapsed();
         }
-        is_in
+        confirms_term
     }
 }
 
@@ -77,19 +77,19 @@ impl TermRounds {
         self.voters.retain(|id, _| others.contains(id));
         for id in others {
             if !self.voters.contains_key(id) {
-                let calls = self.network.new_calls(*id)?;
-                self.voters.insert(*id, Voter { calls, took: Duration::ZERO });
+                let calls = self.network.new_call_client(*id)?;
+                self.voters.insert(*id, Voter { calls, latency: Duration::ZERO });
             }
         }
         // openraft may announce a commit to the followers before it records the commit in this
         // node's log. So take the higher of the two indexes.
         let index = self.log.state().committed?.index.max(self.network.announced_commit());
         let mut voters: Vec<&mut Voter> = self.voters.values_mut().collect();
-        voters.iter_mut().for_each(|voter| voter.took -= voter.took / FORGOTTEN_PART);
-        voters.sort_by_key(|voter| voter.took);
+        voters.iter_mut().for_each(|voter| voter.latency -= voter.latency / LATENCY_DECAY_PART);
+        voters.sort_by_key(|voter| voter.latency);
         // This node and half of the others (rounded up) are a quorum.
         voters.truncate(others.len().div_ceil(2));
-        let answers = join_all(voters.into_iter().map(|voter| voter.is_in(term))).await;
+        let answers = join_all(voters.into_iter().map(|voter| voter.confirms_term(term))).await;
         let is_confirmed =
             !answers.contains(&false) && own_term(&self.log, &self.network) == Some(term);
         is_confirmed.then_some(index)

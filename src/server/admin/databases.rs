@@ -72,7 +72,7 @@ pub(crate) async fn rename(
     supervisors::setting::check_may_rename(member, &old).await?;
     schedule::check_room_to_rename(member, old.as_str()).await?;
     // A new database inherits the archive rule that matches its name. Store that before the rename.
-    archives::follow_catalog(member).await?;
+    archives::reconcile_with_catalog(member).await?;
     let slot = record_trails(member, &old, &[]).await;
     member.rename_database(&old, &new).await?;
     std::mem::drop(slot);
@@ -80,7 +80,7 @@ pub(crate) async fn rename(
     // retry it.
     let roles = access.move_grants(old.as_str(), new.as_str()).await;
     let schedules = schedule::rename(member, old.as_str(), new.as_str()).await;
-    let archive = archives::follow_catalog(member).await.map(|_| ());
+    let archive = archives::reconcile_with_catalog(member).await.map(|_| ());
     let failed = [
         ("roles", roles),
         ("archive", archive),

@@ -18,7 +18,7 @@ const LISTS: [(&str, &str); 3] =
     [("sqlite_master", "tbl_name"), ("sqlite_schema", "tbl_name"), ("pragma_table_list", "name")];
 
 /// Words that work with a table, but not with a common table expression that shadows it.
-const OF_TABLES: [&str; 4] = ["_rowid_", "oid", "INDEXED", "arg"];
+const TABLE_ONLY_WORDS: [&str; 4] = ["_rowid_", "oid", "INDEXED", "arg"];
 
 /// Condition with which drizzle-kit leaves out the tables of libSQL's server. All of the node's
 /// tables are hidden from such a query. Otherwise drizzle-kit would try to drop them.
@@ -130,7 +130,7 @@ fn filtered(sql: &str) -> Option<String> {
     let mut before = "";
     for (at, token) in words.iter().enumerate() {
         let word = unquote(token);
-        if is_any(&word, &OF_TABLES) || sql::is_reserved(&word) {
+        if is_any(&word, &TABLE_ONLY_WORDS) || sql::is_reserved(&word) {
             return None;
         }
         needs_rowid |= word.eq_ignore_ascii_case("rowid");

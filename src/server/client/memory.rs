@@ -13,7 +13,7 @@ pub(crate) const RESULT_BYTES_FREE: usize = 4 << 10;
 /// A larger result is charged in multiples of this size.
 const STEP_BYTES: usize = 64 << 10;
 
-/// Size limit of a result with `Delivery::Hold`.
+/// Size limit of a result with `Delivery::Buffered`.
 const HELD_BYTES_MAX: usize = 64 << 20;
 
 /// Returns the bytes to charge for a request that takes `bytes`. `None` for a small request.
@@ -36,8 +36,8 @@ pub(crate) fn check_full(delivery: Delivery, bytes: usize) -> Result<(), SqlErro
     let why = "the result exceeds 64 MiB, the limit inside a transaction that writes and in a list \
                of results: read fewer rows at a time";
     match delivery {
-        Delivery::Quick => Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows")),
-        Delivery::Hold if bytes > HELD_BYTES_MAX => Err(SqlError::new(ffi::SQLITE_TOOBIG, why)),
+        Delivery::OneMessage => Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows")),
+        Delivery::Buffered if bytes > HELD_BYTES_MAX => Err(SqlError::new(ffi::SQLITE_TOOBIG, why)),
         _ => Ok(()),
     }
 }

@@ -59,9 +59,9 @@ pub(crate) struct SessionRecord {
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
     /// Set while an operator wants the session to end.
-    is_asked: AtomicBool,
+    is_end_requested: AtomicBool,
     /// Waker of the connection's task.
-    asked: AtomicWaker,
+    end_waker: AtomicWaker,
     all: Arc<SessionRecords>,
 }
 
@@ -78,7 +78,7 @@ struct State {
     /// Set while the open transaction is exempt from time limits.
     is_exempt: bool,
     /// Operators that wait until the session has ended.
-    asking: Vec<oneshot::Sender<EndedPart>>,
+    waiting_operators: Vec<oneshot::Sender<EndedPart>>,
 }
 
 /// Result of an operator's request to end a session: the part that was ended.
@@ -89,7 +89,7 @@ pub(crate) enum EndedPart {
     Statement,
     Transaction,
     /// Nothing yet, because the statement has not reached a point where it can stop.
-    Later,
+    NothingYet,
 }
 
 impl EndedPart {
@@ -98,7 +98,7 @@ impl EndedPart {
             EndedPart::Connection => ENDED_CONNECTION,
             EndedPart::Statement => ENDED_STATEMENT,
             EndedPart::Transaction => ENDED_TRANSACTION,
-            EndedPart::Later => STATEMENT_STOPPING,
+            EndedPart::NothingYet => STATEMENT_STOPPING,
         }
     }
 }
@@ -139,8 +139,8 @@ impl SessionRecords {
             account: member.memory().open_account(),
             clock,
             state: Mutex::new(state),
-            is_asked: AtomicBool::new(false),
-            asked: AtomicWaker::new(),
+            is_end_requested: AtomicBool::new(false),
+            end_waker: AtomicWaker::new(),
             all: self.clone(),
         });
         let number = open.last;
@@ -173,7 +173,7 @@ impl SessionRecords {
         let ended = match tokio::time::timeout(limits::SESSION_END_MAX, ended).await {
             // An error means that the connection has already ended.
             Ok(ended) => ended.unwrap_or(EndedPart::Connection),
-            Err(_) => EndedPart::Later,
+            Err(_) => EndedPart::NothingYet,
         };
         tracing::warn!(session = number, ?ended, "an operator ended a session");
         Some(ended)
@@ -243,14 +243,14 @@ impl SessionRecord {
     }
 
     pub(crate) fn is_asked_to_end(&self) -> bool {
-        self.is_asked.load(Ordering::Acquire)
+        self.is_end_requested.load(Ordering::Acquire)
     }
 
     /// Waits until an operator wants the session to end. Only the connection's task may wait here,
-    /// because `asked` stores only one waker.
+    /// because `end_waker` stores only one waker.
     pub(crate) async fn asked_to_end(&self) {
         std::future::poll_fn(|context| {
-            self.asked.register(context.waker());
+            self.end_waker.register(context.waker());
             if self.is_asked_to_end() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
@@ -281,8 +281,8 @@ impl SessionRecord {
         self.finish(false);
 
         let mut state = self.state.lock();
-        self.is_asked.store(false, Ordering::Release);
-        for operator in state.asking.drain(..) {
+        self.is_end_requested.store(false, Ordering::Release);
+        for operator in state.waiting_operators.drain(..) {
             // The operator may have disconnected.
             let _ = operator.send(ended);
         }
@@ -292,9 +292,9 @@ impl SessionRecord {
     fn ask_to_end(&self) -> oneshot::Receiver<EndedPart> {
         let (operator, ended) = oneshot::channel();
         let mut state = self.state.lock();
-        state.asking.push(operator);
-        self.is_asked.store(true, Ordering::Release);
-        self.asked.wake();
+        state.waiting_operators.push(operator);
+        self.is_end_requested.store(true, Ordering::Release);
+        self.end_waker.wake();
         ended
     }
 

@@ -41,11 +41,11 @@ pub(crate) struct SessionOptions {
     pub level: Option<Freshness>,
     /// Creates a missing database, if the client's role allows that.
     pub creates: bool,
-    /// See [`Session::serve_single_request`].
+    /// See [`Session::mark_single_request`].
     pub is_single_request: bool,
     /// Upper limit of the session's role, at the client's request.
     pub role_max: Option<Permission>,
-    /// See [`Session::serve_gate`].
+    /// See [`Session::mark_as_gate`].
     pub is_gate: bool,
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct ClientSession {
     /// Set while the client has asked for a transaction that only reads.
     is_read_only: bool,
     /// Generation of the access rules from which the session's permission was computed.
-    rules: Option<u64>,
+    rules_generation: Option<u64>,
     /// Time that other sessions have waited for this session's transaction, as measured at the end
     /// of the last statement. Only later waiting counts against the limit for an idle transaction.
     waited: Duration,
@@ -137,10 +137,10 @@ impl ClientSession {
         session.set_number(record.number());
         session.set_level(level.unwrap_or_default());
         if options.is_single_request {
-            session.serve_single_request();
+            session.mark_single_request();
         }
         if options.is_gate {
-            session.serve_gate();
+            session.mark_as_gate();
         }
         let mut opened = ClientSession {
             session,
@@ -149,7 +149,7 @@ impl ClientSession {
             options,
             term,
             is_read_only: false,
-            rules: None,
+            rules_generation: None,
             waited: Duration::ZERO,
             call: None,
         };
@@ -163,13 +163,13 @@ impl ClientSession {
     #[inline]
     pub(crate) fn check_role(&mut self) -> Result<(), Denial> {
         let generation = Some(self.client.context.access.generation());
-        if self.rules != generation {
+        if self.rules_generation != generation {
             let role = self.client.check(AccessNeed::On(self.name().as_str(), Permission::Read));
             let role = role.inspect_err(|_| self.roll_back("its user has lost access"))?;
             let only_reads = self.is_read_only || self.options.replica == ReplicaChoice::ReadOnly;
             let role_max = if only_reads { Some(Permission::Read) } else { self.options.role_max };
             self.session.set_permission(role.min(role_max.unwrap_or(Permission::Admin)));
-            self.rules = generation;
+            self.rules_generation = generation;
         }
         Ok(())
     }
@@ -197,7 +197,7 @@ impl ClientSession {
 
     /// Takes over the identity of `client`, for example after a new token.
     pub(crate) fn authenticate(&mut self, client: &Client) {
-        (self.client.caller, self.rules) = (client.caller.clone(), None);
+        (self.client.caller, self.rules_generation) = (client.caller.clone(), None);
     }
 
     pub(crate) fn client(&self) -> &Client {
@@ -214,7 +214,7 @@ impl ClientSession {
 
     pub(crate) fn set_read_only(&mut self, is_read_only: bool) {
         if self.is_read_only != is_read_only {
-            (self.is_read_only, self.rules) = (is_read_only, None);
+            (self.is_read_only, self.rules_generation) = (is_read_only, None);
         }
     }
 
@@ -231,11 +231,11 @@ impl ClientSession {
         &mut self,
         sql: &str,
         params: impl Fn() -> Result<Vec<Value>, Failure>,
-        once: Option<ClientRequestId>,
+        request_id: Option<ClientRequestId>,
         cancel: &Cancel,
     ) -> Result<ExecSummary, ClientError> {
         let values = params()?;
-        let began = self.before_statement(sql, once)?;
+        let began = self.before_statement(sql, request_id)?;
         let member = self.client.member().clone();
         let term = member.leading_term().ok().filter(|_| self.is_plain());
         let mut ran = self.session.exec(sql, values, cancel).await;
@@ -252,7 +252,7 @@ impl ClientSession {
             member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;
             if member.leading_term().ok() == term {
                 self.check_gate()?;
-                self.set_request_id(once);
+                self.set_request_id(request_id);
                 ran = self.session.exec(sql, params()?, cancel).await;
             }
         }
@@ -265,11 +265,11 @@ impl ClientSession {
         &mut self,
         sql: &str,
         params: Vec<Value>,
-        once: Option<ClientRequestId>,
+        request_id: Option<ClientRequestId>,
         cancel: &Cancel,
         sink: S,
     ) -> Result<QueryAnswer<S>, ClientError> {
-        let began = self.before_statement(sql, once)?;
+        let began = self.before_statement(sql, request_id)?;
         let filtered = without_request_ids(sql);
         let answer = self.session.query(&filtered, params, cancel, sink).await;
         self.count_call(sql, began, answer.as_ref().map(|answer| answer.summary().rows));
@@ -296,11 +296,11 @@ impl ClientSession {
         &mut self,
         statements: Vec<BatchStatement>,
         sql_at: impl Fn(usize) -> Option<&'a str>,
-        once: Option<ClientRequestId>,
+        request_id: Option<ClientRequestId>,
         cancel: &Cancel,
         sink: S,
     ) -> Result<QueryAnswer<S>, ClientError> {
-        let began = self.before_statement(sql_at(0).unwrap_or_default(), once)?;
+        let began = self.before_statement(sql_at(0).unwrap_or_default(), request_id)?;
         let script = text_of_batch(&statements);
         let answer = self.session.batch(statements, cancel, sink).await;
         self.count_call(&script, began, answer.as_ref().map(|_| 0));
@@ -314,10 +314,10 @@ impl ClientSession {
         sql: &str,
     ) -> Result<(StatementInfo, usize), ClientError> {
         self.check_role()?;
-        self.follow_level_of_database();
+        self.apply_default_level();
         let is_plain = self.is_plain();
         let mut described = self.session.describe(sql).await;
-        if is_plain && self.met_replacement(&described) {
+        if is_plain && self.failed_by_replacement(&described) {
             described = Box::pin(self.session.describe(sql)).await;
         }
         described.map_err(|failure| self.log_if_denied(sql, failure))
@@ -329,7 +329,7 @@ impl ClientSession {
         sink: S,
     ) -> Result<(StatementInfo, S), ClientError> {
         self.check_role()?;
-        self.follow_level_of_database();
+        self.apply_default_level();
         let described = self.session.describe_columns(sql, sink).await;
         described.map_err(|failure| self.log_if_denied(sql, failure))
     }
@@ -347,15 +347,15 @@ impl ClientSession {
     fn before_statement(
         &mut self,
         sql: &str,
-        once: Option<ClientRequestId>,
+        request_id: Option<ClientRequestId>,
     ) -> Result<Duration, ClientError> {
         self.check_role()?;
         self.check_gate()?;
         self.roll_back_if_overdue();
-        self.follow_level_of_database();
+        self.apply_default_level();
         let began = self.now();
         self.record.begin_at(sql, began);
-        self.set_request_id(once);
+        self.set_request_id(request_id);
         Ok(began)
     }
 
@@ -380,7 +380,7 @@ impl ClientSession {
     }
 
     /// If the client has named no read level, applies the database's present one.
-    fn follow_level_of_database(&mut self) {
+    fn apply_default_level(&mut self) {
         if self.options.level.is_none() {
             // If the setting cannot be read, the default is the safe level.
             let level = lease_reads::level_of(self.client.member(), self.database());
@@ -388,8 +388,8 @@ impl ClientSession {
         }
     }
 
-    fn set_request_id(&mut self, once: Option<ClientRequestId>) {
-        let Some(ClientRequestId { id, age, sent_after, position, retention }) = once else {
+    fn set_request_id(&mut self, request_id: Option<ClientRequestId>) {
+        let Some(ClientRequestId { id, age, sent_after, position, retention }) = request_id else {
             return;
         };
         let since = |sent| self.now().saturating_sub(sent);
@@ -483,7 +483,7 @@ impl ClientSession {
     }
 
     pub(crate) fn hold_failed_commit(&mut self) {
-        self.session.hold_failed_commit();
+        self.session.require_rollback();
     }
 
     pub(crate) fn set_level(&mut self, level: Freshness) {
@@ -503,9 +503,9 @@ impl ClientSession {
         self.session.set_outcome(outcome)
     }
 
-    pub(crate) fn identify_transaction(&mut self, once: ClientRequestId, outcome: &[u8]) {
-        self.set_request_id(Some(once));
-        self.session.identify_transaction(outcome);
+    pub(crate) fn identify_transaction(&mut self, request_id: ClientRequestId, outcome: &[u8]) {
+        self.set_request_id(Some(request_id));
+        self.session.attach_request_id(outcome);
     }
 
     pub(crate) fn count_stored(&mut self, sql: &str, ran: ExecSummary) {
@@ -513,7 +513,7 @@ impl ClientSession {
     }
 
     pub(crate) fn watched(&mut self) -> Result<Arc<Database>, Failure> {
-        self.session.watched()
+        self.session.database_for_watch()
     }
 }
 

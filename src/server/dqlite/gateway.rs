@@ -156,7 +156,7 @@ impl FrameSocket {
     /// Reads once and queues the complete frames. If the connection's memory account has no room
     /// for the read, only sleeps a moment. Fails if there is no room for too long.
     async fn read_more(&mut self) -> io::Result<()> {
-        if let Err(exhausted) = self.take_memory() {
+        if let Err(exhausted) = self.reserve_memory() {
             self.frame_timer = None;
             let since = *self.waits_since.get_or_insert_with(Instant::now);
             if since.elapsed() >= limits::REQUEST_MEMORY_WAIT_MAX {
@@ -179,11 +179,11 @@ impl FrameSocket {
             self.ended = true;
             return Ok(());
         }
-        self.take_frames()
+        self.decode_frames()
     }
 
     /// Charges the memory of the next read to the connection's account, before the read.
-    fn take_memory(&mut self) -> Result<(), MemoryExhausted> {
+    fn reserve_memory(&mut self) -> Result<(), MemoryExhausted> {
         let ahead: usize = self.ahead.iter().map(frame_bytes).sum();
         let bytes = self.decoder.next_capacity() + self.running_bytes + ahead;
         self.held.resize_arriving(memory::request_charge(bytes).unwrap_or(0))
@@ -205,7 +205,7 @@ impl FrameSocket {
         Some(frame_timer.at + self.frame_timeout)
     }
 
-    fn take_frames(&mut self) -> io::Result<()> {
+    fn decode_frames(&mut self) -> io::Result<()> {
         self.too_long = None;
         if self.skip_bytes > 0 {
             let here = self.skip_bytes.min(self.decoder.buffered_bytes());
@@ -279,7 +279,7 @@ pub(crate) async fn serve(
         frame_bytes_max: context.frame_bytes_max,
         wanted_bytes_max: None,
         has_role: client.has_role(),
-        held: record.account().hold_nothing(),
+        held: record.account().empty_reservation(),
         running_bytes: 0,
         waits_since: None,
         frame_timeout: context.frame_timeout,
@@ -289,10 +289,10 @@ pub(crate) async fn serve(
 
     // The consensus thread answers no request of an unauthenticated client.
     let requests_max = if socket.has_role { REQUESTS_BEFORE_MOVE_MAX } else { 0 };
-    let requests_max = context.clients.as_ref().map(|_| requests_max);
+    let requests_max = context.client_runtime.as_ref().map(|_| requests_max);
     let mut gateway = Gateway { socket, client, record };
     let ended = gateway.answer_requests(stopping.clone(), requests_max).await;
-    let (Ok(ConnectionEnd::Moves), Some(clients)) = (&ended, context.clients.clone()) else {
+    let (Ok(ConnectionEnd::Moves), Some(clients)) = (&ended, context.client_runtime.clone()) else {
         return gateway.close(ended, &context).await;
     };
     clients.spawn(async move {
@@ -354,7 +354,7 @@ impl Gateway {
                 session.roll_back_if_overdue();
             }
 
-            self.socket.take_frames()?;
+            self.socket.decode_frames()?;
             if let (Some(max), Some(next)) = (light_max, self.socket.ahead.front())
                 && (answered == max || !is_light(next))
             {
@@ -377,7 +377,7 @@ impl Gateway {
                 // Other writers wait while this client holds the write slot. So poll briefly for
                 // its next request, which is faster than being woken.
                 if self.client.holds_write_slot() {
-                    self.socket.peek.take(&self.socket.stream)?;
+                    self.socket.peek.consume(&self.socket.stream)?;
                 }
                 let stream = self.socket.stream.stream();
                 if was_polled && self.client.holds_write_slot() {
@@ -396,7 +396,7 @@ impl Gateway {
                     () = stopped_and_idle(&mut stop) => return Ok(ConnectionEnd::Stopping),
                     Some(()) = idle => {}
                     () = self.record.asked_to_end(), if may_close => {}
-                    () = permit.closed(), if may_close => return Ok(ConnectionEnd::Evicted),
+                    () = permit.evicted(), if may_close => return Ok(ConnectionEnd::Evicted),
                 }
                 continue;
             };
@@ -408,7 +408,7 @@ impl Gateway {
                 tokio::select! {
                     biased;
                     sent = self.answer(frame) => sent?,
-                    () = permit.closed(), if may_close => return Ok(ConnectionEnd::Evicted),
+                    () = permit.evicted(), if may_close => return Ok(ConnectionEnd::Evicted),
                 }
             }
 
@@ -418,7 +418,7 @@ impl Gateway {
             if self.client.is_refused {
                 return Ok(ConnectionEnd::Refused);
             }
-            permit.keep(self.client.has_database());
+            permit.set_pinned(self.client.has_database());
         }
     }
 
@@ -430,7 +430,7 @@ impl Gateway {
         OversizedFrame { bytes, bytes_max }: OversizedFrame,
     ) -> io::Result<bool> {
         self.socket.peek.is_wanted = false;
-        self.socket.peek.take(&self.socket.stream)?;
+        self.socket.peek.consume(&self.socket.stream)?;
         let (is_raised, mut out) =
             (bytes_max >= self.socket.frame_bytes_max as u64, BytesMut::new());
         let refusal = self.client.refuse_too_long(bytes, bytes_max, is_raised);
@@ -450,7 +450,7 @@ impl Gateway {
         let may_peek = request.as_ref().is_ok_and(|request| self.client.is_dqlite_read(request));
         if !may_peek {
             self.socket.peek.is_wanted = false;
-            self.socket.peek.take(&self.socket.stream)?;
+            self.socket.peek.consume(&self.socket.stream)?;
         }
         let mut progress = {
             let first = pin!(self.client.answer(request, &cancel, &mut out));
@@ -507,7 +507,7 @@ impl Gateway {
         // Requests that were only peeked at are still in the socket (see `peek.rs`). Removes them,
         // because closing a socket with unread bytes resets the connection. An error means that the
         // client has gone.
-        let _ = socket.peek.take(&socket.stream);
+        let _ = socket.peek.consume(&socket.stream);
         match ended {
             Ok(ConnectionEnd::ByClient | ConnectionEnd::Moves) => {}
             Ok(ConnectionEnd::Stopping | ConnectionEnd::ByOperator) => {
@@ -548,11 +548,11 @@ impl Gateway {
 async fn linger_close(socket: FrameSocket) {
     let FrameSocket { mut stream, permit, held, decoder, ahead, .. } = socket;
     drop((decoder, ahead, held));
-    permit.keep(false);
+    permit.set_pinned(false);
     tokio::select! {
         biased;
         () = stream.linger_close() => {}
-        () = permit.closed() => {}
+        () = permit.evicted() => {}
     }
 }
 
@@ -577,7 +577,7 @@ async fn run_while_reading<T>(
             cancel.cancel();
         }
         let has_room = socket.ahead.len() < limits::REQUESTS_AHEAD_MAX && socket.too_long.is_none();
-        let reads = !socket.ended && has_room && socket.take_memory().is_ok();
+        let reads = !socket.ended && has_room && socket.reserve_memory().is_ok();
         if !reads {
             // The node does not read now, so an incomplete frame must not time out. Its timeout
             // starts again with the next read.

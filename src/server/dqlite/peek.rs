@@ -45,13 +45,13 @@ impl Peek {
         if let Some(socket) = tcp(stream).filter(|_| self.is_wanted || self.bytes > 0) {
             poll_fn(|context| socket.poll_read_ready(context)).await?;
             if self.bytes > BYTES_MAX / 2 {
-                self.take(stream)?;
+                self.consume(stream)?;
             }
             let before = self.bytes;
             if std::mem::take(&mut self.is_wanted) && self.peek(socket, decoder)? {
                 return Ok(self.bytes - before);
             }
-            self.take(stream)?;
+            self.consume(stream)?;
         }
         stream.read_buf(decoder.space()).await
     }
@@ -73,7 +73,7 @@ impl Peek {
     }
 
     /// Takes the peeked bytes from the socket.
-    pub(crate) fn take(&mut self, stream: &WatchedStream) -> io::Result<()> {
+    pub(crate) fn consume(&mut self, stream: &WatchedStream) -> io::Result<()> {
         while self.bytes > 0 {
             let socket = tcp(stream).ok_or(ErrorKind::Unsupported)?;
             match recv(socket, &mut [0; BYTES_MAX][..self.bytes], RecvFlags::empty())? {

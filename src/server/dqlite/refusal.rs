@@ -44,9 +44,9 @@ fn code_of(failure: &Failure) -> u64 {
         Failure::EmptyStatement => code::NONE,
         Failure::Interrupted => code::INTERRUPT,
         Failure::BindParameters | Failure::NonemptyTail => code::ERROR,
-        Failure::Once(_) | Failure::AlreadyExecuted { .. } => code::ERROR,
+        Failure::RequestIdMisuse(_) | Failure::AlreadyExecuted { .. } => code::ERROR,
         Failure::TooManyDatabases(_) | Failure::Refused(_) => code::ERROR,
-        Failure::NoDatabase(_) | Failure::Departed(_) => code::CANTOPEN,
+        Failure::NoDatabase(_) | Failure::DatabaseGone(_) => code::CANTOPEN,
         Failure::Damaged(_) => code::CORRUPT,
         Failure::Stopped(_) => code::IOERR,
     }

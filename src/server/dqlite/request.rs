@@ -99,19 +99,19 @@ pub(crate) struct DqliteConnection {
     /// Options for the next Open.
     options: SessionOptions,
     /// True if this node claimed to lead in its last answer to a Leader request here.
-    named_itself: bool,
+    claimed_to_lead: bool,
     /// Memory that is charged to the client for the answer that is being sent.
-    sending: Option<Reservation>,
+    answer_memory: Option<Reservation>,
     open: Option<Box<OpenedDatabase>>,
     more: Option<AnswerRest>,
     /// The pieces of a commit that `quire run` has sent so far.
     pieces: Option<Box<PartialCommit>>,
     /// Idempotency key for the next statement.
-    once: Option<ClientRequestId>,
+    request_id: Option<ClientRequestId>,
     /// Time of the last answer, or of the connection's start, on the monotonic clock. The node
     /// assumes that the next request was sent after this time. That gives an upper bound for the
     /// time that the request spent in transit.
-    answered: Duration,
+    answered_at: Duration,
 }
 
 impl DqliteConnection {
@@ -123,7 +123,7 @@ impl DqliteConnection {
     ) -> DqliteConnection {
         DqliteConnection {
             _counted: GaugeGuard::connection(client.member(), "binary"),
-            answered: client.member().env().clock.monotonic(),
+            answered_at: client.member().env().clock.monotonic(),
             client,
             record,
             socket,
@@ -134,12 +134,12 @@ impl DqliteConnection {
             has_client_id: false,
             is_python_transaction: false,
             options: SessionOptions { creates: true, ..SessionOptions::default() },
-            named_itself: false,
-            sending: None,
+            claimed_to_lead: false,
+            answer_memory: None,
             open: None,
             more: None,
             pieces: None,
-            once: None,
+            request_id: None,
         }
     }
 
@@ -181,7 +181,7 @@ impl DqliteConnection {
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> SendState {
-        self.sending = None;
+        self.answer_memory = None;
         self.track_python_transaction();
         let request = match request {
             Ok(request) => request,
@@ -190,7 +190,7 @@ impl DqliteConnection {
                     return SendState::Failed(io::Error::new(InvalidData, error));
                 }
                 ErrorReaction::Failure { code, text } => {
-                    self.once = None;
+                    self.request_id = None;
                     return self.refuse(Refusal::new(code, text), out);
                 }
             },
@@ -198,8 +198,8 @@ impl DqliteConnection {
         let began = self.client.member().env().clock.monotonic();
         let served = self.serve(request, cancel, out).await;
         let progress = served.unwrap_or_else(|refusal| self.refuse(refusal, out));
-        self.answered = self.client.member().env().clock.monotonic();
-        self.client.context.sessions.timing.observe_request(self.answered.saturating_sub(began));
+        self.answered_at = self.client.member().env().clock.monotonic();
+        self.client.context.sessions.timing.observe_request(self.answered_at.saturating_sub(began));
         self.finish_request(progress)
     }
 
@@ -215,7 +215,7 @@ impl DqliteConnection {
         self.authorize(&request).await?;
         let response = match request {
             Request::Auth { token } => {
-                self.show_token(token.as_str().unwrap_or_default());
+                self.authenticate(token.as_str().unwrap_or_default());
                 Response::Empty
             }
             Request::Leader => Box::pin(self.leader()).await,
@@ -228,24 +228,24 @@ impl DqliteConnection {
 
             // A statement uses up its request id, even if it is refused.
             Request::Exec { database, statement, params } => {
-                let once = self.once.take();
+                let request_id = self.request_id.take();
                 let sql = self.prepared(database, statement)?;
-                self.exec(once, &sql, &params, cancel).await?
+                self.exec(request_id, &sql, &params, cancel).await?
             }
             Request::ExecSql { database, sql, params } => {
-                let once = self.once.take();
+                let request_id = self.request_id.take();
                 self.check_open(database)?;
-                self.exec(once, text(&sql)?, &params, cancel).await?
+                self.exec(request_id, text(&sql)?, &params, cancel).await?
             }
             Request::Query { database, statement, params } => {
-                let once = self.once.take();
+                let request_id = self.request_id.take();
                 let sql = self.prepared(database, statement)?;
-                return self.query(once, &sql, &params, cancel, out).await;
+                return self.query(request_id, &sql, &params, cancel, out).await;
             }
             Request::QuerySql { database, sql, params } => {
-                let once = self.once.take();
+                let request_id = self.request_id.take();
                 self.check_open(database)?;
-                return self.query(once, text(&sql)?, &params, cancel, out).await;
+                return self.query(request_id, text(&sql)?, &params, cancel, out).await;
             }
             Request::Finalize { database, statement } => self.finalize(database, statement)?,
             Request::Interrupt { .. } => Response::Empty,
@@ -284,9 +284,9 @@ impl DqliteConnection {
             // this answer. After a failure here, the statement would run without its id.
             Request::RequestId { id, age_ms, .. } => {
                 let (id, age) = (RequestId(id), Duration::from_millis(age_ms));
-                let sent_after = Some(self.answered);
+                let sent_after = Some(self.answered_at);
                 let retention = Retention::default();
-                self.once =
+                self.request_id =
                     Some(ClientRequestId { id, age, sent_after, position: None, retention });
                 Response::Empty
             }
@@ -314,13 +314,13 @@ impl DqliteConnection {
         self.options.replica =
             if has(HELLO_FOLLOWER_READS) { ReplicaChoice::Any } else { ReplicaChoice::Leader };
         self.options.creates = !has(HELLO_NO_CREATE);
-        self.extensions.names_types = has(HELLO_DECLARED_TYPES);
-        self.extensions.takes_columns = has(HELLO_COLUMNS);
+        self.extensions.wants_declared_types = has(HELLO_DECLARED_TYPES);
+        self.extensions.accepts_columnar = has(HELLO_COLUMNS);
         if let Some(session) = self.session().filter(|_| has(HELLO_NO_TIME_LIMIT)) {
             session.exempt_transaction();
         }
         self.version = version.clamp(1, wire::EXTENSION_VERSION);
-        self.extensions.takes_nul = self.version >= wire::EXTENSION_VERSION_NUL;
+        self.extensions.accepts_nul = self.version >= wire::EXTENSION_VERSION_NUL;
         let member = self.client.member();
         let name = cluster_name(member.network().cluster());
         let cluster = name.and_then(|name| NonZeroU64::new(u64::from_str_radix(&name, 16).ok()?));

@@ -1,7 +1,7 @@
 //! Encoder that writes rows from SQLite straight into Rows messages. A small result is one message.
 //! A large result is streamed or held. With `Delivery::Stream`, a *part* of a few messages is sent
-//! before the next one is built. With `Delivery::Hold`, all messages are held until the statement
-//! has ended. Statements that run in the write slot use `Hold` for a large result.
+//! before the next one is built. With `Delivery::Buffered`, all messages are held until the statement
+//! has ended. Statements that run in the write slot use `Buffered` for a large result.
 //!
 //! *Invariant*: with `Delivery::Stream`, only one part is in memory at a time.
 
@@ -29,11 +29,11 @@ const TYPE_SEPARATOR: char = '\x1f';
 pub(crate) struct RowExtensions {
     /// The client accepts texts that contain a NUL. Any other client would take the NUL for the end
     /// of the text, and gets a blob.
-    pub takes_nul: bool,
+    pub accepts_nul: bool,
     /// The client wants each column's declared type after its name.
-    pub names_types: bool,
+    pub wants_declared_types: bool,
     /// The client decodes the message Columns.
-    pub takes_columns: bool,
+    pub accepts_columnar: bool,
 }
 
 /// It is boxed, or each nested future of a query would copy it.
@@ -58,7 +58,7 @@ pub(crate) struct RowsSink {
 impl RowsSink {
     pub(crate) fn new(extensions: RowExtensions, account: &Arc<Account>) -> Box<RowsSink> {
         Box::new(RowsSink {
-            held: account.hold_nothing(),
+            held: account.empty_reservation(),
             encoder: RowsEncoder::new([]),
             names_bytes: 0,
             declared: Vec::new(),
@@ -66,7 +66,7 @@ impl RowsSink {
             begun: false,
             messages: 0,
             part_messages: 1,
-            delivery: Delivery::Hold,
+            delivery: Delivery::Buffered,
             extensions,
         })
     }
@@ -88,7 +88,7 @@ impl RowsSink {
     }
 
     /// Charges the memory for a row to the client's account.
-    fn make_room(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+    fn reserve_memory(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
         let bytes = values.iter().map(|value| match value {
             ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len(),
             _ => 0,
@@ -123,19 +123,19 @@ impl RowSink for Box<RowsSink> {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         let columns: smallvec::SmallVec<[_; 8]> = columns.iter().collect();
         self.names_bytes = columns.iter().map(|column| column.name.len()).sum();
-        if self.extensions.names_types {
+        if self.extensions.wants_declared_types {
             let types = columns.iter().map(|column| column.declared.unwrap_or_default());
             self.names_bytes += types.clone().map(|declared| 1 + declared.len()).sum::<usize>();
-            self.make_room(&[])?;
+            self.reserve_memory(&[])?;
             let names: Vec<String> = std::iter::zip(&columns, types)
                 .map(|(column, declared)| format!("{}{TYPE_SEPARATOR}{declared}", column.name))
                 .collect();
             self.encoder = RowsEncoder::new(names.iter().map(String::as_bytes));
         } else {
-            self.make_room(&[])?;
+            self.reserve_memory(&[])?;
             self.encoder = RowsEncoder::new(columns.iter().map(|column| column.name.as_bytes()));
         }
-        if self.extensions.takes_columns {
+        if self.extensions.accepts_columnar {
             self.encoder.allow_columns();
         }
         self.declared = columns.iter().map(|column| DeclaredType::of(column.declared)).collect();
@@ -143,13 +143,13 @@ impl RowSink for Box<RowsSink> {
     }
 
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        self.make_room(values)?;
-        let takes_nul = self.extensions.takes_nul;
+        self.reserve_memory(values)?;
+        let accepts_nul = self.extensions.accepts_nul;
         // `collect` would copy the whole array for each row.
         let mut shown = smallvec::SmallVec::<[ValueRef<'_>; 16]>::new();
         for (value, declared) in values.iter().zip(&self.declared) {
             shown.push(match *value {
-                ValueRef::Text(text) if !takes_nul && memchr::memchr(0, text).is_some() => {
+                ValueRef::Text(text) if !accepts_nul && memchr::memchr(0, text).is_some() => {
                     ValueRef::Blob(text)
                 }
                 value => declared.convert(value),

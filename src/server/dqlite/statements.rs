@@ -17,7 +17,7 @@ pub(crate) struct PreparedTexts {
 
 impl PreparedTexts {
     pub(crate) fn new(account: &Arc<Account>) -> PreparedTexts {
-        PreparedTexts { texts: Vec::new(), held: account.hold_nothing() }
+        PreparedTexts { texts: Vec::new(), held: account.empty_reservation() }
     }
 
     /// Keeps a text and returns its id, or the reason why there is no room.

@@ -16,7 +16,7 @@ const REPLACEABLE: u8 = 1;
 const IN_TRANSACTION: u8 = 2;
 const HAS_COUNTERS: u8 = 4;
 const CHOSE_FOREIGN_KEYS: u8 = 8;
-const COMMIT_TAKES_KEY: u8 = 16;
+const COMMIT_STORES_KEY: u8 = 16;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct BatonState {
@@ -29,7 +29,7 @@ pub(super) struct BatonState {
     pub chose_foreign_keys: bool,
     /// Set if only a COMMIT can commit the open transaction, and would store its `Idempotency-Key`
     /// with it. False after an opening SAVEPOINT, and on a member of release 0.17.
-    pub commit_takes_key: bool,
+    pub commit_stores_key: bool,
     /// [`SessionSetting::bit`] of each setting that differs from its default.
     settings: u8,
 }
@@ -41,7 +41,7 @@ impl BatonState {
             | bit(self.in_transaction, IN_TRANSACTION)
             | bit(self.has_counters, HAS_COUNTERS)
             | bit(self.chose_foreign_keys, CHOSE_FOREIGN_KEYS)
-            | bit(self.commit_takes_key, COMMIT_TAKES_KEY);
+            | bit(self.commit_stores_key, COMMIT_STORES_KEY);
         [flags, self.settings]
     }
 
@@ -51,7 +51,7 @@ impl BatonState {
             in_transaction: flags & IN_TRANSACTION != 0,
             has_counters: flags & HAS_COUNTERS != 0,
             chose_foreign_keys: flags & CHOSE_FOREIGN_KEYS != 0,
-            commit_takes_key: flags & COMMIT_TAKES_KEY != 0,
+            commit_stores_key: flags & COMMIT_STORES_KEY != 0,
             settings,
         }
     }

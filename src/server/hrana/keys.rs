@@ -58,7 +58,7 @@ enum RequestShape {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum KeyStatus {
     /// The key was free, and this attempt has taken it.
-    Nothing,
+    Claimed,
     Sealed,
     ThisRequest,
 }
@@ -68,13 +68,13 @@ impl KeyedRequest {
     pub(super) fn of(
         call: &HttpRequest,
         baton: Option<&Baton>,
-        judge: impl FnOnce() -> RepeatRule,
+        repeat_rule: impl FnOnce() -> RepeatRule,
     ) -> Result<Option<KeyedRequest>, Problem> {
         let Some(key) = RequestKey::of(call)?.filter(|_| !call.is_local()) else { return Ok(None) };
         let kind = match baton.filter(|baton| baton.carried.in_transaction) {
-            Some(baton) if !baton.carried.commit_takes_key => return Ok(None),
+            Some(baton) if !baton.carried.commit_stores_key => return Ok(None),
             Some(baton) => RequestShape::InTransaction { age: baton.age(call.member()) },
-            None => match judge() {
+            None => match repeat_rule() {
                 RepeatRule::Freely => return Ok(None),
                 RepeatRule::WithId => RequestShape::Whole,
                 _ => RequestShape::Other,
@@ -95,12 +95,12 @@ impl KeyedRequest {
 
     /// Returns how a follower may retry the request, if it has no baton.
     pub(super) fn repeat(&self) -> RepeatRule {
-        RepeatRule::WithHranaKey { takes_id: self.kind == RequestShape::Whole }
+        RepeatRule::WithHranaKey { falls_back_to_id: self.kind == RequestShape::Whole }
     }
 
     /// Prepares the session. Returns `None` if a follower has given the request an id instead,
     /// because that follower or an earlier leader runs release 0.17.
-    pub(super) fn serve(self, session: &mut JsonSession) -> Option<Box<KeyedRequest>> {
+    pub(super) fn attach(self, session: &mut JsonSession) -> Option<Box<KeyedRequest>> {
         if self.call.running_attempt().is_some() {
             return None;
         }
@@ -111,7 +111,7 @@ impl KeyedRequest {
     }
 
     /// Stores the key before `sql`, or with it, if `sql` may commit.
-    pub(super) async fn before(
+    pub(super) async fn claim_before(
         &mut self,
         session: &mut JsonSession,
         sql: &str,
@@ -122,7 +122,7 @@ impl KeyedRequest {
         if session.session.client_has_transaction() {
             if SqlEffect::of(sql) == SqlEffect::Commit {
                 let fingerprint = self.call.fingerprint();
-                session.session.identify_transaction(self.key.unchecked(), &fingerprint);
+                session.session.identify_transaction(self.key.unchecked_id(), &fingerprint);
                 self.has_sent_commit = true;
             }
             return Ok(());
@@ -132,7 +132,7 @@ impl KeyedRequest {
         }
 
         match self.store(&self.call.fingerprint()).await {
-            Ok(KeyStatus::Nothing) => {}
+            Ok(KeyStatus::Claimed) => {}
             // A baton works once, so no other attempt has run that COMMIT.
             Ok(KeyStatus::ThisRequest) if self.has_sent_commit => {}
             Ok(KeyStatus::ThisRequest) => return Err(executed()),
@@ -145,7 +145,7 @@ impl KeyedRequest {
     }
 
     /// Makes the errors of a retry final: if it has committed nothing, seals the key.
-    pub(super) async fn conclude(&self, session: &mut JsonSession) -> Result<(), Problem> {
+    pub(super) async fn seal_failed_retry(&self, session: &mut JsonSession) -> Result<(), Problem> {
         let has_committed = session.attempt.as_ref().is_some_and(|it| it.has_committed());
         let is_settled = has_committed || self.is_claimed || self.is_in_transaction();
         if is_settled || !self.call.is_repeat() {
@@ -154,7 +154,7 @@ impl KeyedRequest {
         // The seal needs the write slot.
         session.session.roll_back("a repeated request has failed");
         match self.store(NOT_STORED).await {
-            Ok(KeyStatus::Nothing | KeyStatus::Sealed) => Ok(()),
+            Ok(KeyStatus::Claimed | KeyStatus::Sealed) => Ok(()),
             Ok(KeyStatus::ThisRequest) | Err(_) => {
                 Err(Problem::unknown("an earlier attempt with this key may have written"))
             }
@@ -163,7 +163,7 @@ impl KeyedRequest {
 
     /// For a transaction whose stream is gone: returns true if this request has committed it.
     /// Otherwise seals the key, so that it never will.
-    pub(super) async fn is_stored(&self) -> Result<bool, Problem> {
+    pub(super) async fn is_stored_else_seal(&self) -> Result<bool, Problem> {
         Ok(self.store(NOT_STORED).await? == KeyStatus::ThisRequest)
     }
 
@@ -174,20 +174,20 @@ impl KeyedRequest {
         let mut session =
             JsonSession::open(&call.client, &call.database()?, call.session_options()).await?;
         if session.session.permission() == Permission::Read {
-            return Ok(KeyStatus::Nothing);
+            return Ok(KeyStatus::Claimed);
         }
 
         let age =
             if let RequestShape::InTransaction { age } = kind { *age } else { Duration::ZERO };
-        session.once =
-            Some(ClientRequestId { age, ..key.once(call, session.session.database_id())? });
+        session.request_id =
+            Some(ClientRequestId { age, ..key.request_id(call, session.session.database_id())? });
         let stored = async {
             session.run("BEGIN IMMEDIATE").await?;
             session.session.set_outcome(outcome)?;
             session.run("COMMIT").await
         };
         match stored.await {
-            Ok(()) => Ok(KeyStatus::Nothing),
+            Ok(()) => Ok(KeyStatus::Claimed),
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 if outcome == NOT_STORED {
                     return Ok(KeyStatus::Sealed);
@@ -211,7 +211,7 @@ pub(super) fn check_opening(
     session: &JsonSession,
 ) -> Result<Option<RequestId>, Problem> {
     let Some(key) = RequestKey::of(call)?.filter(|_| !call.is_local()) else { return Ok(None) };
-    Ok(Some(key.once(call, session.session.database_id())?.id))
+    Ok(Some(key.request_id(call, session.session.database_id())?.id))
 }
 
 /// The error for the retry of a request whose answer is not stored.

@@ -20,7 +20,7 @@ struct BatonField<'a> {
 /// true if the request has ended the stream.
 pub(super) async fn track(
     call: &HttpRequest,
-    shown: Option<&Baton>,
+    sent_baton: Option<&Baton>,
     closes: bool,
     answer: HttpResult,
 ) -> HttpResult {
@@ -30,8 +30,8 @@ pub(super) async fn track(
     // A long answer is not read. Its new baton is recorded with the next request.
     let length = answer.as_ref().map_or(Some(0), |it| it.body().size_hint().exact());
     let Some(length) = length else { return answer };
-    if let Some(shown) = shown {
-        call.services().relayed.forget(shown.stream());
+    if let Some(sent_baton) = sent_baton {
+        call.services().relayed.forget(sent_baton.stream());
     }
     if closes {
         return answer;

@@ -76,7 +76,7 @@ impl<'a> SqlList<'a> {
         Some(())
     }
 
-    fn judge(add: impl FnOnce(&mut SqlList<'a>) -> Option<()>) -> RepeatRule {
+    fn repeat_rule(add: impl FnOnce(&mut SqlList<'a>) -> Option<()>) -> RepeatRule {
         let mut statements = SqlList::default();
         if add(&mut statements).is_none() {
             return RepeatRule::Never;
@@ -109,15 +109,15 @@ fn needs_of(condition: &BatchCond, at: usize) -> Precondition {
 }
 
 pub(super) fn of_pipeline(pipeline: &PipelineBody) -> RepeatRule {
-    SqlList::judge(|statements| statements.add_pipeline(pipeline))
+    SqlList::repeat_rule(|statements| statements.add_pipeline(pipeline))
 }
 
 pub(super) fn of_cursor(cursor: &CursorBody) -> RepeatRule {
-    SqlList::judge(|statements| statements.add_batch(&cursor.batch))
+    SqlList::repeat_rule(|statements| statements.add_batch(&cursor.batch))
 }
 
 pub(super) fn of_single(single: &SingleBody) -> RepeatRule {
-    SqlList::judge(|statements| match (&single.stmt, &single.batch) {
+    SqlList::repeat_rule(|statements| match (&single.stmt, &single.batch) {
         (Some(stmt), None) => statements.add(stmt.sql.as_deref()?, Precondition::Nothing),
         (None, Some(batch)) => statements.add_batch(batch),
         _ => None,

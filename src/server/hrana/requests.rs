@@ -33,14 +33,14 @@ pub(in crate::server) async fn pipeline(call: HttpRequest) -> HttpResult {
     let baton = pipeline.baton.as_deref().map(Baton::parse).transpose()?;
     let closes = pipeline.requests.iter().any(|request| request.kind == RequestKind::Close);
     let only_closes = closes && pipeline.requests.len() == 1;
-    let judge = || repeat::of_pipeline(&pipeline);
+    let repeat_rule = || repeat::of_pipeline(&pipeline);
     let surely_ends = closes && !may_refuse_close(&pipeline);
     let controls = || Controls::of(pipeline.statements());
     let wanted = WantedStream {
         baton: baton.as_ref(),
         only_closes,
         closes: surely_ends,
-        judge: &judge,
+        repeat_rule: &repeat_rule,
         controls: &controls,
     };
     let answer = with_stream(&call, wanted, JSON, |run, out| {
@@ -129,7 +129,7 @@ pub(in crate::server) async fn cursor(call: HttpRequest) -> HttpResult {
     call.admit().await?;
     let cursor: Arc<CursorBody> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
-    let judge = || repeat::of_cursor(&cursor);
+    let repeat_rule = || repeat::of_cursor(&cursor);
     let steps = &cursor.batch.steps;
     let controls =
         || Controls::of(steps.iter().map(|step| step.stmt.sql.as_deref().unwrap_or_default()));
@@ -137,7 +137,7 @@ pub(in crate::server) async fn cursor(call: HttpRequest) -> HttpResult {
         baton: baton.as_ref(),
         only_closes: false,
         closes: false,
-        judge: &judge,
+        repeat_rule: &repeat_rule,
         controls: &controls,
     };
     let answer = with_stream(&call, wanted, "text/plain", |run, out| {
@@ -151,10 +151,10 @@ pub(in crate::server) async fn cursor(call: HttpRequest) -> HttpResult {
 pub(in crate::server) async fn single(call: HttpRequest) -> HttpResult {
     call.admit().await?;
     let single: Arc<SingleBody> = Arc::new(call.read_json().await?);
-    let judge = || repeat::of_single(&single);
+    let repeat_rule = || repeat::of_single(&single);
     let controls = &Controls::default;
     let wanted =
-        WantedStream { baton: None, only_closes: false, closes: true, judge: &judge, controls };
+        WantedStream { baton: None, only_closes: false, closes: true, repeat_rule: &repeat_rule, controls };
     let answer = with_stream(&call, wanted, JSON, |run, out| {
         let single = single.clone();
         async move { run.single(&single, out).await }
@@ -169,7 +169,7 @@ struct WantedStream<'a> {
     /// True when the stream ends with this request, whatever its statements do.
     closes: bool,
     /// Decides whether the request may be retried, if it runs on a new stream.
-    judge: &'a (dyn Fn() -> RepeatRule + Sync),
+    repeat_rule: &'a (dyn Fn() -> RepeatRule + Sync),
     controls: &'a (dyn Fn() -> Controls + Sync),
 }
 
@@ -188,9 +188,9 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         respond(content_type, move |out| work(run, out).inspect(move |_| drop(call)))
     };
     let controls = wanted.baton.map(|_| (wanted.controls)()).unwrap_or_default();
-    let keyed = KeyedRequest::of(call, wanted.baton, wanted.judge)?;
+    let keyed = KeyedRequest::of(call, wanted.baton, wanted.repeat_rule)?;
     // The stored key shows whether the transaction has committed, so its member need not be asked.
-    let decides = keyed.as_ref().filter(|it| it.is_in_transaction() && controls.may_store());
+    let deciding_key = keyed.as_ref().filter(|it| it.is_in_transaction() && controls.may_store());
 
     // A baton names the member that has its stream. Take the stream here, or ask that member.
     let mut gone = None;
@@ -202,12 +202,12 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
             let purpose = BatonUse { only_closes: wanted.only_closes, has_statements, has_key };
             match Box::pin(streams.take(&call.client, baton, purpose)).await? {
                 Ok(mut stream) => {
-                    stream.session.serve(call);
+                    stream.session.prepare_for(call);
                     return answer(StreamRunner::new(stream, false).with_key(keyed.clone())).await;
                 }
                 Err(end) => end,
             }
-        } else if decides.is_some() {
+        } else if deciding_key.is_some() {
             StreamEnd::LeaderChanged
         } else {
             match Box::pin(call.forward(call.recipient(baton.node))).await {
@@ -220,7 +220,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
 
         // Only this member knows that the baton was used. The next leader would report a rollback.
         let must_report_unknown = end == StreamEnd::AnswerLost
-            && decides.is_none()
+            && deciding_key.is_none()
             && call.member().leading_term().is_err()
             && controls.has_commit;
         if wanted.only_closes || must_report_unknown {
@@ -241,9 +241,9 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         }
 
         let mut stream = HranaStream::new(session, ticket);
-        match (gone, decides) {
+        match (gone, deciding_key) {
             (Some((carried, end)), Some(keyed)) => {
-                if !Box::pin(keyed.is_stored()).await? {
+                if !Box::pin(keyed.is_stored_else_seal()).await? {
                     return Err(end.not_stored());
                 }
                 if !controls.only_commits() {
@@ -254,16 +254,16 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
             (Some((carried, end)), None) => Box::pin(stream.replace(carried, end)).await?,
             (None, _) => {}
         }
-        stream.session.serve(call);
+        stream.session.prepare_for(call);
         let unused_key = keyed.clone().filter(|it| !it.is_in_transaction());
         answer(StreamRunner::new(stream, true).with_key(unused_key)).await
     };
 
-    let judge = || match &keyed {
+    let repeat_rule = || match &keyed {
         // Never retry with a baton: it works once, and its stream has state that the request lacks.
         _ if wanted.baton.is_some() => RepeatRule::Never,
         Some(keyed) => keyed.repeat(),
-        None => (wanted.judge)(),
+        None => (wanted.repeat_rule)(),
     };
-    if call.is_local() { here().await } else { call.at_leader_repeating(judge, here).await }
+    if call.is_local() { here().await } else { call.at_leader_repeating(repeat_rule, here).await }
 }

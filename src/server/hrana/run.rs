@@ -86,7 +86,7 @@ impl StreamRunner {
     }
 
     pub(super) fn with_key(mut self, keyed: Option<KeyedRequest>) -> StreamRunner {
-        self.keyed = keyed.and_then(|keyed| keyed.serve(&mut self.stream.session));
+        self.keyed = keyed.and_then(|keyed| keyed.attach(&mut self.stream.session));
         self
     }
 
@@ -141,7 +141,7 @@ impl StreamRunner {
         let mut early = self.stream.state();
         early.is_irreplaceable |= !keeps_state;
         early.has_counters = true;
-        early.commit_takes_key &= keeps_state;
+        early.commit_stores_key &= keeps_state;
         out.bytes.extend(if stays_blank { NO_BATON.into() } else { self.first_line(early) });
         let first_line = out.bytes.len();
         self.announce_batch(batch);
@@ -287,7 +287,7 @@ impl StreamRunner {
         }
         self.release_answers(out).await?;
         if let Some(keyed) = self.keyed.take() {
-            let settled = Box::pin(keyed.conclude(&mut self.stream.session)).await;
+            let settled = Box::pin(keyed.seal_failed_retry(&mut self.stream.session)).await;
             settled.map_err(|problem| self.fail(problem))?;
         }
         let stored = self.stream.session.store_foreign_keys().await;
@@ -354,8 +354,8 @@ impl StreamRunner {
         let missing = || Problem::bad_request("a request lacks a field that its type needs");
         match request.kind {
             RequestKind::Execute => {
-                let shown = ResultForm::Between(r#""response":{"type":"execute","result":"#, "},");
-                self.execute(request.stmt.as_ref().ok_or_else(missing)?, shown, out).await?;
+                let result_form = ResultForm::Between(r#""response":{"type":"execute","result":"#, "},");
+                self.execute(request.stmt.as_ref().ok_or_else(missing)?, result_form, out).await?;
             }
             RequestKind::Batch => {
                 let around = (r#""response":{"type":"batch","result":"#, "},");
@@ -388,7 +388,7 @@ impl StreamRunner {
                 out.put_json(before, &!self.stream.session.session.client_has_transaction(), "},");
             }
             RequestKind::Close => {
-                self.keep_failed_commit()?;
+                self.check_may_close()?;
                 self.is_closed = true;
                 out.put(r#""response":{"type":"close"},"#);
             }
@@ -433,18 +433,18 @@ impl StreamRunner {
     async fn execute(
         &mut self,
         stmt: &Stmt,
-        shown: ResultForm<'_>,
+        result_form: ResultForm<'_>,
         out: &mut Output,
     ) -> Result<(), Problem> {
         let sql = self.text(stmt.sql.as_deref(), stmt.sql_id)?;
         let params = values_of(stmt, &sql)?;
-        let form = match shown {
+        let form = match result_form {
             _ if stmt.want_rows == Some(false) => RowForm::None,
             ResultForm::Between(..) => RowForm::Hrana,
             ResultForm::Entries(_) => RowForm::Cursor,
         };
         let answer = self.start(&sql, params, form, out).await?;
-        match shown {
+        match result_form {
             ResultForm::Between(before, _) => {
                 out.put(before);
                 out.put("{\"cols\":[");
@@ -454,9 +454,9 @@ impl StreamRunner {
             }
         }
         out.bytes.extend_from_slice(&answer.sink().columns);
-        out.put(if let ResultForm::Between(..) = shown { "],\"rows\":[" } else { "]}\n" });
+        out.put(if let ResultForm::Between(..) = result_form { "],\"rows\":[" } else { "]}\n" });
         let ran = self.stream.session.send_rows(answer, out).await;
-        match (shown, &ran) {
+        match (result_form, &ran) {
             (ResultForm::Between(..), Ok(ran)) => put_counts("],", &sql, ran, "}", out),
             (ResultForm::Between(..), Err(_)) => out.put("]}"),
             (ResultForm::Entries(_), Ok(ran)) => {
@@ -464,7 +464,7 @@ impl StreamRunner {
             }
             (ResultForm::Entries(_), Err(_)) => {}
         }
-        if let ResultForm::Between(_, after) = shown {
+        if let ResultForm::Between(_, after) = result_form {
             out.put(after);
         }
         let Err(problem) = ran else { return Ok(()) };
@@ -481,12 +481,12 @@ impl StreamRunner {
         out: &Output,
     ) -> Result<QueryAnswer<JsonSink>, Problem> {
         self.check_not_lost(sql)?;
-        if self.unused.reach(sql) {
+        if self.unused.count_and_check(sql) {
             let refusal = Box::pin(self.stream.session.refusal_of_unused(sql)).await;
             refusal.map_err(|failure| self.explain(failure, out))?.map_or(Ok(()), Err)?;
         }
         if let Some(keyed) = &mut self.keyed {
-            let stored = Box::pin(keyed.before(&mut self.stream.session, sql)).await;
+            let stored = Box::pin(keyed.claim_before(&mut self.stream.session, sql)).await;
             stored.map_err(|problem| self.fail(problem))?;
         }
 
@@ -501,7 +501,7 @@ impl StreamRunner {
             }
         };
 
-        self.follow_transaction(sql, answer.as_ref().err());
+        self.track_transaction(sql, answer.as_ref().err());
         let (lost, stream) = (self.stream.lost, &mut self.stream);
         let in_transaction = stream.session.session.client_has_transaction();
         // The stream refuses statements until its client ends a lost transaction. After a failed
@@ -510,11 +510,11 @@ impl StreamRunner {
         let is_outcome_unknown = lost == Some(StreamEnd::AnswerLost);
         let awaits_end =
             in_transaction && (is_outcome_unknown || sql::control(sql) != Some(Control::Commit));
-        stream.carried.commit_takes_key &= in_transaction;
+        stream.carried.commit_stores_key &= in_transaction;
         stream.lost = lost.filter(|_| awaits_end || stream.carried.is_irreplaceable);
         if answer.is_ok() {
             stream.carried.update(sql, in_transaction);
-            stream.carried.commit_takes_key |= sql::control(sql) == Some(Control::Begin);
+            stream.carried.commit_stores_key |= sql::control(sql) == Some(Control::Begin);
             stream.carried.chose_foreign_keys = stream.session.session.has_chosen_foreign_keys();
             stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
         }
@@ -537,7 +537,7 @@ impl StreamRunner {
     /// libSQL's clients for Rust and Python send COMMIT, `get_autocommit` and `close` at once.
     /// Their next statement would reach a new stream, and commit alone. After an error they keep
     /// the stream.
-    fn keep_failed_commit(&mut self) -> Result<(), Problem> {
+    fn check_may_close(&mut self) -> Result<(), Problem> {
         let seems_open =
             self.has_asked_autocommit && self.stream.session.session.client_has_transaction();
         self.failed_commit.take().filter(|_| seems_open).map_or(Ok(()), Err)
@@ -564,7 +564,7 @@ impl StreamRunner {
     }
 
     /// Records what a statement has done to the transaction.
-    fn follow_transaction(&mut self, sql: &str, failure: Option<&ClientError>) {
+    fn track_transaction(&mut self, sql: &str, failure: Option<&ClientError>) {
         let session = &mut self.stream.session.session;
         let breaks_constraint = matches!(failure, Some(ClientError::Failed(Failure::Sql(error)))
             if error.primary() == rusqlite::ffi::SQLITE_CONSTRAINT);

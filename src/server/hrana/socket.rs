@@ -25,12 +25,12 @@ use crate::server::client::memory::request_charge;
 use crate::server::http::problem::{HttpResult, Problem};
 use crate::server::http::request::HttpRequest;
 use quire_base::memory::{Account, Reservation};
-use quire_base::wake_self::polled_again;
+use quire_base::wake_self::repoll_on_self_wake;
 use quire_base::{Permission, limits};
 
 use super::messages::{RequestKind, StreamRequest};
 use crate::server::client::one_shot::late::{LostLeftover, StreamLeftover};
-use crate::server::client::one_shot::order::{RequestOrder, RequestTurn};
+use crate::server::client::one_shot::order::{RequestOrder, OrderGuard};
 use lane::{Lane, LaneJob};
 use transport::{Reader, Reply, SocketEnd};
 
@@ -77,7 +77,7 @@ pub(in crate::server) async fn upgrade(call: HttpRequest) -> HttpResult {
     let (response, upgraded) = transport::accept(&call)?;
     let opening = call.clone();
     let serve = async move {
-        polled_again(pin!(transport::run(&opening, upgraded))).await;
+        repoll_on_self_wake(pin!(transport::run(&opening, upgraded))).await;
     };
     call.continue_with(Box::pin(serve));
     Ok(response)
@@ -86,7 +86,7 @@ pub(in crate::server) async fn upgrade(call: HttpRequest) -> HttpResult {
 /// A stream, as the reader of the socket knows it.
 struct OpenStream {
     queue: mpsc::UnboundedSender<LaneJob>,
-    one_shot: StreamLeftover,
+    leftover: StreamLeftover,
     /// Set once the stream has had a request after its opening.
     has_request: bool,
 }
@@ -116,9 +116,9 @@ impl HranaSocket {
         first: Message,
     ) -> Result<HranaSocket, SocketEnd> {
         let hello = call.parse_message::<ClientMessage>(&first.into_payload().into()).await;
-        let (hello, _) = hello.map_err(|problem| SocketEnd::Wrong(problem.message))?;
+        let (hello, _) = hello.map_err(|problem| SocketEnd::Violation(problem.message))?;
         if hello.kind != MessageKind::Hello {
-            return Err(SocketEnd::wrong("the first message must be a hello"));
+            return Err(SocketEnd::violation("the first message must be a hello"));
         }
         Ok(HranaSocket {
             call: identify(call, hello.jwt).await?,
@@ -129,7 +129,7 @@ impl HranaSocket {
             order: RequestOrder::default(),
             cursors: BTreeMap::new(),
             texts: BTreeMap::new(),
-            texts_held: account.hold_nothing(),
+            texts_held: account.empty_reservation(),
         })
     }
 
@@ -166,7 +166,7 @@ impl HranaSocket {
                 let permit = permit.map_err(|_| SocketEnd::Gone)?;
 
                 let reply = if message.is_text() {
-                    self.take(message, permit, &replies, &add).await?
+                    self.dispatch(message, permit, &replies, &add).await?
                 } else {
                     // The writer gives the permit back when it has sent the answer to a ping.
                     Some(Reply::new(Vec::new(), Some(permit)))
@@ -182,7 +182,7 @@ impl HranaSocket {
             biased;
             read = read => return read.err().unwrap_or(SocketEnd::Gone),
             () = &mut run => return SocketEnd::Gone,
-            closing = call.must_close() => SocketEnd::Away(closing),
+            closing = call.must_close() => SocketEnd::GoingAway(closing),
         };
 
         // The queues were dropped with `read`. The requests that have begun get a moment for their
@@ -192,7 +192,7 @@ impl HranaSocket {
     }
 
     /// Returns the answer to a message, or passes the message on to its stream.
-    async fn take(
+    async fn dispatch(
         &mut self,
         message: Message,
         mut permit: OwnedSemaphorePermit,
@@ -213,9 +213,9 @@ impl HranaSocket {
             return Ok(Some(Reply::new(HELLO_OK.into(), Some(permit))));
         }
         let Some((id, mut request)) = message.request_id.zip(message.request) else {
-            return Err(SocketEnd::wrong("a request lacks its id or its content"));
+            return Err(SocketEnd::violation("a request lacks its id or its content"));
         };
-        let mut held = parsed.unwrap_or_else(|| self.account.hold_nothing());
+        let mut held = parsed.unwrap_or_else(|| self.account.empty_reservation());
 
         // `open_stream` does not count as the first request: its stream is not open yet.
         let stream = request.stream_id.and_then(|id| self.open.get(&id));
@@ -230,19 +230,19 @@ impl HranaSocket {
                 }));
             }
             RequestKind::Close => {
-                return Err(SocketEnd::wrong("a socket ends streams by close_stream"));
+                return Err(SocketEnd::violation("a socket ends streams by close_stream"));
             }
             RequestKind::OpenStream => self.open_stream(&request, replies, lanes)?,
             _ => {}
         }
-        let (queue, one_shot) = self.stream_of(&request)?;
+        let (queue, leftover) = self.stream_of(&request)?;
 
         let text_bytes = match self.resolve(&mut request, bytes, &mut held) {
             Ok(text_bytes) => text_bytes,
             Err(problem) => return Ok(Some(refusal(id, &problem, permit))),
         };
         // A write must not run without a setting that has ended, unused, with an earlier stream.
-        if let Err(missed) = self.lost.check(request.statements(|_| None), &one_shot) {
+        if let Err(missed) = self.lost.check(request.statements(|_| None), &leftover) {
             return Ok(Some(refusal(id, &missed.into(), permit)));
         }
 
@@ -253,13 +253,13 @@ impl HranaSocket {
         }
 
         let call = self.call.clone();
-        let turn = if is_first {
+        let order_guard = if is_first {
             self.order.add(|| request.statements(|_| None), request.leftovers())
         } else {
-            RequestTurn::default()
+            OrderGuard::default()
         };
         // A stream reads its queue until the queue is closed.
-        let _ = queue.unbounded_send(LaneJob { id, request, call, permit, held, turn });
+        let _ = queue.unbounded_send(LaneJob { id, request, call, permit, held, order_guard });
         Ok(None)
     }
 
@@ -275,7 +275,7 @@ impl HranaSocket {
         let Ok((RequestEnvelope { kind: MessageKind::Request, request_id, request: head }, _)) =
             envelope
         else {
-            return Err(SocketEnd::Wrong(problem.message));
+            return Err(SocketEnd::Violation(problem.message));
         };
         match head.kind {
             RequestKind::Execute
@@ -290,7 +290,7 @@ impl HranaSocket {
                 request.cursor_id = head.cursor_id;
                 self.stream_of(&request)?;
             }
-            _ => return Err(SocketEnd::Wrong(problem.message)),
+            _ => return Err(SocketEnd::Violation(problem.message)),
         }
         Ok(refusal(request_id, &problem, permit))
     }
@@ -303,17 +303,17 @@ impl HranaSocket {
     ) -> Result<(), SocketEnd> {
         let id = needed(request.stream_id)?;
         if self.open.len() >= limits::STREAMS_MAX {
-            return Err(SocketEnd::wrong("too many streams are open: close each after its use"));
+            return Err(SocketEnd::violation("too many streams are open: close each after its use"));
         }
 
         let (queue, jobs) = mpsc::unbounded();
-        let one_shot = StreamLeftover::default();
-        let stream = OpenStream { queue, one_shot: one_shot.clone(), has_request: false };
+        let leftover = StreamLeftover::default();
+        let stream = OpenStream { queue, leftover: leftover.clone(), has_request: false };
         if self.open.insert(id, stream).is_some() {
-            return Err(SocketEnd::wrong("a stream with this stream_id is open"));
+            return Err(SocketEnd::violation("a stream with this stream_id is open"));
         }
 
-        let lane = Lane::new(self.call.clone(), self.account.clone(), one_shot);
+        let lane = Lane::new(self.call.clone(), self.account.clone(), leftover);
         lanes.unbounded_send(Box::pin(lane.run(jobs, replies.clone()))).map_err(|_| SocketEnd::Gone)
     }
 
@@ -328,25 +328,25 @@ impl HranaSocket {
             RequestKind::CloseCursor => self.cursors.remove(&needed(request.cursor_id)?),
             _ => Some(needed(request.stream_id)?),
         };
-        let stream = stream.ok_or_else(|| SocketEnd::wrong("no cursor has this cursor_id"))?;
+        let stream = stream.ok_or_else(|| SocketEnd::violation("no cursor has this cursor_id"))?;
         let open = self.open.get_mut(&stream);
-        let open = open.ok_or_else(|| SocketEnd::wrong("no stream has this stream_id"))?;
-        let found = (open.queue.clone(), open.one_shot.clone());
+        let open = open.ok_or_else(|| SocketEnd::violation("no stream has this stream_id"))?;
+        let found = (open.queue.clone(), open.leftover.clone());
 
         match request.kind {
             RequestKind::OpenStream | RequestKind::FetchCursor | RequestKind::CloseCursor => {}
             RequestKind::CloseStream => {
-                self.lost.record_close(&open.one_shot);
+                self.lost.record_close(&open.leftover);
                 self.cursors.retain(|_, of| *of != stream);
                 self.open.remove(&stream);
             }
-            _ if open.has_request => open.one_shot.mark_used(),
+            _ if open.has_request => open.leftover.mark_used(),
             _ => open.has_request = true,
         }
         if request.kind == RequestKind::OpenCursor {
             let has_cursor = self.cursors.values().any(|of| *of == stream);
             if has_cursor || self.cursors.insert(needed(request.cursor_id)?, stream).is_some() {
-                return Err(SocketEnd::wrong("the stream or the cursor_id has a cursor already"));
+                return Err(SocketEnd::violation("the stream or the cursor_id has a cursor already"));
             }
         }
         Ok(found)
@@ -367,7 +367,7 @@ impl HranaSocket {
 
         let sql = needed(request.sql.take())?;
         if self.texts.contains_key(&id) {
-            return Err(SocketEnd::wrong("an SQL text is already stored with this sql_id"));
+            return Err(SocketEnd::violation("an SQL text is already stored with this sql_id"));
         }
         if self.texts.len() >= limits::PREPARED_STATEMENTS_MAX {
             return Ok(Err(Problem::bad("SQL_STORE_TOO_MANY", "too many texts are stored")));
@@ -414,7 +414,7 @@ fn refusal(id: i32, problem: &Problem, permit: OwnedSemaphorePermit) -> Reply {
 }
 
 fn needed<T>(field: Option<T>) -> Result<T, SocketEnd> {
-    field.ok_or_else(|| SocketEnd::wrong("a request lacks a field that its type needs"))
+    field.ok_or_else(|| SocketEnd::violation("a request lacks a field that its type needs"))
 }
 
 /// Returns the request with the token of a hello, if that token may read the database.

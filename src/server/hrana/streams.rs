@@ -73,7 +73,7 @@ impl StreamTable {
         let mut blank = self.open.values_mut().filter(|it| it.is_blank && it.user == user);
         blank.any(|entry| {
             (entry.is_blank, entry.is_ending) = (false, true);
-            entry.ask.try_send(oneshot::channel().0).is_ok()
+            entry.checkout_sender.try_send(oneshot::channel().0).is_ok()
         })
     }
 }
@@ -86,7 +86,7 @@ struct StreamEntry {
     sequence: u64,
     /// Each baton with a lower number came with a request that may have run statements.
     used_below: u64,
-    ask: mpsc::Sender<oneshot::Sender<HranaStream>>,
+    checkout_sender: mpsc::Sender<oneshot::Sender<HranaStream>>,
     /// Set while the stream waits, and a new one would behave like it.
     is_blank: bool,
     /// Set once the stream must make room for another one.
@@ -96,7 +96,7 @@ struct StreamEntry {
 impl StreamEntry {
     /// Ends the stream once it is idle, by asking for it on a channel whose receiver is dropped.
     fn end(&self) {
-        let _ = self.ask.try_send(oneshot::channel().0);
+        let _ = self.checkout_sender.try_send(oneshot::channel().0);
     }
 }
 
@@ -119,7 +119,7 @@ pub(super) struct HranaStream {
 pub(super) struct StreamTicket {
     streams: Arc<Streams>,
     id: u64,
-    asked: mpsc::Receiver<oneshot::Sender<HranaStream>>,
+    checkout_receiver: mpsc::Receiver<oneshot::Sender<HranaStream>>,
     /// Reason to remember if the ticket is dropped now.
     pub end: StreamEnd,
 }
@@ -230,7 +230,7 @@ impl Baton {
     /// Returns a baton of no stream. The request that sends it gets a new stream with this state.
     pub(super) fn without_stream(node: NodeId, mut carried: BatonState) -> String {
         // Its transaction is known to be lost.
-        carried.commit_takes_key = false;
+        carried.commit_stores_key = false;
         URL_SAFE_NO_PAD.encode([&unsigned(node, 0, 0, carried)[..], &[0; 16]].concat())
     }
 }
@@ -266,7 +266,7 @@ impl Streams {
             let why = "too many streams are open: close each stream after its use";
             return Err(Problem::unavailable("TOO_MANY_STREAMS", why));
         }
-        let (ask, asked) = mpsc::channel(1);
+        let (checkout_sender, checkout_receiver) = mpsc::channel(1);
         // The id is also the time at which the stream begins: see `Baton::age`.
         let now = client.member().env().clock.unix().as_micros();
         let id = u64::try_from(now).unwrap_or(0).max(table.last_id + 1);
@@ -276,13 +276,13 @@ impl Streams {
             key: None,
             sequence: 0,
             used_below: 0,
-            ask,
+            checkout_sender,
             is_blank: false,
             is_ending: false,
         };
         table.open.insert(id, entry);
         self.count.inc();
-        Ok(StreamTicket { streams: self.clone(), id, asked, end: StreamEnd::Broken })
+        Ok(StreamTicket { streams: self.clone(), id, checkout_receiver, end: StreamEnd::Broken })
     }
 
     /// Takes the stream of a baton. Waits if the stream still sends the answer of a cursor.
@@ -303,20 +303,20 @@ impl Streams {
         let mut last_sequence = baton.sequence;
         let (rules, (give, given)) = (client.context.access.rules(), oneshot::channel());
         if let Some(entry) = self.table.lock().open.get_mut(&baton.id) {
-            let is_due = entry.sequence == baton.sequence
+            let is_current = entry.sequence == baton.sequence
                 || only_closes && entry.sequence == baton.sequence + 1;
             if entry.user != rules.user_of(&client.caller) {
                 return Err(Problem::bad("BATON_INVALID", "the baton belongs to another user"));
             }
-            if is_due && entry.is_ending {
+            if is_current && entry.is_ending {
                 return Ok(Err(StreamEnd::Idle));
             }
-            if !is_due && has_key {
+            if !is_current && has_key {
                 // The client lacks the next baton, so the stream must not keep its transaction.
                 entry.end();
                 return Ok(Err(StreamEnd::AnswerLost));
             }
-            if !is_due || entry.ask.try_send(give).is_err() {
+            if !is_current || entry.checkout_sender.try_send(give).is_err() {
                 return Err(Problem::bad("BATON_INVALID", "the baton was used before"));
             }
             (entry.sequence, entry.is_blank) = (entry.sequence + 1, false);
@@ -389,7 +389,7 @@ impl Drop for StreamTicket {
 
 impl HranaStream {
     pub(super) fn new(session: JsonSession, ticket: Option<StreamTicket>) -> HranaStream {
-        let texts_held = session.session.record.account().hold_nothing();
+        let texts_held = session.session.record.account().empty_reservation();
         let (texts, carried) = (BTreeMap::new(), BatonState::default());
         HranaStream {
             session,
@@ -441,7 +441,7 @@ impl HranaStream {
     pub(super) fn state(&self) -> BatonState {
         let mut carried = self.carried;
         carried.in_transaction = self.session.session.client_has_transaction();
-        carried.commit_takes_key &= carried.in_transaction;
+        carried.commit_stores_key &= carried.in_transaction;
         carried
     }
 
@@ -453,7 +453,7 @@ impl HranaStream {
     pub(super) async fn wait(mut self, is_blank: bool) {
         let Some(ticket) = &mut self.ticket else { return };
         if let Some(entry) = ticket.streams.table.lock().open.get_mut(&ticket.id) {
-            entry.is_blank = is_blank && ticket.asked.is_empty();
+            entry.is_blank = is_blank && ticket.checkout_receiver.is_empty();
         }
 
         // A request without access is refused before it reaches its stream. If that was a COMMIT,
@@ -464,7 +464,7 @@ impl HranaStream {
             biased;
             Some(()) = OptionFuture::from(loses_access) => StreamEnd::AccessLost,
             // If the request has gone meanwhile, the stream ends here.
-            Some(give) = ticket.asked.recv() => match give.is_closed() && is_blank {
+            Some(give) = ticket.checkout_receiver.recv() => match give.is_closed() && is_blank {
                 true => StreamEnd::Idle,
                 false => return drop(give.send(self)),
             },

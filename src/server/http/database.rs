@@ -31,7 +31,7 @@ use super::value_sink::ValueSink;
 pub(super) struct SessionDatabase {
     pub state: tokio::sync::Mutex<State>,
     /// The request's `Idempotency-Key`.
-    once: Option<ClientRequestId>,
+    request_id: Option<ClientRequestId>,
 }
 
 pub(super) struct State {
@@ -50,14 +50,14 @@ impl SessionDatabase {
         key: Option<&RequestKey>,
     ) -> Result<Arc<SessionDatabase>, Problem> {
         let json = JsonSession::open(&call.client, name, options).await?;
-        let once = key.map(|key| key.once(call, json.session.database_id())).transpose()?;
+        let request_id = key.map(|key| key.request_id(call, json.session.database_id())).transpose()?;
         let state = State { json, level: options.level.unwrap_or_default().level, failed: None };
-        Ok(Arc::new(SessionDatabase { state: tokio::sync::Mutex::new(state), once }))
+        Ok(Arc::new(SessionDatabase { state: tokio::sync::Mutex::new(state), request_id }))
     }
 
     /// Returns the id for the request's write. Without a key, the node does not remember that id.
     pub(super) fn write_id(&self) -> WriteId {
-        self.once.map_or_else(WriteId::random, |once| WriteId::given(once.id.0, Duration::ZERO))
+        self.request_id.map_or_else(WriteId::random, |request_id| WriteId::given(request_id.id.0, Duration::ZERO))
     }
 
     /// Returns the session's own error, if that error is the reason of `refusal`.
@@ -130,12 +130,12 @@ impl Database for SessionDatabase {
             statements.push(BatchStatement { sql: text, params, changes, may_return: true });
             texts.push(sql);
         }
-        let once = self.once.filter(|once| once.id.0 == id.bytes());
+        let request_id = self.request_id.filter(|request_id| request_id.id.0 == id.bytes());
         let mut guard = self.state.lock().await;
         let state = &mut *guard;
         // A batch that commits nothing is a read, and a former leader must not answer it.
         state.json.session.set_level(ReadLevel::Linearizable.into());
-        state.json.once = once;
+        state.json.request_id = request_id;
         let rows = match state.json.batch(statements, &texts).await {
             Ok(answer) => answer.into_sink().rows,
             Err(error) => return Err(state.fail(error)),

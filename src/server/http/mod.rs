@@ -108,7 +108,7 @@ impl Http {
     pub(super) async fn serve(self: Arc<Http>, accepted: NewConnection) -> Option<()> {
         let NewConnection { stream, permit, caller, origin } = accepted;
         let _counted = GaugeGuard::connection(&self.services.context.member, "http");
-        permit.state().keep(origin == CallerOrigin::Member);
+        permit.state().set_pinned(origin == CallerOrigin::Member);
 
         let services = self.services.clone();
         let (next, mut upgraded) = mpsc::channel(1);
@@ -119,7 +119,7 @@ impl Http {
             permit,
             caller,
             origin,
-            next,
+            after_upgrade: next,
             found_no_leader: Notify::new(),
         });
         Box::pin(self.serve_requests(stream, connection)).await?;
@@ -136,10 +136,10 @@ impl Http {
     ) -> Option<()> {
         let context = &self.services.context;
         let state = connection.permit.state();
-        let has_asked = AtomicBool::new(false);
+        let has_request = AtomicBool::new(false);
         let is_plain_tcp = stream.is_plain_tcp();
         let service = service_fn(|request| {
-            has_asked.store(true, Ordering::Relaxed);
+            has_request.store(true, Ordering::Relaxed);
             self.clone().answer(connection.clone(), is_plain_tcp, request)
         });
         let builder = builder(connection.origin);
@@ -148,7 +148,7 @@ impl Http {
 
         let is_too_slow = async {
             tokio::time::sleep(limits::HTTP_FIRST_REQUEST_MAX).await;
-            !has_asked.load(Ordering::Relaxed)
+            !has_request.load(Ordering::Relaxed)
         };
         // In a task of its own, so that requests do not poll the signal that all connections share.
         let mut stopping = self.services.stopping.clone();
@@ -158,7 +158,7 @@ impl Http {
         tokio::select! {
             biased;
             served = &mut serving => return served.ok(),
-            () = state.closed() => context.closings.record(CLOSED_FOR_ANOTHER),
+            () = state.evicted() => context.closings.record(CLOSED_FOR_ANOTHER),
             true = is_too_slow => {
                 context.closings.record("the head of an HTTP request did not arrive in time");
             }
@@ -195,14 +195,14 @@ impl Http {
         let mut response = self.route(hyper::Request::from_parts(head, Body::empty())).await?;
         body.discard(&context.access, version).await;
         if is_from_console {
-            origins::ask_for_no_password(response.headers_mut());
+            origins::suppress_password_dialog(response.headers_mut());
         }
 
         let has_run_sql = response.extensions().get::<SqlMarker>().is_some();
         if let Some(socket) = socket {
-            let held = context.member.memory().open_account().hold_nothing();
+            let held = context.member.memory().open_account().empty_reservation();
             let plain = is_plain_tcp.then_some(&*socket);
-            response = Box::pin(unchunked::show_end(response, held, plain)).await;
+            response = Box::pin(unchunked::make_truncation_detectable(response, held, plain)).await;
         }
 
         let durations = if has_run_sql { &self.sql_durations } else { &self.other_durations };

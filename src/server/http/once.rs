@@ -1,6 +1,6 @@
 //! The header `Idempotency-Key`, and the positions that show whether a key may have expired.
 //!
-//! A key becomes a request id, which `sqlite::connection::once` executes once. But a node cannot
+//! A key becomes a request id, which `sqlite::connection::request_id` executes once. But a node cannot
 //! tell a new key from an expired one. So each answer has the *position*, or end offset, of the
 //! table of request ids, and a key may begin with such a position. The node then knows whether it
 //! still has all ids that were stored after it.
@@ -119,7 +119,7 @@ impl RequestKey {
     }
 
     /// Returns the key as a request id for `database`.
-    pub(crate) fn once(
+    pub(crate) fn request_id(
         &self,
         call: &HttpRequest,
         database: DatabaseId,
@@ -128,11 +128,11 @@ impl RequestKey {
         if self.after.is_some_and(|after| after.history != history()) {
             return Err(OnceRequest::forgotten().into());
         }
-        Ok(self.unchecked())
+        Ok(self.unchecked_id())
     }
 
     /// Returns the key as a request id that is only stored, and never looked up.
-    pub(crate) fn unchecked(&self) -> ClientRequestId {
+    pub(crate) fn unchecked_id(&self) -> ClientRequestId {
         ClientRequestId {
             id: self.id,
             age: Duration::ZERO,

@@ -17,12 +17,12 @@ use super::problem::Problem;
 /// Names of options to refuse, in lower case and without separators, and the error's advice.
 type Rule = (&'static [&'static str], &'static str);
 
-const TRIAL: Rule = (&["dryrun", "readonly"], "each request is executed with the caller's role");
-const CHECKED: Rule = (
+const DRY_RUN: Rule = (&["dryrun", "readonly"], "each request is executed with the caller's role");
+const QUERY_CHECKS: Rule = (
     &["dryrun", "expectchanges", "expecttotalchanges"],
     "send dry_run, or statements with expect_changes, as JSON in the body",
 );
-const KEPT: Rule = (
+const RETENTION: Rule = (
     &["keep", "keepseconds", "keepbytes", "retention", "seconds", "bytes"],
     "send keep_seconds and keep_bytes as JSON in the body",
 );
@@ -30,11 +30,11 @@ const ARCHIVED: Rule = (
     &["keep", "keepseconds", "keephistory", "except"],
     "only PUT takes keep_seconds, every_seconds and except, as JSON in the body",
 );
-const PART: Rule = (&["table", "tables", "where"], "it would act on the whole database");
+const TABLE_SUBSET: Rule = (&["table", "tables", "where"], "it would act on the whole database");
 const TARGET: Rule = (&["into", "to", "target"], "it would act on the database in its path");
 const COPY: Rule =
     (&["into", "to", "target", "replace"], "send to, an unused name, as JSON in the body");
-const PAST: Rule =
+const AS_OF: Rule =
     (&["asof"], "only `quire sql --as-of` and `quire restore --as-of` reach the past");
 const SWITCHES: &[&str] = &["enable", "enabled", "disable", "disabled", "off"];
 const TURNS_ON: Rule = (SWITCHES, "PUT turns a setting on, and DELETE turns it off");
@@ -134,25 +134,25 @@ pub(super) struct Options {
     rules: &'static [Rule],
 }
 
-pub(super) const OF_READ: Options = Options { known: &[], rules: &[PAST] };
-pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[TRIAL, TURNS_ON] };
-pub(super) const OF_REMOVAL: Options = Options { known: &[], rules: &[TRIAL, TURNS_OFF] };
-pub(super) const OF_SQL: Options = Options { known: &[], rules: &[TRIAL, KEY, PAST] };
-pub(super) const OF_QUERY: Options = Options { known: &[], rules: &[CHECKED, TRIAL, KEY, PAST] };
+pub(super) const OF_READ: Options = Options { known: &[], rules: &[AS_OF] };
+pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[DRY_RUN, TURNS_ON] };
+pub(super) const OF_REMOVAL: Options = Options { known: &[], rules: &[DRY_RUN, TURNS_OFF] };
+pub(super) const OF_SQL: Options = Options { known: &[], rules: &[DRY_RUN, KEY, AS_OF] };
+pub(super) const OF_QUERY: Options = Options { known: &[], rules: &[QUERY_CHECKS, DRY_RUN, KEY, AS_OF] };
 pub(super) const OF_SQL_ON_MAIN: Options =
-    Options { known: &[], rules: &[TRIAL, KEY, PAST, DATABASE] };
-pub(super) const OF_USER: Options = Options { known: &["add", "change"], rules: &[TRIAL, USER] };
-pub(super) const OF_TOKEN: Options = Options { known: &[], rules: &[TRIAL, TOKEN] };
+    Options { known: &[], rules: &[DRY_RUN, KEY, AS_OF, DATABASE] };
+pub(super) const OF_USER: Options = Options { known: &["add", "change"], rules: &[DRY_RUN, USER] };
+pub(super) const OF_TOKEN: Options = Options { known: &[], rules: &[DRY_RUN, TOKEN] };
 pub(super) const OF_ARCHIVES: Options =
-    Options { known: &["keep_history"], rules: &[TRIAL, DATABASE, ARCHIVED] };
+    Options { known: &["keep_history"], rules: &[DRY_RUN, DATABASE, ARCHIVED] };
 pub(super) const OF_ARCHIVE: Options =
-    Options { known: OF_ARCHIVES.known, rules: &[TRIAL, ARCHIVED] };
+    Options { known: OF_ARCHIVES.known, rules: &[DRY_RUN, ARCHIVED] };
 pub(super) const OF_WHOLE_DATABASE: Options =
-    Options { known: &[], rules: &[TRIAL, PART, TARGET, PAST] };
-pub(super) const OF_COPY: Options = Options { known: &[], rules: &[TRIAL, PART, COPY, PAST] };
+    Options { known: &[], rules: &[DRY_RUN, TABLE_SUBSET, TARGET, AS_OF] };
+pub(super) const OF_COPY: Options = Options { known: &[], rules: &[DRY_RUN, TABLE_SUBSET, COPY, AS_OF] };
 
 pub(super) const OF_CHANGE_RECORDING: Options =
-    Options { known: &[], rules: &[TRIAL, TURNS_ON, KEPT] };
+    Options { known: &[], rules: &[DRY_RUN, TURNS_ON, RETENTION] };
 pub(super) const OF_CHANGE_STREAM: Options =
     Options { known: &["after", "lastEventId"], rules: &[POSITION, ORDER, FORWARD, BACKWARD] };
 
@@ -174,17 +174,17 @@ pub(super) const OF_LOG_READ: Options = Options {
     rules: &[POSITION, FILTER, ORDER, FORWARD, BACKWARD],
 };
 pub(super) const OF_LOG_DROP: Options =
-    Options { known: &["kind"], rules: &[TRIAL, EVENT_KEY, WHOLE_LOG] };
+    Options { known: &["kind"], rules: &[DRY_RUN, EVENT_KEY, WHOLE_LOG] };
 pub(super) const OF_CHECKPOINT_LIST: Options = Options {
     known: &["after", "after_part", "limit"],
-    rules: &[CHECKPOINT_LIST, ORDER, FORWARD, BACKWARD, PAST],
+    rules: &[CHECKPOINT_LIST, ORDER, FORWARD, BACKWARD, AS_OF],
 };
-pub(super) const OF_LOG_WRITE: Options = Options { known: &[], rules: &[TRIAL, EVENT_KEY, APPEND] };
+pub(super) const OF_LOG_WRITE: Options = Options { known: &[], rules: &[DRY_RUN, EVENT_KEY, APPEND] };
 pub(super) const OF_CHECKPOINT_READ: Options =
     Options { known: &["part", "log", "kind"], rules: &[CHECKPOINT] };
 pub(super) const OF_CHECKPOINT_WRITE: Options =
-    Options { known: OF_CHECKPOINT_READ.known, rules: &[TRIAL, EVENT_KEY, CHECKPOINT] };
-pub(super) const OF_LEASE: Options = Options { known: &[], rules: &[TRIAL, EVENT_KEY, LEASE] };
+    Options { known: OF_CHECKPOINT_READ.known, rules: &[DRY_RUN, EVENT_KEY, CHECKPOINT] };
+pub(super) const OF_LEASE: Options = Options { known: &[], rules: &[DRY_RUN, EVENT_KEY, LEASE] };
 
 /// Returns each name with its value, which may be empty.
 pub(super) fn all(uri: &Uri) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
@@ -216,7 +216,7 @@ fn pairs(query: &str) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
 }
 
 /// Returns a name as a [`Rule`] spells it.
-fn letters(name: &str) -> String {
+fn normalized(name: &str) -> String {
     name.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).collect()
 }
 
@@ -244,9 +244,9 @@ pub(super) fn check_no_body(head: &Parts, body: &[u8]) -> Result<(), Problem> {
 fn body_agrees(head: &Parts, body: &str) -> bool {
     let turns_on = head.method != Method::DELETE;
     let is_in_path = |word: &str| head.uri.path().split('/').skip(1).any(|part| part == word);
-    let agrees = |name: &str, value: &str| match letters(name).as_str() {
+    let agrees = |name: &str, value: &str| match normalized(name).as_str() {
         "name" | "database" | "db" | "id" => is_in_path(value),
-        name if TRIAL.0.contains(&name) => parse_switch(value) == Some(false),
+        name if DRY_RUN.0.contains(&name) => parse_switch(value) == Some(false),
         name if SWITCHES.contains(&name) || matches!(name, "on" | "value") || is_in_path(name) => {
             asks_for_on(name, value) == Some(turns_on)
         }
@@ -271,10 +271,10 @@ impl Options {
     pub(super) fn check(&self, uri: &Uri) -> Result<(), Problem> {
         let given = pairs(uri.query().unwrap_or_default());
         for (name, value) in given.filter(|(name, _)| !self.known.contains(&name.as_ref())) {
-            let letters = letters(&name);
+            let normalized = normalized(&name);
             let is_broken = |rule: &&Rule| {
-                let is_named = rule.0.iter().any(|word| word.is_empty() || *word == letters);
-                is_named && !option_agrees(**rule, &letters, &value.to_ascii_lowercase())
+                let is_named = rule.0.iter().any(|word| word.is_empty() || *word == normalized);
+                is_named && !option_agrees(**rule, &normalized, &value.to_ascii_lowercase())
             };
             if let Some((_, advice)) = self.rules.iter().find(is_broken) {
                 let name = name.escape_debug();
@@ -295,7 +295,7 @@ fn option_agrees(rule: Rule, name: &str, value: &str) -> bool {
         ORDER => value.is_empty() || OLDEST_FIRST.contains(&value),
         FORWARD => parse_switch(value) != Some(false),
         BACKWARD => value.is_empty() || parse_switch(value) == Some(false),
-        PAST => matches!(value, "" | "now" | "latest"),
-        _ => TRIAL.0.contains(&name) && parse_switch(value) == Some(false),
+        AS_OF => matches!(value, "" | "now" | "latest"),
+        _ => DRY_RUN.0.contains(&name) && parse_switch(value) == Some(false),
     }
 }

@@ -20,7 +20,7 @@ const EXPOSED: [&str; 5] =
     ["quire-position", "quire-version", "quire-digest", "quire-error", "retry-after"];
 
 /// How long a browser may cache a CORS preflight.
-const PREFLIGHT_KEPT: Duration = Duration::from_secs(600);
+const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(600);
 
 /// Returns the host and port to which the client has sent the request.
 fn authority(head: &Parts) -> Option<Authority> {
@@ -92,7 +92,7 @@ pub(super) fn is_from_console(headers: &HeaderMap) -> bool {
 }
 
 /// Keeps a browser from opening its own dialog for a password. The console asks for a token.
-pub(super) fn ask_for_no_password(answer: &mut HeaderMap) {
+pub(super) fn suppress_password_dialog(answer: &mut HeaderMap) {
     if let Some(challenge) = answer.get_mut(WWW_AUTHENTICATE) {
         *challenge = HeaderValue::from_static("Bearer realm=\"quire\"");
     }
@@ -105,6 +105,6 @@ pub(super) fn cors() -> CorsLayer {
         .allow_headers(AllowHeaders::mirror_request())
         .allow_methods([Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::DELETE])
         .expose_headers(EXPOSED.map(HeaderName::from_static))
-        .max_age(PREFLIGHT_KEPT)
+        .max_age(PREFLIGHT_MAX_AGE)
         .vary([ORIGIN])
 }

@@ -132,7 +132,7 @@ impl From<Failure> for Problem {
             Failure::Damaged(_) | Failure::Stopped(_) => {
                 (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE")
             }
-            Failure::NoDatabase(_) | Failure::Departed(_) => (StatusCode::NOT_FOUND, "NO_DATABASE"),
+            Failure::NoDatabase(_) | Failure::DatabaseGone(_) => (StatusCode::NOT_FOUND, "NO_DATABASE"),
             Failure::Refused(_) | Failure::TooManyDatabases(_) => {
                 (StatusCode::BAD_REQUEST, "REFUSED")
             }
@@ -142,7 +142,7 @@ impl From<Failure> for Problem {
                 return Problem::bad("SQL_MANY_STATEMENTS", "the text has more than one statement");
             }
             Failure::Interrupted => (StatusCode::BAD_REQUEST, "SQLITE_INTERRUPT"),
-            Failure::Once(_) | Failure::AlreadyExecuted { .. } => {
+            Failure::RequestIdMisuse(_) | Failure::AlreadyExecuted { .. } => {
                 (StatusCode::UNPROCESSABLE_ENTITY, KEY_INVALID)
             }
         };

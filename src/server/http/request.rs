@@ -101,7 +101,7 @@ pub(crate) struct HttpConnection {
     pub caller: Caller,
     pub origin: CallerOrigin,
     /// Gets the work that serves the connection after an upgrade.
-    pub next: mpsc::Sender<BoxFuture<'static, ()>>,
+    pub after_upgrade: mpsc::Sender<BoxFuture<'static, ()>>,
     /// Tells a WebSocket that one of its requests has given up waiting for a leader.
     pub found_no_leader: Notify,
 }
@@ -132,7 +132,7 @@ pub(super) enum ResendRule {
     /// If it has the header `Idempotency-Key`. Otherwise as the handler says.
     WithKey,
     /// Never, unless the handler finds that the request's SQL allows it.
-    AsHandlerSays,
+    HandlerDecides,
 }
 
 /// A request of an identified caller. Clones share it.
@@ -252,7 +252,7 @@ impl RequestParts {
             client,
             name,
             variables: None,
-            resend: ResendRule::AsHandlerSays,
+            resend: ResendRule::HandlerDecides,
             is_forwarded: false,
             body: OnceLock::new(),
             held: Mutex::default(),
@@ -268,7 +268,7 @@ impl RequestParts {
 pub(super) fn as_text(body: &[u8]) -> Result<&str, Problem> {
     str::from_utf8(body).map_err(|error| {
         let mut line = quire_base::text::LineCounter::default();
-        line.pass(body.get(..error.valid_up_to()).unwrap_or_default());
+        line.advance(body.get(..error.valid_up_to()).unwrap_or_default());
         let why = format!("the body: line {} is not UTF-8: save the text as UTF-8", line.number());
         Problem::bad_request(why)
     })
@@ -324,7 +324,7 @@ async fn identify(connection: &HttpConnection, head: &Parts) -> Result<Caller, P
         return Ok(caller);
     };
     if !scheme.eq_ignore_ascii_case("Basic") {
-        caller.show_token(shown);
+        caller.set_token(shown);
         return Ok(caller);
     }
     let decoded =
@@ -333,10 +333,10 @@ async fn identify(connection: &HttpConnection, head: &Parts) -> Result<Caller, P
     let (user, password) = decoded.split_once(':').unwrap_or_default();
     let access = &connection.services.context.access;
     if Caller::is_token(password) {
-        caller.show_token(password);
+        caller.set_token(password);
     } else if !access.rules().is_open() && !caller.is_exposed {
         let shown =
-            access.show_password(&mut caller, connection.permit.address(), (user, password));
+            access.authenticate_password(&mut caller, connection.permit.address(), (user, password));
         if !Box::pin(shown).await {
             let why = "too many wrong passwords come from this address: wait, or use a token";
             return Err(Problem::unavailable("UNAVAILABLE", why));
@@ -464,7 +464,7 @@ impl RequestParts {
     }
 
     /// Puts the request into the list of sessions, if it counts as a client.
-    fn list(&self) -> Option<Arc<SessionRecord>> {
+    fn add_to_session_list(&self) -> Option<Arc<SessionRecord>> {
         self.permit.get()?;
         let add = || {
             let record = self.client.register();
@@ -475,17 +475,17 @@ impl RequestParts {
         Some(self.record.lock().get_or_insert_with(add).clone())
     }
 
-    pub(super) fn unlist(&self) {
+    pub(super) fn remove_from_session_list(&self) {
         self.record.lock().take();
     }
 
     /// Lists the request as a session, and runs `work` unless an operator ends that session. Only
     /// one such call may wait at a time.
-    pub(crate) async fn unless_ended<T>(
+    pub(crate) async fn unless_terminated<T>(
         &self,
         work: impl Future<Output = T>,
     ) -> Result<T, Problem> {
-        let Some(record) = self.list() else { return Ok(work.await) };
+        let Some(record) = self.add_to_session_list() else { return Ok(work.await) };
         tokio::select! {
             biased;
             () = record.asked_to_end() => Err(Problem::ended_by_operator()),
@@ -515,7 +515,7 @@ impl RequestParts {
                     () = member.wait_without_leader(left) => Err(Failure::NotLeader),
                 }
             };
-            match self.unless_ended(check).await? {
+            match self.unless_terminated(check).await? {
                 Err(Failure::NotLeader)
                     if Instant::now() < deadline && !self.is_cut_off_leader() => {}
                 checked => return Ok(checked?),
@@ -546,7 +546,7 @@ impl RequestParts {
             // Most bodies arrive at once, and need no entry in the list of sessions.
             let piece = match reader.next().now_or_never() {
                 Some(piece) => piece,
-                None => Box::pin(self.unless_ended(reader.next())).await?,
+                None => Box::pin(self.unless_terminated(reader.next())).await?,
             };
             let Some(piece) = piece? else { break };
             let bytes = whole.len() + piece.len();
@@ -554,10 +554,10 @@ impl RequestParts {
                 return Err(too_large());
             }
             // The buffer grows by doubling.
-            self.hold(2 * bytes)?;
+            self.charge_memory(2 * bytes)?;
             whole.extend_from_slice(&piece);
         }
-        self.unlist();
+        self.remove_from_session_list();
         Ok(self.body.get_or_init(|| whole.freeze()))
     }
 
@@ -573,7 +573,7 @@ impl RequestParts {
     }
 
     async fn decode(&self, body: Bytes) -> Result<Bytes, Problem> {
-        self.hold(5 * body.len())?;
+        self.charge_memory(5 * body.len())?;
         let decode = move || quire_base::text::decode(&body).map(Bytes::from);
         let decoded = self.member().env().executor.blocking(decode);
         let wrong = |why: std::io::Error| Problem::bad_request(format!("the body: {why}"));
@@ -581,19 +581,19 @@ impl RequestParts {
     }
 
     /// Charges `bytes` to the memory for clients, until the request has ended.
-    fn hold(&self, bytes: usize) -> Result<(), Problem> {
+    fn charge_memory(&self, bytes: usize) -> Result<(), Problem> {
         if let Some(bytes) = memory::request_charge(bytes) {
             let mut held = self.held.lock();
             let held =
-                held.get_or_insert_with(|| self.member().memory().open_account().hold_nothing());
+                held.get_or_insert_with(|| self.member().memory().open_account().empty_reservation());
             held.resize_arriving(bytes)?;
         }
         Ok(())
     }
 
     /// Charges the memory of the body, and of `items` values that were made from it.
-    pub(crate) fn hold_items(&self, items: usize) -> Result<(), Problem> {
-        self.hold(2 * self.body.get().map_or(0, Bytes::len) + items * ITEM_BYTES)
+    pub(crate) fn charge_items(&self, items: usize) -> Result<(), Problem> {
+        self.charge_memory(2 * self.body.get().map_or(0, Bytes::len) + items * ITEM_BYTES)
     }
 
     /// Checks the nesting of a body, and charges the memory for parsing it. Returns `{}` for an
@@ -604,7 +604,7 @@ impl RequestParts {
         if depth > limits::JSON_DEPTH_MAX {
             return Err(malformed(format!("it is nested deeper than {}", limits::JSON_DEPTH_MAX)));
         }
-        self.hold_items(items)?;
+        self.charge_items(items)?;
         Ok(json)
     }
 

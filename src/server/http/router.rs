@@ -55,7 +55,7 @@ impl RouteMethod {
         handler: impl Handler<T, Traits, Future = BoxResponse>,
     ) -> RouteMethod {
         let handler = Arc::new(move |request, traits| handler.clone().call(request, traits));
-        let resend = ResendRule::AsHandlerSays;
+        let resend = ResendRule::HandlerDecides;
         let traits = Traits { resend, runs_sql: false, options: &options::OF_CHANGE };
         RouteMethod { traits, method, handler }
     }
@@ -67,7 +67,7 @@ impl RouteMethod {
     }
 
     /// The handler honours `Idempotency-Key`, so a follower may send a request with one again.
-    pub(super) fn takes_key(mut self) -> RouteMethod {
+    pub(super) fn honours_key(mut self) -> RouteMethod {
         self.traits.resend = ResendRule::WithKey;
         self
     }

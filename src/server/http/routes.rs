@@ -67,7 +67,7 @@ fn of_node() -> RouteRows {
             "/",
             vec![
                 get(hrana::upgrade),
-                post(query::libsql::batch).runs_sql().takes_key().options(&options::OF_SQL_ON_MAIN),
+                post(query::libsql::batch).runs_sql().honours_key().options(&options::OF_SQL_ON_MAIN),
             ],
         ),
         ("/livez", vec![get(state::live)]),
@@ -139,12 +139,12 @@ fn of_database() -> RouteRows {
             "",
             vec![
                 get(hrana::upgrade),
-                post(query::libsql::batch).runs_sql().takes_key().options(&options::OF_SQL),
+                post(query::libsql::batch).runs_sql().honours_key().options(&options::OF_SQL),
                 put(admin::create_database),
                 delete(admin::drop_database).options(&options::OF_WHOLE_DATABASE),
             ],
         ),
-        ("/query", vec![post(query::query).runs_sql().takes_key().options(&options::OF_QUERY)]),
+        ("/query", vec![post(query::query).runs_sql().honours_key().options(&options::OF_QUERY)]),
         (
             "/changes",
             vec![
@@ -206,8 +206,8 @@ fn of_events() -> RouteRows {
             vec![
                 get(events::read_log).runs_sql().options(&OF_LOG_READ),
                 put(events::create_log).runs_sql().options(&OF_LOG_WRITE),
-                post(events::append).runs_sql().takes_key().options(&OF_LOG_WRITE),
-                delete(events::drop_log).runs_sql().takes_key().options(&options::OF_LOG_DROP),
+                post(events::append).runs_sql().honours_key().options(&OF_LOG_WRITE),
+                delete(events::drop_log).runs_sql().honours_key().options(&options::OF_LOG_DROP),
             ],
         ),
         ("/restored-logs", vec![get(events::list_restored_logs)]),
@@ -219,7 +219,7 @@ fn of_events() -> RouteRows {
             "/checkpoints/{id}",
             vec![
                 get(events::load_checkpoint).runs_sql().options(&OF_CHECKPOINT_READ),
-                put(events::save_checkpoint).runs_sql().takes_key().options(&OF_CHECKPOINT_WRITE),
+                put(events::save_checkpoint).runs_sql().honours_key().options(&OF_CHECKPOINT_WRITE),
                 delete(events::remove_checkpoint).runs_sql().options(&OF_CHECKPOINT_WRITE),
             ],
         ),
@@ -227,7 +227,7 @@ fn of_events() -> RouteRows {
         (
             "/leases/{id}",
             vec![
-                post(events::take_lease).runs_sql().takes_key().options(&OF_LEASE),
+                post(events::take_lease).runs_sql().honours_key().options(&OF_LEASE),
                 put(events::renew_lease).runs_sql().options(&OF_LEASE),
                 delete(events::release_lease).runs_sql().options(&OF_LEASE),
             ],

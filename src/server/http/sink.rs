@@ -67,17 +67,17 @@ impl JsonSink {
             // With an excerpt, rows that are too large to store must not fail the statement.
             needs_stored_rows: excerpt.is_none(),
             rows_written: 0,
-            delivery: Delivery::Hold,
-            held: account.hold_nothing(),
+            delivery: Delivery::Buffered,
+            held: account.empty_reservation(),
         }
     }
 
     /// Takes all further rows of the statement, without a pause.
     pub(crate) fn begin_holding(&mut self) {
-        self.delivery = Delivery::Hold;
+        self.delivery = Delivery::Buffered;
     }
 
-    fn make_room(&mut self, more: usize) -> Result<(), SqlError> {
+    fn reserve_memory(&mut self, more: usize) -> Result<(), SqlError> {
         charge_result(&mut self.held, self.columns.len() + self.rows.len() + more)
     }
 }
@@ -137,7 +137,7 @@ fn put_hrana_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
 
 impl RowSink for JsonSink {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        self.make_room(columns.names().map(str::len).sum())?;
+        self.reserve_memory(columns.names().map(str::len).sum())?;
         self.columns.reserve(SMALL_RESULT_BYTES);
         self.rows.reserve(SMALL_RESULT_BYTES);
 
@@ -179,7 +179,7 @@ impl RowSink for JsonSink {
             return Ok(());
         }
 
-        self.make_room(self.columns.len() + values.iter().map(json_bytes_max).sum::<usize>())?;
+        self.reserve_memory(self.columns.len() + values.iter().map(json_bytes_max).sum::<usize>())?;
         self.rows_written += 1;
         self.rows.extend_from_slice(start);
         for (at, value) in values.iter().enumerate() {
@@ -213,6 +213,6 @@ impl RowSink for JsonSink {
     }
 
     fn is_full(&self) -> bool {
-        self.delivery != Delivery::Hold && self.rows.len() >= PIECE_BYTES
+        self.delivery != Delivery::Buffered && self.rows.len() >= PIECE_BYTES
     }
 }

@@ -34,7 +34,7 @@ pub(super) type NextRows<S = JsonSink> = Result<QueryAnswer<S>, ClientError>;
 pub(crate) struct JsonSession {
     pub session: ClientSession,
     /// Request id for the next statement.
-    pub once: Option<ClientRequestId>,
+    pub request_id: Option<ClientRequestId>,
     /// Shortens the results of all further statements.
     pub excerpt: Option<Excerpt>,
     pub(super) keys: ClientKeys,
@@ -107,7 +107,7 @@ impl JsonSession {
         let session = ClientSession::open(client.clone(), client.register(), name, options).await?;
         Ok(JsonSession {
             session,
-            once: None,
+            request_id: None,
             excerpt: None,
             keys: ClientKeys::default(),
             counters: CounterCheck::default(),
@@ -118,7 +118,7 @@ impl JsonSession {
     }
 
     /// Prepares the session for the statements of `call`.
-    pub(crate) fn serve(&mut self, call: &HttpRequest) {
+    pub(crate) fn prepare_for(&mut self, call: &HttpRequest) {
         self.attempt = AttemptRunner::of(call, self);
         self.wants_extended_codes = call.wants_extended_codes();
     }
@@ -157,7 +157,7 @@ impl JsonSession {
         in_transaction: bool,
     ) -> NextRows {
         self.counters.admit(sql).map_err(Failure::from)?;
-        self.keys.follow(sql, in_transaction);
+        self.keys.track(sql, in_transaction);
         let actions = self.key_actions(sql).await?;
 
         self.session.set_key_actions(actions);
@@ -208,10 +208,10 @@ impl JsonSession {
     ) -> NextRows<S> {
         // Statements in a transaction may never yield, and would starve other tasks.
         tokio::task::coop::consume_budget().await;
-        let (record, once) = (self.session.record.clone(), self.once.take());
+        let (record, request_id) = (self.session.record.clone(), self.request_id.take());
         let cancel = &*self.cancel.insert(Cancel::default());
         let answer = record
-            .supervise(cancel, pin!(self.session.query(sql, params, once, cancel, sink)))
+            .supervise(cancel, pin!(self.session.query(sql, params, request_id, cancel, sink)))
             .await;
         self.after_slice(answer)
     }
@@ -224,11 +224,11 @@ impl JsonSession {
     ) -> NextRows<ValueSink> {
         let record = self.session.record.clone();
         let sink = ValueSink::new(usize::MAX, record.account());
-        let once = self.once.take();
+        let request_id = self.request_id.take();
         let cancel = &*self.cancel.insert(Cancel::default());
         let sql_at = |at: usize| texts.get(at).map(|sql| &**sql);
         let answer = record
-            .supervise(cancel, pin!(self.session.batch(statements, sql_at, once, cancel, sink)))
+            .supervise(cancel, pin!(self.session.batch(statements, sql_at, request_id, cancel, sink)))
             .await;
         self.after_slice(answer)
     }

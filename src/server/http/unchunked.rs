@@ -26,7 +26,7 @@ const TOO_LONG: &str = "the answer is too long for HTTP/1.0. Use HTTP/1.1: in ng
 
 /// Makes sure that the client can tell a whole `response` from a part. `held` is charged for its
 /// body. `plain` is the connection, if it is TCP without TLS: nginx ignores a reset under TLS.
-pub(super) async fn show_end(
+pub(super) async fn make_truncation_detectable(
     response: Response,
     mut held: Reservation,
     plain: Option<&SocketState>,
@@ -54,7 +54,7 @@ pub(super) async fn show_end(
             return Problem::bad("REFUSED", TOO_LONG).into_response();
         }
         let all = stream::iter([Ok(charged(bytes, held))]).chain(rest);
-        return Response::from_parts(head, Body::from_stream(with_late_ends(all)));
+        return Response::from_parts(head, Body::from_stream(delay_last_bytes(all)));
     }
     Response::from_parts(head, Body::from(charged(bytes, held)))
 }
@@ -66,7 +66,7 @@ fn is_json(head: &Parts) -> bool {
 
 /// Holds back the last two bytes of each piece until the next one. After a failure between two
 /// pieces, the last line of JSON then lacks its closing brace.
-fn with_late_ends(
+fn delay_last_bytes(
     pieces: impl Stream<Item = Result<Bytes, axum::Error>>,
 ) -> impl Stream<Item = Result<Bytes, axum::Error>> {
     let mut end = Bytes::new();

@@ -26,8 +26,8 @@ pub(super) struct ValueSink {
 
 impl ValueSink {
     pub(super) fn new(bytes_max: usize, account: &Arc<Account>) -> ValueSink {
-        let held = account.hold_nothing();
-        ValueSink { rows: Vec::new(), bytes: 0, bytes_max, delivery: Delivery::Hold, held }
+        let held = account.empty_reservation();
+        ValueSink { rows: Vec::new(), bytes: 0, bytes_max, delivery: Delivery::Buffered, held }
     }
 }
 
@@ -66,6 +66,6 @@ impl RowSink for ValueSink {
     }
 
     fn is_full(&self) -> bool {
-        self.delivery != Delivery::Hold && self.bytes >= self.bytes_max
+        self.delivery != Delivery::Buffered && self.bytes >= self.bytes_max
     }
 }

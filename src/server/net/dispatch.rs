@@ -103,18 +103,18 @@ impl Dispatcher {
         match self.first_word(&mut accepted).await? {
             word if is_tls(word) && self.context.tls.is_some() => {
                 accepted.stream.unread(&word);
-                self.on_clients(accepted, |dispatcher, accepted| dispatcher.shake_hands(accepted));
+                self.spawn_on_client_runtime(accepted, |dispatcher, accepted| dispatcher.shake_hands(accepted));
             }
             TUNNEL if accepted.origin == CallerOrigin::Control => {
-                self.on_clients(accepted, Dispatcher::tunnel)
+                self.spawn_on_client_runtime(accepted, Dispatcher::tunnel)
             }
-            word => self.serve_unproven(accepted, word).await?,
+            word => self.serve_uncertified(accepted, word).await?,
         }
         Some(())
     }
 
     /// Serves a connection that has shown no certificate of a peer.
-    async fn serve_unproven(
+    async fn serve_uncertified(
         self: Arc<Dispatcher>,
         mut accepted: NewConnection,
         word: Word,
@@ -122,11 +122,11 @@ impl Dispatcher {
         if word != PREAMBLE {
             return self.serve_client(accepted, word).await;
         }
-        if self.context.tls.as_ref().is_some_and(|tls| tls.demands_peers()) {
+        if self.context.tls.as_ref().is_some_and(|tls| tls.requires_peer_tls()) {
             let why = "a peer came without a certificate: give it the cluster's secret_file";
             self.refuse("peer", "no_certificate", why);
             let refusal = super::listen::refuse_plain_peer(&mut accepted.stream);
-            return self.unless_closed(accepted.permit.state(), refusal).await;
+            return self.unless_evicted(accepted.permit.state(), refusal).await;
         }
         self.serve_peer(accepted, None).await
     }
@@ -134,7 +134,7 @@ impl Dispatcher {
     async fn shake_hands(self: Arc<Dispatcher>, accepted: NewConnection) -> Option<()> {
         let NewConnection { stream, permit, mut caller, origin } = accepted;
         let accept = self.context.tls.as_ref()?.accept(stream);
-        let shaken = self.in_time(permit.state(), Box::pin(accept), "a TLS handshake").await;
+        let shaken = self.with_timeout(permit.state(), Box::pin(accept), "a TLS handshake").await;
         if let Some(Err(error)) = &shaken
             && has_left(error)
         {
@@ -161,9 +161,9 @@ impl Dispatcher {
             }
             Visitor::Joiner => self.serve_joiner(accepted).await,
             Visitor::Client { user } => {
-                user.inspect(|user| accepted.caller.show_certificate(user));
+                user.inspect(|user| accepted.caller.set_certificate(user));
                 let word = self.first_word(&mut accepted).await?;
-                self.serve_unproven(accepted, word).await
+                self.serve_uncertified(accepted, word).await
             }
         }
     }
@@ -188,10 +188,10 @@ impl Dispatcher {
             if channel == Channel::Application {
                 origin = CallerOrigin::Client;
             }
-            permit.state().keep(matches!(channel, Channel::Append | Channel::Snapshot));
+            permit.state().set_pinned(matches!(channel, Channel::Append | Channel::Snapshot));
         };
         let serve = peers::serve(stream, self.context.peers.clone(), screen, admitted);
-        let served = self.unless_closed(permit.state(), serve).await?;
+        let served = self.unless_evicted(permit.state(), serve).await?;
         let served =
             served.inspect_err(|error| tracing::debug!(%error, "a peer's connection ended"));
         // The peer continues as a client.
@@ -218,7 +218,7 @@ impl Dispatcher {
             gateway::serve(accepted, handshake, context, stopping, serving).await;
         } else if is_http(word) && has_http {
             accepted.stream.unread(&word);
-            self.on_clients(accepted, |dispatcher, accepted| async move {
+            self.spawn_on_client_runtime(accepted, |dispatcher, accepted| async move {
                 let _serving = serving;
                 dispatcher.http.clone().serve(accepted).await
             });
@@ -235,14 +235,14 @@ impl Dispatcher {
             // text for a frame.
             (has_http && u64::from_le_bytes(word) > u64::from(u8::MAX)).then_some(())?;
             accepted.stream.write_all(PROTOCOLS.as_bytes()).await.ok()?;
-            self.unless_closed(accepted.permit.state(), accepted.stream.linger_close()).await?;
+            self.unless_evicted(accepted.permit.state(), accepted.stream.linger_close()).await?;
         }
         Some(())
     }
 
     async fn serve_joiner(&self, accepted: NewConnection) -> Option<()> {
         let NewConnection { mut stream, permit, caller, .. } = accepted;
-        let request = self.in_time(permit.state(), join::read_line(&mut stream), "an invitation");
+        let request = self.with_timeout(permit.state(), join::read_line(&mut stream), "an invitation");
         let request = request.await?.ok()?;
         let reply = self.context.access.redeem(&request, &caller).await;
         join::write_line(&mut stream, &reply).await.ok()
@@ -257,27 +257,27 @@ impl Dispatcher {
             stream.read_exact(&mut wanted).await.ok()?;
             String::from_utf8(wanted).ok()
         };
-        let wanted = self.in_time(permit.state(), read, "the address of a tunnel").await??;
+        let wanted = self.with_timeout(permit.state(), read, "the address of a tunnel").await??;
         let members = self.context.member.core().view().members;
         let is_wanted = |listed: &&String| {
             address::for_clients(listed) == wanted || address::for_members(listed) == wanted
         };
         let listed = members.iter().map(|member| &member.address).find(is_wanted)?;
-        let mut member = self.context.members.dial(listed).await.ok()?;
-        permit.state().keep(true);
+        let mut member = self.context.member_dialer.dial(listed).await.ok()?;
+        permit.state().set_pinned(true);
         stream.write_u8(1).await.ok()?;
         tokio::io::copy_bidirectional(&mut stream, &mut member).await.ok().map(drop)
     }
 
     /// Continues with `serve` on the clients' threads.
-    fn on_clients<F>(
+    fn spawn_on_client_runtime<F>(
         self: Arc<Dispatcher>,
         mut accepted: NewConnection,
         serve: impl FnOnce(Arc<Dispatcher>, NewConnection) -> F + Send + 'static,
     ) where
         F: Future<Output = Option<()>> + Send + 'static,
     {
-        let clients = self.context.clients.as_ref().unwrap_or(&self.consensus).clone();
+        let clients = self.context.client_runtime.as_ref().unwrap_or(&self.consensus).clone();
         clients.spawn(async move {
             accepted.stream.move_here().ok()?;
             Box::pin(serve(self, accepted)).await
@@ -288,18 +288,18 @@ impl Dispatcher {
     async fn first_word(&self, accepted: &mut NewConnection) -> Option<Word> {
         let mut word = Word::default();
         let read = accepted.stream.read_exact(&mut word);
-        self.in_time(accepted.permit.state(), read, "a protocol number").await?.ok()?;
+        self.with_timeout(accepted.permit.state(), read, "a protocol number").await?.ok()?;
         Some(word)
     }
 
     /// Runs one step before a connection is served. `what` names the step in the log.
-    async fn in_time<T>(
+    async fn with_timeout<T>(
         &self,
         state: &SocketState,
         step: impl Future<Output = T>,
         what: &str,
     ) -> Option<T> {
-        let done = self.unless_closed(state, timeout(limits::HANDSHAKE_TIMEOUT, step)).await?.ok();
+        let done = self.unless_evicted(state, timeout(limits::HANDSHAKE_TIMEOUT, step)).await?.ok();
         if done.is_none() {
             self.refuse("unknown", "timeout", format!("{what} did not arrive in time"));
         }
@@ -307,14 +307,14 @@ impl Dispatcher {
     }
 
     /// Runs `work`, unless the socket must make room for another one.
-    async fn unless_closed<T>(
+    async fn unless_evicted<T>(
         &self,
         state: &SocketState,
         work: impl Future<Output = T>,
     ) -> Option<T> {
         tokio::select! {
             biased;
-            () = state.closed() => {
+            () = state.evicted() => {
                 self.refuse("unknown", "room", CLOSED_FOR_ANOTHER);
                 None
             }

@@ -50,7 +50,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const CLOSE_PAUSE: Duration = Duration::from_millis(1);
 
 /// Maximum number of connections that `Listener::lend_entries` serves at a time.
-const BORROWERS_MAX: usize = 32;
+const REPAIR_CONNECTIONS_MAX: usize = 32;
 
 pub enum Listener {
     Tcp(TcpListener),
@@ -75,7 +75,7 @@ impl Callers {
         if config.hosted.is_some() { Callers::ThisProcess } else { Callers::Any }
     }
 
-    fn include(self, stream: &UnixStream) -> bool {
+    fn allows(self, stream: &UnixStream) -> bool {
         let peer = || stream.peer_cred().ok();
         match self {
             Callers::Any => true,
@@ -102,7 +102,7 @@ enum Descriptors {
     /// The process has begun to use the reserve.
     Scarce,
     /// At least half of the reserve is in use. Idle sockets may hold this many of the rest.
-    Last(u64),
+    Critical(u64),
 }
 
 impl Descriptors {
@@ -112,7 +112,7 @@ impl Descriptors {
         let Some(max) = getrlimit(Resource::Nofile).current else { return Descriptors::Plenty };
         let left = max.saturating_sub(u64::try_from(socket.as_raw_fd()).unwrap_or_default());
         match limits::DESCRIPTORS_RESERVED.min(max / 4) {
-            reserve if left <= reserve / 2 => Descriptors::Last(reserve / 4),
+            reserve if left <= reserve / 2 => Descriptors::Critical(reserve / 4),
             reserve if left <= reserve => Descriptors::Scarce,
             _ => Descriptors::Plenty,
         }
@@ -168,7 +168,7 @@ impl Listener {
             let peer = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, accept_peer(stream, tls));
             if let Ok(Some(stream)) = peer.await {
                 // The timeout ends even a busy connection. The peer can then connect again.
-                let lending = peers::lend_entries(stream, identity, &read);
+                let lending = peers::serve_entries_only(stream, identity, &read);
                 let _ = tokio::time::timeout(limits::FRAME_TIMEOUT, lending).await;
             }
         };
@@ -177,7 +177,7 @@ impl Listener {
             tokio::select! {
                 biased;
                 Some(()) = served.next() => {}
-                incoming = self.accept(callers), if served.len() < BORROWERS_MAX => match incoming {
+                incoming = self.accept(callers), if served.len() < REPAIR_CONNECTIONS_MAX => match incoming {
                     Ok(incoming) => served.push(serve(incoming.stream)),
                     Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
                 }
@@ -202,7 +202,7 @@ impl Listener {
             Listener::Unix(listener) => {
                 let stream = loop {
                     let (stream, _) = listener.accept().await?;
-                    if callers.include(&stream) {
+                    if callers.allows(&stream) {
                         break stream;
                     }
                 };
@@ -224,7 +224,7 @@ async fn accept_peer(stream: Box<dyn Stream>, tls: Option<&Tls>) -> Option<Box<d
     let (mut stream, mut word) = (WatchedStream::without_permit(stream), [0; Handshake::BYTES]);
     stream.read_exact(&mut word).await.ok()?;
     if word == PREAMBLE {
-        return tls.is_none_or(|tls| !tls.demands_peers()).then_some(Box::new(stream));
+        return tls.is_none_or(|tls| !tls.requires_peer_tls()).then_some(Box::new(stream));
     }
     stream.unread(&word);
     let (mut stream, Visitor::Peer { .. }) = tls?.accept(stream).await.ok()? else { return None };
@@ -315,7 +315,7 @@ pub(crate) async fn serve(
                 continue;
             }
             addresses = name.next_addresses() => {
-                own_name::follow(&mut public, &addresses).await;
+                own_name::rebind(&mut public, &addresses).await;
                 continue;
             }
             incoming = in_process.accept(Callers::Any) => (incoming, CallerOrigin::Client, Some("this process")),
@@ -330,8 +330,8 @@ pub(crate) async fn serve(
             Ok(IncomingSocket { stream, from, descriptors }) => {
                 // The node needs the last descriptors for its files. So it closes the least
                 // recently active socket. No minimum idle time applies here.
-                if let Descriptors::Last(max) = descriptors
-                    && context.sockets.free_last(max)
+                if let Descriptors::Critical(max) = descriptors
+                    && context.sockets.free_critical_fd(max)
                 {
                     tokio::time::sleep(CLOSE_PAUSE).await;
                 }
@@ -343,8 +343,8 @@ pub(crate) async fn serve(
                     continue;
                 };
 
-                let is_last = matches!(descriptors, Descriptors::Last(_));
-                permit.state().is_last.store(is_last, Ordering::Relaxed);
+                let is_last = matches!(descriptors, Descriptors::Critical(_));
+                permit.state().has_critical_fd.store(is_last, Ordering::Relaxed);
                 let mut caller = Caller::anonymous(&name_of(&*stream));
                 trusted_as.inspect(|name| caller.trust(name));
                 let stream = WatchedStream::new(stream, &permit);

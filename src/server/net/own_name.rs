@@ -37,7 +37,7 @@ impl NameWatcher {
 }
 
 /// Moves `listener` to one of `addresses`, unless it is there. It stays if none is this machine's.
-pub(super) async fn follow(listener: &mut Option<Listener>, addresses: &[SocketAddr]) {
+pub(super) async fn rebind(listener: &mut Option<Listener>, addresses: &[SocketAddr]) {
     match listener {
         None => {}
         Some(Listener::Tcp(tcp)) if tcp.local_addr().is_ok_and(|at| !addresses.contains(&at)) => {}

@@ -49,11 +49,11 @@ struct PermitTable {
 
 pub(crate) struct SocketState {
     began: Instant,
-    heard_ms: AtomicU64,
+    last_active_ms: AtomicU64,
     /// Set while the socket must not be evicted for another one.
-    kept: AtomicBool,
+    pinned: AtomicBool,
     /// Set if the socket's file descriptor is in the second half of the reserve.
-    pub(super) is_last: AtomicBool,
+    pub(super) has_critical_fd: AtomicBool,
     /// Number of clients on this socket that use a database. They also prevent its eviction.
     requests: AtomicUsize,
     /// Set if the other side would mistake a normal close for the end of an answer.
@@ -146,22 +146,22 @@ impl Sockets {
 
     /// Like [`Sockets::close_idle`]. If `max` idle sockets have one of the last file descriptors,
     /// closes one of those: a lower descriptor would only go to the next socket.
-    pub(super) fn free_last(&self, max: u64) -> bool {
+    pub(super) fn free_critical_fd(&self, max: u64) -> bool {
         let mut taken = self.taken.lock();
-        let idle = taken.sockets.values().filter(|it| !it.is_kept());
-        let last: u64 = idle.map(|it| u64::from(it.is_last.load(Ordering::Relaxed))).sum();
+        let idle = taken.sockets.values().filter(|it| !it.is_pinned());
+        let last: u64 = idle.map(|it| u64::from(it.has_critical_fd.load(Ordering::Relaxed))).sum();
         taken.close_idle(u64::MAX, last >= max)
     }
 }
 
 impl PermitTable {
-    /// Like [`Sockets::close_idle`], but only for sockets with no activity after `heard_ms`.
-    fn close_idle(&mut self, heard_ms: u64, only_last: bool) -> bool {
-        let heard = |state: &SocketState| state.heard_ms.load(Ordering::Relaxed);
-        let others = self.sockets.iter().filter(|(_, state)| !state.is_kept());
-        let others = others.filter(|(_, it)| !only_last || it.is_last.load(Ordering::Relaxed));
-        let longest = others.min_by_key(|(_, state)| heard(state));
-        let Some(id) = longest.filter(|(_, state)| heard(state) <= heard_ms).map(|(id, _)| *id)
+    /// Like [`Sockets::close_idle`], but only for sockets with no activity after `last_active_ms`.
+    fn close_idle(&mut self, last_active_ms: u64, only_critical: bool) -> bool {
+        let last_active = |state: &SocketState| state.last_active_ms.load(Ordering::Relaxed);
+        let others = self.sockets.iter().filter(|(_, state)| !state.is_pinned());
+        let others = others.filter(|(_, it)| !only_critical || it.has_critical_fd.load(Ordering::Relaxed));
+        let longest = others.min_by_key(|(_, state)| last_active(state));
+        let Some(id) = longest.filter(|(_, state)| last_active(state) <= last_active_ms).map(|(id, _)| *id)
         else {
             return false;
         };
@@ -176,27 +176,27 @@ impl SocketState {
     fn new(began: Instant) -> Arc<SocketState> {
         Arc::new(SocketState {
             began,
-            heard_ms: AtomicU64::new(millis(began.elapsed())),
-            kept: AtomicBool::new(false),
-            is_last: AtomicBool::new(false),
+            last_active_ms: AtomicU64::new(millis(began.elapsed())),
+            pinned: AtomicBool::new(false),
+            has_critical_fd: AtomicBool::new(false),
             requests: AtomicUsize::new(0),
             needs_reset: AtomicBool::new(false),
             close: Notify::new(),
         })
     }
 
-    fn is_kept(&self) -> bool {
-        self.kept.load(Ordering::Relaxed) || self.requests.load(Ordering::Relaxed) > 0
+    fn is_pinned(&self) -> bool {
+        self.pinned.load(Ordering::Relaxed) || self.requests.load(Ordering::Relaxed) > 0
     }
 
     /// Waits until the socket has to be closed to make room for another one.
-    pub(crate) async fn closed(&self) {
+    pub(crate) async fn evicted(&self) {
         self.close.notified().await;
     }
 
     /// Sets whether the socket is exempt from eviction.
-    pub(crate) fn keep(&self, kept: bool) {
-        self.kept.store(kept, Ordering::Relaxed);
+    pub(crate) fn set_pinned(&self, pinned: bool) {
+        self.pinned.store(pinned, Ordering::Relaxed);
         self.touch();
     }
 
@@ -214,8 +214,8 @@ impl SocketState {
     }
 
     fn touch(&self) {
-        if !self.kept.load(Ordering::Relaxed) {
-            self.heard_ms.store(millis(self.began.elapsed()), Ordering::Relaxed);
+        if !self.pinned.load(Ordering::Relaxed) {
+            self.last_active_ms.store(millis(self.began.elapsed()), Ordering::Relaxed);
         }
     }
 }
@@ -450,14 +450,14 @@ mod tests {
         let open: Vec<_> = (0..=limits::SOCKETS_SPARE).map(|_| admit().unwrap()).collect();
         tokio::time::advance(Duration::from_millis(10)).await;
         let _client = open[0].for_request().unwrap();
-        open[0].state().keep(true);
+        open[0].state().set_pinned(true);
         open[1].state().touch();
         let new = admit().unwrap();
-        let closed = |permit: &ConnectionPermit| permit.state().closed().now_or_never().is_some();
+        let closed = |permit: &ConnectionPermit| permit.state().evicted().now_or_never().is_some();
         assert!(closed(&open[2]), "the first idle connection without a database");
         assert!(!closed(&open[0]) && !closed(&open[1]) && !closed(&open[3]) && !closed(&new));
-        open.iter().for_each(|permit| permit.state().keep(true));
-        new.state().keep(true);
+        open.iter().for_each(|permit| permit.state().set_pinned(true));
+        new.state().set_pinned(true);
         assert!(admit().is_none(), "no connection is idle");
     }
 
@@ -467,7 +467,7 @@ mod tests {
         let idle = sockets.admit(None, false).unwrap();
         tokio::time::advance(limits::SOCKET_IDLE_MIN).await;
         let permit = sockets.admit(None, true).unwrap();
-        assert!(idle.state().closed().now_or_never().is_some());
+        assert!(idle.state().evicted().now_or_never().is_some());
         assert_eq!(permit.for_request().err(), Some(LimitReached::Descriptors));
         assert!(sockets.admit(None, true).is_some(), "the new connection is served");
     }

@@ -65,7 +65,7 @@ pub(crate) struct Footprint {
     /// Set if the only scan is that of one key in an index.
     pub keyed: Option<KeyedLookup>,
     /// The table of an UPDATE that only adds to one row. It depends on whether that row exists.
-    pub added_to: Option<TableId>,
+    pub incremented: Option<TableId>,
     pub may_read_clock: bool,
     /// Set if it uses a table-valued function, such as `json_each` or `pragma_user_version`.
     pub has_virtual_table: bool,
@@ -157,7 +157,7 @@ impl Footprint {
         if !footprint.has_hidden_effects && only_adds(raw, &without_bookkeeping(&program))? {
             footprint.looked_up.clear();
             footprint.scanned.clear();
-            footprint.added_to = footprint.written.first().copied();
+            footprint.incremented = footprint.written.first().copied();
         }
         if footprint.written.is_empty() && footprint.scanned.len() == 1 && !has_virtual_table {
             footprint.keyed = KeyedLookup::read(raw, roots, &program)?;

@@ -47,7 +47,7 @@ impl LoadedPages {
         if snapshot.is_head() || planted(Bug::ChangedReadSkipped) {
             return usize::MAX;
         }
-        let is_unchanged = |page: &&PageNo| **page == 1 || snapshot.has_newest(**page);
+        let is_unchanged = |page: &&PageNo| **page == 1 || snapshot.is_page_current(**page);
         self.0.lock().iter().flatten().take_while(is_unchanged).count()
     }
 }

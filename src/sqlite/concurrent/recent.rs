@@ -94,7 +94,7 @@ impl RecentUse {
         if let Some((table, version)) = self.unmatched_addition {
             self.table(table, version).scanned = version;
         }
-        self.unmatched_addition = footprint.added_to.map(|table| (table, version));
+        self.unmatched_addition = footprint.incremented.map(|table| (table, version));
 
         if footprint.may_read_clock {
             self.clock.record(version);
@@ -191,7 +191,7 @@ impl RecentUse {
         snapshot: u64,
         version: u64,
     ) -> bool {
-        if self.keys.is_whole_since(snapshot) && search_of(footprint, params, version).is_some() {
+        if self.keys.is_complete_since(snapshot) && search_of(footprint, params, version).is_some() {
             return false;
         }
 
@@ -220,7 +220,7 @@ impl RecentUse {
 
         // A scan for the newest row would not find the row that was committed last.
         let is_scanned = used.scanned > snapshot
-            || used.searched > snapshot && !self.keys.is_whole_since(snapshot);
+            || used.searched > snapshot && !self.keys.is_complete_since(snapshot);
         // One transaction has seen a row that the other has changed, but in the opposite order.
         let shares_a_row = used.writer == version && used.contender > snapshot;
         is_scanned || shares_a_row
@@ -231,7 +231,7 @@ fn search_of(footprint: &Footprint, params: &[Value], version: u64) -> Option<Ke
     let keyed = footprint.keyed.as_ref()?;
     Some(KeySearch {
         table: keyed.table,
-        test: keyed.test.clone(),
+        match_sql: keyed.match_sql.clone(),
         key: keyed.key(params)?,
         version,
     })

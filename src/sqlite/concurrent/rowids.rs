@@ -33,7 +33,7 @@ pub(crate) struct Rowids {
     /// Number of [`RowidsGuard`] values. It changes under the lock of `state`.
     users: AtomicUsize,
     /// Set if holders of the write slot take their rowids from the counters, too.
-    is_for_all: AtomicBool,
+    binds_slot_holders: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -57,7 +57,7 @@ struct RowidCounter {
     /// skips them, but does not jump to them: a huge rolled-back number would raise it for good.
     written: Vec<RangeInclusive<i64>>,
     /// Reserved numbers that no writer has taken.
-    free: BTreeSet<i64>,
+    reserved: BTreeSet<i64>,
     /// AUTOINCREMENT's sequence when a holder of the slot first used this counter. Numbers up to it
     /// may have been written, and deleted again, before the counter existed.
     floor: Option<i64>,
@@ -110,7 +110,7 @@ impl RowidCounter {
     }
 
     fn mark_written(&mut self, rowid: i64) {
-        self.free.remove(&rowid);
+        self.reserved.remove(&rowid);
         if rowid <= self.last || self.written.iter().any(|range| range.contains(&rowid)) {
             return;
         }
@@ -128,7 +128,7 @@ impl State {
     fn counter(&mut self, table: &str) -> Option<&mut RowidCounter> {
         if !self.counters.contains_key(table) {
             if self.counters.len() >= TABLES_MAX {
-                self.counters.retain(|_, counter| !counter.free.is_empty());
+                self.counters.retain(|_, counter| !counter.reserved.is_empty());
             }
             self.counters.insert(table.into(), RowidCounter::default());
         }
@@ -137,7 +137,7 @@ impl State {
 }
 
 impl Rowids {
-    pub(crate) fn count(self: &Arc<Rowids>) -> RowidsGuard {
+    pub(crate) fn register_user(self: &Arc<Rowids>) -> RowidsGuard {
         let _state = self.state.lock();
         self.users.fetch_add(1, Ordering::SeqCst);
         RowidsGuard(self.clone())
@@ -149,21 +149,21 @@ impl Rowids {
         self.users.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn set_for_all(&self, is_for_all: bool) {
-        self.is_for_all.store(is_for_all, Ordering::Relaxed);
+    pub(crate) fn set_binds_slot_holders(&self, binds_slot_holders: bool) {
+        self.binds_slot_holders.store(binds_slot_holders, Ordering::Relaxed);
     }
 
     /// True when each holder of the write slot must leave reserved numbers alone.
-    pub(crate) fn is_for_all(&self) -> bool {
-        self.is_for_all.load(Ordering::Relaxed)
+    pub(crate) fn binds_slot_holders(&self) -> bool {
+        self.binds_slot_holders.load(Ordering::Relaxed)
     }
 
     /// True when SQLite's next rowid may be one that is reserved.
     pub(crate) fn is_contended(&self, table: &str) -> bool {
-        self.state.lock().counters.get(table).is_some_and(|counter| !counter.free.is_empty())
+        self.state.lock().counters.get(table).is_some_and(|counter| !counter.reserved.is_empty())
     }
 
-    /// Returns the first of `count` numbers for the holder of the slot. `None` if SQLite should
+    /// Returns the first of `register_user` numbers for the holder of the slot. `None` if SQLite should
     /// choose them.
     pub(crate) fn take(&self, table: &str, largest: LargestRowids, count: i64) -> Option<i64> {
         let mut state = self.state.lock();
@@ -182,7 +182,7 @@ impl Rowids {
         let mut state = self.state.lock();
         let counter = state.counter(table)?;
         let numbers = counter.draw(largest, count)?;
-        counter.free.extend(numbers.clone());
+        counter.reserved.extend(numbers.clone());
         Some(ReservedRowids {
             rowids: self.clone(),
             table: table.into(),
@@ -239,7 +239,7 @@ impl ReservedRowids {
     /// or 0.
     pub(crate) fn claim(&mut self, sequence: i64) -> bool {
         // A replay can restart, on another thread or with the current time. Its first attempt may
-        // have removed these numbers from `free`, but they are still ours.
+        // have removed these numbers from `reserved`, but they are still ours.
         if self.is_claimed {
             return true;
         }
@@ -247,7 +247,7 @@ impl ReservedRowids {
         let mut state = self.rowids.state.lock();
         let Some(counter) = state.counters.get_mut(&self.table) else { return false };
         let floor = *counter.floor.get_or_insert(sequence);
-        let are_free = || self.numbers.clone().all(|number| counter.free.contains(&number));
+        let are_free = || self.numbers.clone().all(|number| counter.reserved.contains(&number));
         self.is_claimed = *self.numbers.start() > floor && are_free();
         self.is_claimed
     }
@@ -257,7 +257,7 @@ impl Drop for ReservedRowids {
     fn drop(&mut self) {
         if let Some(counter) = self.rowids.state.lock().counters.get_mut(&self.table) {
             for number in self.numbers.clone() {
-                counter.free.remove(&number);
+                counter.reserved.remove(&number);
             }
         }
     }

@@ -97,7 +97,7 @@ impl Connection {
                     let ran = self.step(sql, prepared, params, ExtraParams::Refused, &mut rows)?;
                     let changed = if counts { ran.changes } else { ran.rows };
                     let verb = if ran.wrote { "changed" } else { "returned" };
-                    check(verb, changed, *changes, self.guard.keeps_connection())?;
+                    check(verb, changed, *changes, self.guard.pins_connection())?;
                     all.last_insert_rowid = self.raw.last_insert_rowid();
                     all.total_changes += ran.total_changes;
                     if counts {
@@ -114,7 +114,7 @@ impl Connection {
                 }
                 Ok(())
             };
-            self.keeping_children(sql, || self.with_prepared(sql, step_all))?;
+            self.protecting_child_rows(sql, || self.with_prepared(sql, step_all))?;
         }
         *running = None;
         all.columns = columns;
@@ -123,12 +123,12 @@ impl Connection {
 }
 
 /// Fails if a statement changed an unexpected number of rows, or changed a setting or a temporary
-/// table of the connection (`keeps_connection`).
+/// table of the connection (`pins_connection`).
 fn check(
     verb: &str,
     changed: u64,
     expected: Option<u64>,
-    keeps_connection: bool,
+    pins_connection: bool,
 ) -> Result<(), SqlError> {
     if let Some(expected) = expected
         && expected != changed
@@ -136,7 +136,7 @@ fn check(
         let text = format!("it {verb} {changed} rows, not {expected}; nothing was kept");
         return Err(SqlError::new(code::WRONG_ROW_COUNT as i32, &text));
     }
-    if keeps_connection {
+    if pins_connection {
         let text = "it changes a setting or a temporary table of the connection: run it alone";
         return Err(SqlError::new(ffi::SQLITE_ERROR, text));
     }

@@ -123,7 +123,7 @@ fn may_need_change(sql: SqlText<'_>) -> bool {
 impl Connection {
     /// Sets or removes SQLite's preupdate hook, before `sql` is prepared.
     #[inline]
-    pub(super) fn follow_recording(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
+    pub(super) fn update_capture_hook(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
         let recorder = &self.recorder;
         if self.guard.permission() == Permission::Node {
             // This statement may turn the recording on or off.
@@ -180,7 +180,7 @@ impl Connection {
     }
 
     #[inline]
-    pub(super) fn records(&self, sql: SqlText<'_>) -> bool {
+    pub(super) fn is_captured(&self, sql: SqlText<'_>) -> bool {
         self.recorder.is_on.get()
             && self.guard.permission() != Permission::Node
             && may_need_change(sql)

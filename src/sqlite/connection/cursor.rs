@@ -53,19 +53,19 @@ impl Cursor {
 }
 
 impl Connection {
-    /// Begins a query that [`Connection::read_on`] reads. The statement must only read.
+    /// Begins a query that [`Connection::fetch_rows`] reads. The statement must only read.
     pub(crate) fn open_query(
         &self,
         sql: &str,
         params: Vec<Value>,
-        surplus: ExtraParams,
+        extra_params: ExtraParams,
     ) -> Result<(), SqlError> {
         let sql = SqlText::new(sql);
         let given = params.len();
-        self.transcriber.add_step(sql, &params, surplus, None);
+        self.transcriber.add_step(sql, &params, extra_params, None);
 
         let query = self.prepare(sql).and_then(|CachedStatement { statement, .. }| {
-            if surplus == ExtraParams::Refused && given > statement.parameters() {
+            if extra_params == ExtraParams::Refused && given > statement.parameters() {
                 return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
             }
             self.report_statement(sql, &params)?;
@@ -85,7 +85,7 @@ impl Connection {
     }
 
     /// Reads the open query until the sink is full. Returns `None` when more rows follow.
-    pub(crate) fn read_on(
+    pub(crate) fn fetch_rows(
         &self,
         cancel: &Cancel,
         sink: &mut dyn RowSink,
@@ -100,8 +100,8 @@ impl Connection {
         let slice = || self.transcriber.run_step(sink, self, |sink| cursor.read_slice(sink));
         let read = self.stop.watch_until(until, cancel, slice);
         self.record_scan(cursor.query.statement());
-        self.follow_transaction();
-        let read = self.within_time(read.map_err(|error| self.add_details(error)))?;
+        self.clean_up_if_autocommit();
+        let read = self.explain_timeout(read.map_err(|error| self.add_details(error)))?;
 
         if read.is_none() {
             *self.cursor.borrow_mut() = Some(cursor);

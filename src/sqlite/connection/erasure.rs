@@ -17,20 +17,20 @@ const ANY_KEY: &str = "/* quire */ SELECT 1 FROM main.ev_key LIMIT 1";
 impl Connection {
     /// Handles a client's `PRAGMA secure_delete`. Returns the text to prepare instead, if the
     /// connection is shared and the client asks for the default.
-    pub(super) fn follow_secure_delete(&self, sql: &str) -> Option<&'static str> {
+    pub(super) fn handle_secure_delete(&self, sql: &str) -> Option<&'static str> {
         let setting = pragma::setting(sql).filter(|it| it.name() == pragma::SECURE_DELETE)?;
         if self.is_shared() {
             let is_whole = Pragma::parse_exact(sql).is_some();
             return (is_whole && setting.is_default()).then_some("SELECT 0 AS secure_delete");
         }
-        self.zeroes_freed.set(false);
+        self.has_secure_delete.set(false);
         None
     }
 
     /// Makes SQLite zero the bytes that it frees, if the prepared statement may move keys.
     #[inline]
-    pub(super) fn protect_keys(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
-        if self.zeroes_freed.get() {
+    pub(super) fn ensure_secure_delete(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
+        if self.has_secure_delete.get() {
             return Ok(());
         }
         // The authorizer sees no write of keys in VACUUM, REINDEX or ALTER. With `auto_vacuum`,
@@ -45,7 +45,7 @@ impl Connection {
                 && !self.only_frees(sql.text)?
         {
             self.stop.uncounted(|| self.execute_internal("PRAGMA main.secure_delete = ON"))?;
-            self.zeroes_freed.set(true);
+            self.has_secure_delete.set(true);
         }
         Ok(())
     }
@@ -64,7 +64,7 @@ impl Connection {
         let has_row = || self.run_own_statement(ANY_KEY, |it| it.exists([]));
         self.stop.uncounted(|| {
             let has_table = self.unguarded(|| self.raw.table_exists(Some("main"), "ev_key"))?;
-            if has_table { self.keeping_deferral(has_row) } else { Ok(false) }
+            if has_table { self.preserving_deferral(has_row) } else { Ok(false) }
         })
     }
 }

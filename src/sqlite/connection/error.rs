@@ -76,7 +76,7 @@ impl SqlError {
 
     /// True when this error can make SQLite roll back the transaction, even in a statement that
     /// only reads.
-    pub(super) fn undoes(&self) -> bool {
+    pub(super) fn may_roll_back(&self) -> bool {
         matches!(self.primary(), ffi::SQLITE_NOMEM | ffi::SQLITE_IOERR | ffi::SQLITE_FULL)
     }
 

@@ -3,7 +3,7 @@
 //! Foreign keys start on in Quire, and off in SQLite. With foreign keys on, DROP TABLE fires the
 //! ON DELETE actions. So a migration that keeps all rows in SQLite would delete rows here.
 //!
-//! *Invariant*: [`Connection::keeping_children`] leaves the connection's setting as it was. While a
+//! *Invariant*: [`Connection::protecting_child_rows`] leaves the connection's setting as it was. While a
 //! client may wrongly believe that foreign keys are off, no change by an action of a foreign key is
 //! kept.
 
@@ -67,7 +67,7 @@ pub(crate) enum KeyActions {
 pub(crate) struct KeyRules {
     pub actions: KeyActions,
     /// The client has explicitly turned foreign keys on, so a DROP TABLE may delete child rows.
-    pub are_chosen: bool,
+    pub is_explicitly_on: bool,
     pub in_transaction: bool,
     /// The schema gate or `quire migrate` runs the statement, and detects table rebuilds itself.
     pub is_migration: bool,
@@ -144,7 +144,7 @@ impl Connection {
     /// Calls `run`, which prepares and steps `sql`. A DROP TABLE keeps its child rows in a table
     /// rebuild. Otherwise it may delete them only if the client has turned foreign keys on.
     #[inline]
-    pub(super) fn keeping_children<T>(
+    pub(super) fn protecting_child_rows<T>(
         &self,
         sql: SqlText<'_>,
         run: impl FnOnce() -> Result<T, SqlError>,
@@ -160,13 +160,13 @@ impl Connection {
         }
 
         let is_rebuild =
-            self.keeping_deferral(|| self.unguarded(|| self.is_rebuild(&table, &rules)));
+            self.preserving_deferral(|| self.unguarded(|| self.is_rebuild(&table, &rules)));
         if is_rebuild.map_err(|error| with_cause(&self.link, error))? {
             self.set_foreign_keys(false)?;
             let dropped = run();
             self.set_foreign_keys(true)?;
             dropped
-        } else if rules.are_chosen || rules.actions == KeyActions::Refused {
+        } else if rules.is_explicitly_on || rules.actions == KeyActions::Refused {
             run()
         } else {
             self.saving_lost_rows(&table, run)
@@ -245,7 +245,7 @@ impl Connection {
 
     /// Runs a read of the node between two transactions of the client. SQLite would reset the
     /// client's `PRAGMA defer_foreign_keys` after that read.
-    pub(crate) fn keeping_deferral<T>(
+    pub(crate) fn preserving_deferral<T>(
         &self,
         read: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {

@@ -65,13 +65,13 @@ impl Connection {
     /// `PRAGMA integrity_check` does, or if the schema needs something that the node does not have.
     pub(crate) fn check_imported(&self, all: bool, cancel: &Cancel) -> Result<(), SqlError> {
         let count =
-            self.texts("SELECT count(*) FROM sqlite_schema", &[], cancel).map_err(broken)?;
+            self.texts("SELECT count(*) FROM sqlite_schema", &[], cancel).map_err(as_damaged_file)?;
         let count: u64 = count.concat().concat().parse().unwrap_or(0);
         let mut problems = Vec::new();
         let mut from = Some(i64::MIN);
         // Reads one definition at a time, because the schema may be large.
         for _ in 0..count {
-            let (rowid, definition) = self.next_definition(from, cancel).map_err(broken)?;
+            let (rowid, definition) = self.next_definition(from, cancel).map_err(as_damaged_file)?;
             from = rowid.checked_add(1);
             let problem = if definition.misuses_reserved() {
                 Some(NAMES_RESERVED.to_owned())
@@ -94,7 +94,7 @@ impl Connection {
         if !all {
             return Ok(());
         }
-        let found = self.texts("PRAGMA integrity_check(1)", &[], cancel).map_err(broken)?;
+        let found = self.texts("PRAGMA integrity_check(1)", &[], cancel).map_err(as_damaged_file)?;
         match found.first().and_then(|row| row.first()).map(String::as_str) {
             Some("ok") | None => Ok(()),
             Some(problem) => Err(explain(problem)),
@@ -102,7 +102,7 @@ impl Connection {
     }
 
     /// Returns the row of `_quire_changes_kept`, if the database records its changes.
-    pub(crate) fn read_recording(&self) -> Result<Option<[i64; 3]>, SqlError> {
+    pub(crate) fn read_capture_settings(&self) -> Result<Option<[i64; 3]>, SqlError> {
         let sql = "SELECT recording, seconds, bytes FROM _quire_changes_kept LIMIT 1";
         let row = match self.texts(sql, &[], &Cancel::default()) {
             Err(error) if error.is_no_table() => return Ok(None),
@@ -209,7 +209,7 @@ fn explain(problem: &str) -> SqlError {
     let is_of_rows =
         ["CHECK constraint failed", "NULL value in", "non-", "NUMERIC value", "TEXT value"];
     let remedy = if let Some(of_pages) = problem.strip_prefix("*** in database main ***\n") {
-        return broken(SqlError::new(ffi::SQLITE_CORRUPT, of_pages));
+        return as_damaged_file(SqlError::new(ffi::SQLITE_CORRUPT, of_pages));
     } else if problem.starts_with("non-unique") {
         "remove the duplicates and run REINDEX"
     } else if is_of_rows.iter().any(|start| problem.starts_with(start)) {
@@ -219,13 +219,13 @@ fn explain(problem: &str) -> SqlError {
     } else if problem.contains("index ") {
         "an index differs from its table, so run REINDEX"
     } else {
-        return broken(SqlError::new(ffi::SQLITE_CORRUPT, problem));
+        return as_damaged_file(SqlError::new(ffi::SQLITE_CORRUPT, problem));
     };
     SqlError::new(ffi::SQLITE_ERROR, &format!("{}: {remedy}{ADVICE_NO_CHECK}", shown(problem)))
 }
 
 /// Rewords a corruption error so that it blames the imported file.
-fn broken(error: SqlError) -> SqlError {
+fn as_damaged_file(error: SqlError) -> SqlError {
     let codes = [ffi::SQLITE_CORRUPT, ffi::SQLITE_NOTADB, ffi::SQLITE_ERROR];
     if error.cause.is_some() || !codes.contains(&error.primary()) {
         return error;

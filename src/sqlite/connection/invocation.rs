@@ -21,18 +21,18 @@ pub struct Invocation<'a> {
 #[derive(Clone, Copy)]
 pub enum InvokedSql<'a> {
     /// One statement. Missing parameters are NULL.
-    One { sql: SqlText<'a>, params: &'a [Value], surplus: ExtraParams },
+    One { sql: SqlText<'a>, params: &'a [Value], extra_params: ExtraParams },
     /// One statement that any error undoes, also under the conflict rule FAIL.
-    Whole { sql: SqlText<'a>, params: &'a [Value] },
+    Atomic { sql: SqlText<'a>, params: &'a [Value] },
     /// For each statement, the sink gets a row with `last_insert_rowid()` and `changes()`.
     Batch(&'a [BatchStatement]),
 }
 
 impl<'a> Invocation<'a> {
     /// One statement without a request id.
-    pub fn new(sql: &'a str, params: &'a [Value], surplus: ExtraParams) -> Invocation<'a> {
+    pub fn new(sql: &'a str, params: &'a [Value], extra_params: ExtraParams) -> Invocation<'a> {
         let sql = SqlText::new(sql);
-        Invocation { statements: InvokedSql::One { sql, params, surplus }, request: None }
+        Invocation { statements: InvokedSql::One { sql, params, extra_params }, request: None }
     }
 }
 
@@ -54,23 +54,23 @@ impl Connection {
         cancel: &Cancel,
         sink: &mut dyn RowSink,
     ) -> Result<ExecSummary, SqlError> {
-        if budget == StepBudget::Short && !sink.begin(Delivery::Quick) {
+        if budget == StepBudget::Short && !sink.begin(Delivery::OneMessage) {
             return Err(SqlError::over_budget());
         }
-        self.within(budget, cancel, || match (invocation.statements, invocation.request) {
-            (InvokedSql::One { sql, params, surplus }, None) => {
-                self.prepare_and_step(sql, params, surplus, sink)
+        self.with_budget(budget, cancel, || match (invocation.statements, invocation.request) {
+            (InvokedSql::One { sql, params, extra_params }, None) => {
+                self.prepare_and_step(sql, params, extra_params, sink)
             }
-            (InvokedSql::One { sql, params, surplus }, Some(request)) => {
-                self.once(request, sql, params, surplus, sink)
+            (InvokedSql::One { sql, params, extra_params }, Some(request)) => {
+                self.execute_once(request, sql, params, extra_params, sink)
             }
-            (InvokedSql::Whole { sql, params }, request) => self.whole(request, sql, params, sink),
+            (InvokedSql::Atomic { sql, params }, request) => self.execute_atomic(request, sql, params, sink),
             (InvokedSql::Batch(batch), request) => self.batch(request, batch, sink),
         })
     }
 
     /// Runs `work`, and interrupts it when `budget` is used up.
-    pub(super) fn within<T>(
+    pub(super) fn with_budget<T>(
         &self,
         budget: StepBudget,
         cancel: &Cancel,
@@ -78,12 +78,12 @@ impl Connection {
     ) -> Result<T, SqlError> {
         if budget == StepBudget::Unlimited {
             let done = self.stop.watch_until(self.stop.deadline(), cancel, work);
-            return self.within_time(done);
+            return self.explain_timeout(done);
         }
 
         // One step can take seconds with a huge value, and cannot be interrupted.
         let usual = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, limits::VALUE_BYTES_MAX)?;
-        let done = self.stop.quickly(work);
+        let done = self.stop.with_short_budget(work);
         // This fails only for a negative limit.
         let _ = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, usual);
 
@@ -98,7 +98,7 @@ impl Connection {
     }
 
     /// Adds the time limit to the error message if that limit stopped the statement.
-    pub(super) fn within_time<T>(&self, done: Result<T, SqlError>) -> Result<T, SqlError> {
+    pub(super) fn explain_timeout<T>(&self, done: Result<T, SqlError>) -> Result<T, SqlError> {
         match self.stop.take_timed_out() {
             Some(max) => done.map_err(|error| timed_out(error, max)),
             None => done,

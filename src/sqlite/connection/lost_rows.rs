@@ -119,7 +119,7 @@ impl Connection {
         drop: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         let children =
-            self.keeping_deferral(|| self.hidden_from_client(|| self.find_children(parent)))?;
+            self.preserving_deferral(|| self.hidden_from_client(|| self.find_children(parent)))?;
         if children.is_empty() {
             return drop();
         }
@@ -210,12 +210,12 @@ impl Connection {
                 .execute_batch(&format!("CREATE TABLE {rows} AS {missing}; DROP TABLE {before}"))?;
             self.compare(loss, &rows)?;
         }
-        self.hold_commit()
+        self.update_commit_veto()
     }
 
     /// Runs `step`, which steps the writing statement `sql`, and sees which lost rows are back.
     #[inline]
-    pub(super) fn following_lost_rows<T>(
+    pub(super) fn tracking_lost_rows<T>(
         &self,
         sql: SqlText<'_>,
         step: impl FnOnce() -> Result<T, SqlError>,
@@ -231,16 +231,16 @@ impl Connection {
 
         let followed = self.hidden_from_client(|| {
             for (root, loss) in losses {
-                self.follow_loss(sql, root, loss)?;
+                self.recheck_loss(sql, root, loss)?;
             }
-            self.hold_commit()
+            self.update_commit_veto()
         });
         // If the check fails, the client gets an error, so the statement's effect must be undone.
         followed.inspect_err(|_| self.roll_back()).map(|()| done)
     }
 
     /// `root` is the root page that the table had before `sql`, if the table was there.
-    fn follow_loss(
+    fn recheck_loss(
         &self,
         sql: SqlText<'_>,
         root: Option<i64>,
@@ -349,7 +349,7 @@ impl Connection {
     }
 
     /// Lets the commit hook refuse while a loss is listed. Removes an empty list.
-    fn hold_commit(&self) -> Result<(), SqlError> {
+    fn update_commit_veto(&self) -> Result<(), SqlError> {
         let refusal = self.losses()?.first().map(Loss::refusal);
         if refusal.is_none() {
             self.raw.execute_batch(&format!("DROP TABLE IF EXISTS temp.{LIST}"))?;

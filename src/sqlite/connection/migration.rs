@@ -13,7 +13,7 @@ impl Connection {
     /// prepare instead. Outside a transaction, the guard refuses it as an unknown PRAGMA.
     pub(super) fn switch_foreign_keys(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
         if sql == quire_schema::FIRE_ACTIONS {
-            // The session has already acted on it: see `follow_choice_of_keys`.
+            // The session has already acted on it: see `track_foreign_keys`.
             return Ok(Some(NOTHING));
         }
         let Some(on) = quire_schema::foreign_keys_switch(sql) else { return Ok(None) };

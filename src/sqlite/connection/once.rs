@@ -230,17 +230,17 @@ impl Connection {
     ///
     /// Afterwards, counters such as `changes()` include the node's writes to `_quire_requests`.
     /// [`Connection::set_counters`] sets them back to the session's values.
-    pub(super) fn once(
+    pub(super) fn execute_once(
         &self,
         request: &OnceRequest,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: ExtraParams,
+        extra_params: ExtraParams,
         sink: &mut dyn RowSink,
     ) -> Result<ExecSummary, SqlError> {
         let fingerprint = fingerprint([(sql.text, params)]);
         let ran = self.find_or_run(request, fingerprint, sink, |sink| {
-            self.step_numbered(sql, params, surplus, sink)
+            self.step_numbered(sql, params, extra_params, sink)
         });
         ran.map_err(|error| self.add_details(error))
     }
@@ -256,16 +256,16 @@ impl Connection {
     ) -> Result<ExecSummary, SqlError> {
         self.begin_statement();
         self.check_valid()?;
-        self.follow_statistics()?;
+        self.refresh_statistics()?;
         self.run_own_statement(BEGIN, execute)?;
         if let Some(stored) = self.find(request).transpose() {
             self.roll_back();
-            return answer_again(stored?, fingerprint, sink);
+            return replay_result(stored?, fingerprint, sink);
         }
 
-        let ran = self.once_within(request, fingerprint, sink, work).and_then(|ran| {
+        let ran = self.run_and_store(request, fingerprint, sink, work).and_then(|ran| {
             let committed = heap::unlimited(|| self.run_own_statement(COMMIT, execute));
-            self.unless_committed(committed).and(ran)
+            self.ok_if_committed(committed).and(ran)
         });
         self.roll_back();
         ran
@@ -273,7 +273,7 @@ impl Connection {
 
     /// Runs `work` and stores its result. `Ok(Err(_))` means that `work` failed but kept changes.
     /// The caller commits on every `Ok`.
-    fn once_within(
+    fn run_and_store(
         &self,
         request: &OnceRequest,
         fingerprint: u64,
@@ -296,7 +296,7 @@ impl Connection {
             }
             Err(_) => return result.map(Ok),
         };
-        self.remember(request, &stored)?;
+        self.store_result(request, &stored)?;
         Ok(result)
     }
 
@@ -359,7 +359,7 @@ impl Connection {
     }
 
     /// Stores the result of `request` in the open transaction, and deletes the oldest rows.
-    pub fn remember(&self, request: &OnceRequest, stored: &StoredResult) -> Result<(), SqlError> {
+    pub fn store_result(&self, request: &OnceRequest, stored: &StoredResult) -> Result<(), SqlError> {
         if planted(Bug::RequestForgotten) {
             return Ok(());
         }
@@ -367,7 +367,7 @@ impl Connection {
         let result = stored.encode()?;
         let before = match self.run_own_statement(table.last, last) {
             Err(error) if error.is_no_table() => {
-                self.protect_keys(SqlText::new("CREATE TABLE"))?;
+                self.ensure_secure_delete(SqlText::new("CREATE TABLE"))?;
                 let create = format!("{MARK} CREATE TABLE main.{}{COLUMNS}", table.name);
                 self.run_own_statement(&create, execute)?;
                 None
@@ -393,7 +393,7 @@ impl Connection {
 
     /// Stores the result of a client's open transaction, just before the client's COMMIT runs. An
     /// error leaves the transaction unchanged.
-    pub fn remember_transaction(
+    pub fn store_transaction_result(
         &self,
         request: &OnceRequest,
         stored: &StoredResult,
@@ -402,9 +402,9 @@ impl Connection {
         self.check_valid()?;
         let saved = self.execute_internal("SAVEPOINT quire_request");
         let remembered = saved.and_then(|()| {
-            let remembered = self.remember_despite_query_only(request, stored);
+            let remembered = self.store_despite_query_only(request, stored);
             if remembered.is_err() {
-                self.forget_transaction();
+                self.undo_transaction_result();
             }
             remembered
         });
@@ -412,7 +412,7 @@ impl Connection {
     }
 
     /// A client may set `PRAGMA query_only` after its last write, and SQLite still commits.
-    fn remember_despite_query_only(
+    fn store_despite_query_only(
         &self,
         request: &OnceRequest,
         stored: &StoredResult,
@@ -422,19 +422,19 @@ impl Connection {
             self.unguarded(read).unwrap_or(false)
         };
         // Check the PRAGMA only after a refusal, so that other COMMITs do not pay for it.
-        match self.remember(request, stored) {
+        match self.store_result(request, stored) {
             Err(error) if error.code == ffi::SQLITE_READONLY && is_query_only() => {}
             remembered => return remembered,
         }
 
         self.execute_internal("PRAGMA query_only = OFF")?;
-        let remembered = self.remember(request, stored);
+        let remembered = self.store_result(request, stored);
         self.execute_internal("PRAGMA query_only = ON")?;
         remembered
     }
 
-    /// Undoes [`Connection::remember_transaction`] if the transaction was not committed.
-    pub fn forget_transaction(&self) {
+    /// Undoes [`Connection::store_transaction_result`] if the transaction was not committed.
+    pub fn undo_transaction_result(&self) {
         self.enter();
         let undo = "ROLLBACK TO quire_request; RELEASE quire_request";
         if !self.is_autocommit()
@@ -512,7 +512,7 @@ fn last(statement: &mut Statement<'_>) -> rusqlite::Result<Option<NewestRow>> {
     Ok(row.map(|(position, at, bytes)| NewestRow { position, at, bytes }))
 }
 
-fn answer_again(
+fn replay_result(
     stored: StoredResult,
     fingerprint: u64,
     sink: &mut dyn RowSink,

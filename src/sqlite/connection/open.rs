@@ -68,7 +68,7 @@ impl Connection {
             counters: Arc::default(),
             schema_version: AtomicI64::new(-1),
             fail_in_schema: Cell::new(None),
-            zeroes_freed: Cell::new(false),
+            has_secure_delete: Cell::new(false),
             key_rules: RefCell::default(),
             lost_rows: LostRows::default(),
             client_functions: RefCell::default(),
@@ -110,7 +110,7 @@ impl Connection {
         let link = self.link.clone();
         // The progress handler stops a statement by returning true. SQLite also calls it after a
         // commit. It must return false then, or a committed statement is reported as interrupted.
-        let is_due = move || !link.has_committed() && (stop.is_due() || link.is_ended());
+        let is_due = move || !link.has_committed() && (stop.should_stop() || link.is_ended());
         raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
 
         raw.commit_hook(Some(self.commit_veto.hook()))?;

@@ -34,9 +34,9 @@ impl<'a> Columns<'a> {
         self.iter().map(|column| column.name)
     }
 
-    /// Calls `look` for each column.
-    pub fn each<T>(self, look: impl FnMut(Column<'_>) -> T) -> impl Iterator<Item = T> {
-        self.iter().map(look)
+    /// Calls `visit` for each column.
+    pub fn each<T>(self, visit: impl FnMut(Column<'_>) -> T) -> impl Iterator<Item = T> {
+        self.iter().map(visit)
     }
 
     pub(crate) fn iter(self) -> impl Iterator<Item = Column<'a>> {
@@ -59,7 +59,7 @@ pub trait RowSink {
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError>;
 
     /// Tells the sink that a statement starts or restarts, and how its rows will be sent. Returns
-    /// false to refuse [`Delivery::Quick`]. For other deliveries the result is ignored.
+    /// false to refuse [`Delivery::OneMessage`]. For other deliveries the result is ignored.
     fn begin(&mut self, delivery: Delivery) -> bool {
         let _ = delivery;
         true
@@ -80,12 +80,12 @@ pub trait RowSink {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// All rows in one message. If they do not fit, the statement runs again as `Stream` or `Hold`.
-    Quick,
+    /// All rows in one message. If they do not fit, the statement runs again as `Stream` or `Buffered`.
+    OneMessage,
     /// The rows are read in batches. Each batch is sent before the next one is read.
     Stream,
     /// All rows together, after the statement has ended.
-    Hold,
+    Buffered,
 }
 
 /// Sink that forwards to another sink, and records whether that sink returned an error.

@@ -17,7 +17,7 @@ impl Connection {
     /// Loads the schema again if another connection has changed it. SQLite itself notices a change
     /// only when a statement reads a table. Without this function, PRAGMAs about the schema,
     /// EXPLAIN, REINDEX and `SELECT *` in a union would use the old schema.
-    pub(super) fn follow_schema(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
+    pub(super) fn refresh_schema(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
         if self.link.knows_schema() || sql.control().is_some() {
             return Ok(());
         }
@@ -36,7 +36,7 @@ impl Connection {
         };
 
         // The connection may have cached the head's schema, and now reads the applied version.
-        let may_be_ahead = self.link.has_schema_beyond(version);
+        let may_be_ahead = self.link.head_schema_differs(version);
         if self.schema_version.swap(version, Ordering::Relaxed) != version || may_be_ahead {
             self.forget_schema()?;
         }

@@ -53,7 +53,7 @@ impl Connection {
 
     /// Makes SQLite load newer statistics. Call this before anything that may take a snapshot, such
     /// as `BEGIN IMMEDIATE`: a transaction that has read or written keeps its statistics.
-    pub(super) fn follow_statistics(&self) -> Result<(), SqlError> {
+    pub(super) fn refresh_statistics(&self) -> Result<(), SqlError> {
         let analyzed = self.statistics.analyzed.0.load(Ordering::Relaxed);
         if analyzed != self.statistics.loaded.get()
             && !self.link.holds_version()

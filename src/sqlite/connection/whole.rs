@@ -17,7 +17,7 @@ fn has_fail(sql: &str) -> bool {
 
 impl Connection {
     /// True when `sql` may fail and keep some of its changes. The caller holds the write slot.
-    pub(crate) fn may_keep_part(&self, sql: &str) -> bool {
+    pub(crate) fn may_fail_partially(&self, sql: &str) -> bool {
         has_fail(sql) || self.schema_has_fail().unwrap_or(true)
     }
 
@@ -38,7 +38,7 @@ impl Connection {
         Some(found)
     }
 
-    pub(super) fn whole(
+    pub(super) fn execute_atomic(
         &self,
         request: Option<&OnceRequest>,
         sql: SqlText<'_>,

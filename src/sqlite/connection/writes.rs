@@ -24,7 +24,7 @@ impl Connection {
         let stepped = if returning {
             self.step_returning(statement, sink, &mut changes)
         } else {
-            self.unless_committed(step_all(statement, sink))
+            self.ok_if_committed(step_all(statement, sink))
         };
 
         let interrupted =
@@ -76,7 +76,7 @@ impl Connection {
             } else {
                 self.commit_veto.reset_without_commit(statement);
             }
-            return self.unless_committed(stepped);
+            return self.ok_if_committed(stepped);
         }
 
         let mut sink = WatchedSink { sink, refused: false };
@@ -84,7 +84,7 @@ impl Connection {
             let stepped = step_all(statement, &mut sink);
             // At the savepoint's end, FTS5 writes its index, which overwrites `changes()`.
             *changes = Some(self.raw.changes());
-            let lacks_row = |error: &SqlError| error.undoes() || error.code == ffi::SQLITE_TOOBIG;
+            let lacks_row = |error: &SqlError| error.may_roll_back() || error.code == ffi::SQLITE_TOOBIG;
             let undo = sink.refused || stepped.as_ref().is_err_and(lacks_row);
             (stepped, undo)
         })
@@ -116,7 +116,7 @@ impl Connection {
         // If the savepoint is the whole transaction, RELEASE commits. RELEASE can fail and leave
         // the savepoint open, so the changes are then undone below.
         let released = undone.and_then(|()| self.execute_internal("RELEASE quire_internal"));
-        let released = self.unless_committed(released);
+        let released = self.ok_if_committed(released);
         let undo_all = "ROLLBACK TO quire_internal; RELEASE quire_internal";
         if released.is_err() && (alone || self.execute_internal(undo_all).is_err()) {
             self.roll_back();

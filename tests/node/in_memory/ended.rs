@@ -25,7 +25,7 @@ struct Slices;
 
 impl RowSink for Slices {
     fn begin(&mut self, delivery: Delivery) -> bool {
-        delivery != Delivery::Quick
+        delivery != Delivery::OneMessage
     }
 
     fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {

@@ -61,7 +61,7 @@ async fn at_most_eight_parts_of_one_mib_stand_before_another_write() {
     })
     .await;
     for id in (1..=3).filter(|id| *id != leader) {
-        trio.member(id).core().set_candidate(false);
+        trio.member(id).core().set_may_campaign(false);
     }
     trio.net.cut(&address(leader));
     // The clock moves only when no task has work, so this waits until the proposer rests.

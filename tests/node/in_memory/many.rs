@@ -122,7 +122,7 @@ async fn a_large_record_is_written_less_often() {
             client.create_database(&format!("brief{number}")).await.unwrap();
             client.drop_database(&format!("brief{number}")).await.unwrap();
             tokio::time::sleep(Duration::from_millis(2500)).await;
-            records.insert(member.catalog().recorded().last);
+            records.insert(member.catalog().checkpointed().last);
         }
         records.len()
     };

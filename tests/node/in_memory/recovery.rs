@@ -16,7 +16,7 @@ async fn an_old_member_asks_its_stored_members_before_it_runs() {
         trio.stop(id).await;
     }
     trio.configure = |config| config.join.clear();
-    let recovered = OfflineNode::look_at(Arc::new(trio.disks[&3].clone())).unwrap();
+    let recovered = OfflineNode::from_disk(Arc::new(trio.disks[&3].clone())).unwrap();
     recovered.take_over(&SplitMix::new(9)).unwrap();
     trio.run(3).await;
 

@@ -75,7 +75,7 @@ impl RowSink for Slices {
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
         self.rows.push(values.iter().copied());
         self.in_slice += 1;
-        if self.in_slice == SLICE_ROWS && self.delivery == Some(Delivery::Quick) {
+        if self.in_slice == SLICE_ROWS && self.delivery == Some(Delivery::OneMessage) {
             return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));
         }
         Ok(())

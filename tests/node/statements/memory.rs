@@ -240,7 +240,7 @@ async fn ten_databases_share_the_memory_for_pages() {
         exec(session, "COMMIT").await.unwrap();
         exec(&mut modest, "INSERT INTO t VALUES(1)").await.unwrap();
     }
-    let (heap, spilled) = trio.member(1).catalog().overlay_held();
+    let (heap, spilled) = trio.member(1).catalog().overlay_usage();
     assert!(heap <= limits::PAGES_HEAP_BYTES_MAX as u64, "{heap} bytes in memory");
     assert!(heap + spilled > 160_000_000, "{heap} and {spilled} bytes: not yet in the base");
     assert_eq!(ask(&mut modest, "SELECT count(*) FROM t").await.unwrap(), "20");

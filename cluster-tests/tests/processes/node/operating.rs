@@ -165,7 +165,7 @@ async fn a_node_that_lacks_the_secret_says_so() -> Result<()> {
         node.logs(words).await?;
     }
     // With another secret, a founder names the cause too.
-    fs::write(secure.file("other"), Secret::draw())?;
+    fs::write(secure.file("other"), Secret::generate())?;
     let (own, other) = (cluster_tests::free_address()?, secure.file("other"));
     let words = format!("--address {own} --cluster {member},{own} --secret-file {other}");
     names::Process::plain(&words)?.logs("both nodes need the same secret").await

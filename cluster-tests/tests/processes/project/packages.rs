@@ -76,7 +76,7 @@ async fn wait_until_whole(machine: &Machine) -> Result<()> {
 async fn operate(dir: &Path, install: &str, upgrade: &str) -> Result<Vec<Machine>> {
     let addresses: Vec<_> = free_ports(3)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     std::fs::copy(last_release()?, dir.join("old"))?;
-    std::fs::write(dir.join("secret"), quire::internal::tls::Secret::draw())?;
+    std::fs::write(dir.join("secret"), quire::internal::tls::Secret::generate())?;
     write_chinook(&dir.join("music.db"))?;
 
     let mut machines = Vec::new();

@@ -77,7 +77,7 @@ async fn one_import_serves_all_members_until_the_secret_changes() -> Result<()> 
         }
     }
 
-    let new = Secret::draw();
+    let new = Secret::generate();
     std::fs::write(secure.file("new"), &new)?;
     let next = browser_ca(&secure.file("new"), "db1")?;
     std::fs::write(secure.file("secret"), new + &std::fs::read_to_string(secure.file("secret"))?)?;

@@ -295,7 +295,7 @@ async fn new_files_are_used_without_a_restart_and_wrong_ones_are_not() -> Result
 #[tokio::test(flavor = "multi_thread")]
 async fn the_secret_is_replaced_in_three_steps() -> Result<()> {
     let mut secure = Secure::start(Options::new(3)).await?;
-    let (old, new) = (std::fs::read_to_string(secure.file("secret"))?, Secret::draw());
+    let (old, new) = (std::fs::read_to_string(secure.file("secret"))?, Secret::generate());
     secure.as_admin().await?.create("shop", "CREATE TABLE t(n)").await?;
     let bearer = format!("Bearer {}", secure.admin);
     let invitation =

@@ -29,12 +29,12 @@ fn time_of(piece: &TimelineFile) -> u64 {
 /// Returns the timeline that leads to the last file of the run `id`, without later runs.
 fn timeline_of(timelines: &[Timeline], id: u64) -> Option<Timeline> {
     let with_run =
-        timelines.iter().filter(|timeline| timeline.pieces.iter().any(|it| run_of(it) == id));
+        timelines.iter().filter(|timeline| timeline.files.iter().any(|it| run_of(it) == id));
     // After a fork, the other timeline has only the start of the run.
     let mut timeline =
-        with_run.min_by_key(|timeline| timeline.pieces.iter().map(run_of).max())?.clone();
+        with_run.min_by_key(|timeline| timeline.files.iter().map(run_of).max())?.clone();
     // A file that was cut to nothing is as lost as a missing one.
-    timeline.pieces.retain(|it| run_of(it) <= id && it.file.bytes > 0);
+    timeline.files.retain(|it| run_of(it) <= id && it.file.bytes > 0);
     Some(timeline)
 }
 
@@ -56,7 +56,7 @@ impl RunCondition {
         spans.iter().any(|span| (span.first_version..=span.last_version).contains(&version))
     }
 
-    /// True when files are missing that a restore to a time from `start_ms` on needs. The run has
+    /// True when files are missing that a restore to a time from `retention_start_ms` on needs. The run has
     /// written all commits up to `version`.
     pub fn has_lost_history(&self, version: u64, start_ms: u64) -> bool {
         let Some(timeline) = &self.timeline else { return true };
@@ -121,7 +121,7 @@ async fn is_for(piece: Option<&TimelineFile>, keys: &Recipients) -> Result<bool>
     if keys.is_empty() || !file.name.is_encrypted {
         return Ok(keys.is_empty() && !file.name.is_encrypted);
     }
-    match keys.are_those_of(&file.path, file.bytes).await {
+    match keys.match_file(&file.path, file.bytes).await {
         Err(error) if DestinationError::is_missing(&error) => Ok(false),
         checked => checked,
     }

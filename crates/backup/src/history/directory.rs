@@ -44,7 +44,7 @@ impl Timeline {
     pub async fn list_again(&mut self) -> Result<()> {
         let mut listed = ArchiveListing::list_names(self.directory.clone()).await?;
         listed.retain_runs(|run| self.runs.contains(&run));
-        self.pieces = listed.timeline(self.run()).pieces;
+        self.files = listed.timeline(self.run()).files;
         Ok(())
     }
 }
@@ -270,18 +270,18 @@ impl ArchiveListing {
             name: self.name.clone(),
             directory: self.path.clone(),
             replaced_by: None,
-            pieces,
+            files: pieces,
             tip: runs.iter().find_map(|run| self.tips.get(run)).cloned(),
             runs,
             link,
             is_forked: false,
             end: None,
             manifest: None,
-            disputed_from: None,
+            diverged_from: None,
             recovered_until: None,
             begin: None,
             succession: None,
-            namesakes: Vec::new(),
+            clusters_without_files: Vec::new(),
         }
     }
 
@@ -308,7 +308,7 @@ impl ArchiveListing {
         })
     }
 
-    /// Returns the files that no restore to a time from `start_ms` on needs, the oldest first.
+    /// Returns the files that no restore to a time from `retention_start_ms` on needs, the oldest first.
     fn expired(&self, start_ms: u64) -> Vec<&Arc<ArchiveFile>> {
         let mut needed = BTreeSet::new();
         for timeline in self.timelines() {
@@ -319,14 +319,14 @@ impl ArchiveListing {
                 continue;
             }
 
-            // A restore to `start_ms` begins with the newest backup before that time. Without
+            // A restore to `retention_start_ms` begins with the newest backup before that time. Without
             // such a backup, all files are needed.
             let base =
                 timeline.backups().rev().find(|backup| backup.file.name.latest_ms <= start_ms);
             if let Some(base) = base {
                 needed.insert(base.file.name.to_string());
             }
-            for piece in &timeline.pieces {
+            for piece in &timeline.files {
                 if base.is_none_or(|base| piece.to > base.to) {
                     needed.insert(piece.file.name.to_string());
                 }
@@ -345,7 +345,7 @@ impl ArchiveListing {
         expired
     }
 
-    /// True when [`ArchiveListing::expire`] may find work, if the retention period begins at `start_ms`.
+    /// True when [`ArchiveListing::expire`] may find work, if the retention period begins at `retention_start_ms`.
     pub fn has_expired_files(&self, start_ms: u64) -> bool {
         !self.expired(start_ms).is_empty()
     }

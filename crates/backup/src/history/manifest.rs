@@ -191,18 +191,18 @@ impl Manifest {
 
     /// True when this unnamed cluster may have replaced `named`, which is called `name`. It began
     /// after `named` had ended, or it began later and has a restored database of the same name.
-    pub(super) fn may_stand_for(&self, name: &str, named: &Manifest) -> bool {
+    pub(super) fn may_have_replaced(&self, name: &str, named: &Manifest) -> bool {
         if self.name.is_some() || named.name.as_deref() != Some(name) {
             return false;
         }
 
         let since_ms = |manifest: &Manifest| manifest.leaders.first().map_or(0, |it| it.since_ms);
-        let is_copy = |own: &ManifestEntry| {
+        let is_restored = |own: &ManifestEntry| {
             own.origin == Some(DatabaseOrigin::Imported)
                 && named.databases.iter().any(|it| it.name == own.name)
         };
-        let has_later_copy = since_ms(self) > since_ms(named) && self.databases.iter().any(is_copy);
-        since_ms(self) > named.written_ms || has_later_copy
+        let has_later_restore = since_ms(self) > since_ms(named) && self.databases.iter().any(is_restored);
+        since_ms(self) > named.written_ms || has_later_restore
     }
 
     /// Updates the list to the databases that are `present`, and marks the others as dropped.
@@ -228,7 +228,7 @@ impl Manifest {
             self.databases.push(ManifestEntry { id, name, since_ms, ..ManifestEntry::default() });
         }
         self.written_ms = now_ms;
-        self.tidy();
+        self.sort_and_prune();
         new
     }
 
@@ -291,10 +291,10 @@ impl Manifest {
             earlier.until_ms = earlier.until_ms.or(Some(self.written_ms));
         }
         self.databases.append(&mut dropped);
-        self.tidy();
+        self.sort_and_prune();
     }
 
-    fn tidy(&mut self) {
+    fn sort_and_prune(&mut self) {
         self.databases.sort_by_key(|it| it.id);
         let dropped = self.databases.iter().filter(|it| it.until_ms.is_some()).count();
         let mut surplus = dropped.saturating_sub(DROPPED_MAX);

@@ -243,7 +243,7 @@ pub async fn rebuild(
             && earlier.is_some_and(|earlier| timeline.chain(earlier.to, version).1 == version)
         {
             let locked = backup.file.clone();
-            timeline.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &locked));
+            timeline.files.retain(|piece| !Arc::ptr_eq(&piece.file, &locked));
             continue;
         }
 
@@ -253,7 +253,7 @@ pub async fn rebuild(
         {
             faults.push(format!("{error:#}"));
             let damaged = piece.file.clone();
-            timeline.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &damaged));
+            timeline.files.retain(|piece| !Arc::ptr_eq(&piece.file, &damaged));
         } else if error.is::<io::Error>() {
             return Err(error).context(scratch::cannot_write(directory));
         } else {
@@ -303,7 +303,7 @@ async fn explain_hole(
         None => "no version before it can be reached".to_owned(),
     };
     let is_missing = faults.is_empty();
-    let cause = if is_missing { name_missing(timeline, reached).await } else { faults.join("; ") };
+    let cause = if is_missing { describe_missing(timeline, reached).await } else { faults.join("; ") };
     Hole { text: format!("{cause}: {left}"), is_missing, reached }.into()
 }
 
@@ -313,7 +313,7 @@ fn segment_after(timeline: &Timeline, after: Option<u64>) -> Option<&TimelineFil
 }
 
 /// Names the file that should follow the version `after`, or else the first backup.
-async fn name_missing(timeline: &Timeline, after: Option<u64>) -> String {
+async fn describe_missing(timeline: &Timeline, after: Option<u64>) -> String {
     let Some(TimelineFile { file, .. }) = segment_after(timeline, after) else {
         return "a file is missing".to_owned();
     };
@@ -325,7 +325,7 @@ async fn name_missing(timeline: &Timeline, after: Option<u64>) -> String {
 
 /// Reports each period between two segments of the same version that no segment covers. The lost
 /// file had no commit, but it may have had a rename.
-fn name_lost_times(timeline: &Timeline) -> Vec<String> {
+fn describe_time_gaps(timeline: &Timeline) -> Vec<String> {
     let first_backup =
         timeline.backups().next().map_or(u64::MAX, |backup| backup.file.name.latest_ms);
     let mut names: Vec<_> = timeline.segments().map(|segment| &segment.file.name).collect();
@@ -367,7 +367,7 @@ pub async fn verify(
     keys: &Identities,
     directory: &Path,
 ) -> Result<(Vec<String>, bool)> {
-    let can_read = !keys.is_empty() || timeline.pieces.iter().all(|it| !it.file.name.is_encrypted);
+    let can_read = !keys.is_empty() || timeline.files.iter().all(|it| !it.file.name.is_encrypted);
     let mut faults = Vec::new();
 
     // A file is missing if a segment begins after the end of a span, or if there is no backup.
@@ -377,21 +377,21 @@ pub async fn verify(
     }
     for end in ends {
         if segment_after(timeline, end).is_some() {
-            faults.push(name_missing(timeline, end).await);
+            faults.push(describe_missing(timeline, end).await);
         }
     }
-    faults.extend(name_lost_times(timeline));
+    faults.extend(describe_time_gaps(timeline));
 
     // Check each file alone.
     let mut sound = Vec::new();
-    for piece in &timeline.pieces {
+    for piece in &timeline.files {
         match check_file(piece, keys, can_read).await {
             Ok(()) => sound.push(piece.clone()),
             Err(error) if is_damage(&error) => faults.push(format!("{error:#}")),
             Err(error) => return Err(error),
         }
     }
-    timeline.pieces = sound;
+    timeline.files = sound;
     if !can_read {
         return Ok((faults, can_read));
     }

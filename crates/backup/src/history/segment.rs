@@ -165,7 +165,7 @@ impl CommitBatch {
     }
 
     /// Records that there was no further commit until this time.
-    pub fn pass_time(&mut self, ms: u64) {
+    pub fn advance_time(&mut self, ms: u64) {
         // A small step back is the skew between two leaders. A large one means that a clock was
         // set, and a restore must see that the times are ambiguous.
         let before = self.end.time.ms;
@@ -187,7 +187,7 @@ impl CommitBatch {
     /// Moves the end past a delta, but adds no record. `start` is its first part.
     pub fn add_without_record(&mut self, header: &DeltaHeader, start: &[u8], time_ms: Option<u64>) {
         match time_ms {
-            Some(ms) => self.pass_time(ms),
+            Some(ms) => self.advance_time(ms),
             None => self.end.time.is_known = false,
         }
 

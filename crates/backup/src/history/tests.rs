@@ -309,7 +309,7 @@ fn an_overlap_is_one_timeline_and_a_fork_is_two() -> Result<()> {
             archive.write_to(4).await?;
             let (_, mut old, at) = archive.resume().await?;
             let mut batch = CommitBatch::after(at);
-            batch.pass_time(4000);
+            batch.advance_time(4000);
             old.append(batch, &archive.to).await?;
             // The next leader begins after the commits that the deposed one repeats.
             archive.now_ms.set(6000);
@@ -348,7 +348,7 @@ fn a_fork_is_found_without_a_clock_and_without_a_key() -> Result<()> {
         let mut second = SegmentWriter::new(run, "shop".into(), String::new());
 
         let mut batch = CommitBatch::after(at);
-        batch.pass_time(5300);
+        batch.advance_time(5300);
         commit(&mut batch, 1, false);
         first.append(batch, &archive.to).await?;
         let mut batch = CommitBatch::after(at);
@@ -370,7 +370,7 @@ fn the_last_name_does_not_depend_on_a_clock() -> Result<()> {
         let (_, mut writer, mut at) = archive.resume().await?;
         for (ms, name) in [(9_000_000, "shop"), (3000, "shop"), (4000, "store")] {
             let mut batch = CommitBatch::after(at);
-            batch.pass_time(ms);
+            batch.advance_time(ms);
             at = batch.end;
             writer.rename(name.into());
             writer.append(batch, &archive.to).await?;
@@ -440,7 +440,7 @@ fn the_stored_manifest_opens_and_is_inherited() -> Result<()> {
 
         std::fs::write(dir.path().join(&name), r#"{"format": 2}"#)?;
         let survey = ArchiveSurvey::read(&destination, None).await?;
-        assert!(survey.unread_manifests[CLUSTER].to_string().contains("newer version"));
+        assert!(survey.unreadable_manifests[CLUSTER].to_string().contains("newer version"));
         Ok(())
     })
 }

@@ -46,7 +46,7 @@ pub struct Timeline {
     /// If a later timeline has replaced this one: the link of its first run.
     pub(super) replaced_by: Option<RunLink>,
     /// Ordered by their first version, and the longest first.
-    pub(super) pieces: Vec<TimelineFile>,
+    pub(super) files: Vec<TimelineFile>,
     /// Its runs, the newest first.
     pub(super) runs: Vec<u64>,
     /// How its oldest run began.
@@ -60,7 +60,7 @@ pub struct Timeline {
     pub(super) end: Option<ArchivePosition>,
     pub(super) manifest: Option<Arc<Manifest>>,
     /// After a fork of the cluster: this timeline's first version that another side lacks.
-    pub(super) disputed_from: Option<u64>,
+    pub(super) diverged_from: Option<u64>,
     /// If its cluster was recovered: the index after the last log entry that the recovery has kept.
     pub(super) recovered_until: Option<u64>,
     /// If its cluster has come from a recovery: the start of its first segment.
@@ -68,7 +68,7 @@ pub struct Timeline {
     /// Set if its cluster has a successor, which was restored to replace it.
     pub(super) succession: Option<Arc<Succession>>,
     /// In a survey of one name: other clusters that had the name, but no timeline here.
-    pub(super) namesakes: Vec<Arc<Manifest>>,
+    pub(super) clusters_without_files: Vec<Arc<Manifest>>,
 }
 
 impl Timeline {
@@ -87,7 +87,7 @@ impl Timeline {
     }
 
     pub(crate) fn first_version(&self) -> u64 {
-        self.pieces.first().map_or(0, |it| it.file.name.from)
+        self.files.first().map_or(0, |it| it.file.name.from)
     }
 
     /// True when this timeline is one side of a fork.
@@ -95,13 +95,13 @@ impl Timeline {
         self.is_forked && self.replaced_by.is_none()
     }
 
-    pub(crate) fn known(&self) -> Option<&ManifestEntry> {
+    pub(crate) fn manifest_entry(&self) -> Option<&ManifestEntry> {
         self.manifest.as_ref()?.database(self.id())
     }
 
     /// True when the manifest says that the database is no longer archived at this destination.
     pub fn is_off(&self) -> bool {
-        self.known().is_some() && self.manifest_version().is_none()
+        self.manifest_entry().is_some() && self.manifest_version().is_none()
     }
 
     /// Returns the version that the archive must have, according to the manifest.
@@ -120,29 +120,29 @@ impl Timeline {
     }
 
     pub(super) fn backups(&self) -> impl DoubleEndedIterator<Item = &TimelineFile> {
-        self.pieces.iter().filter(|it| it.is_backup())
+        self.files.iter().filter(|it| it.is_backup())
     }
 
     pub(super) fn segments(&self) -> impl Iterator<Item = &TimelineFile> {
-        self.pieces.iter().filter(|it| !it.is_backup())
+        self.files.iter().filter(|it| !it.is_backup())
     }
 
     pub fn last_version(&self) -> u64 {
-        self.pieces.iter().map(|it| it.to).max().unwrap_or(0)
+        self.files.iter().map(|it| it.to).max().unwrap_or(0)
     }
 
     /// True when clients have written to the database. A restore or a first migration gives version 1.
     pub fn was_written(&self) -> bool {
-        let is_unwritten = self.known().is_some_and(|it| it.is_unwritten);
+        let is_unwritten = self.manifest_entry().is_some_and(|it| it.is_unwritten);
         self.last_version() > 1 && !is_unwritten && !self.database().starts_with('_')
     }
 
     pub fn latest_ms(&self) -> u64 {
-        self.pieces.iter().map(|it| it.file.name.latest_ms).max().unwrap_or(0)
+        self.files.iter().map(|it| it.file.name.latest_ms).max().unwrap_or(0)
     }
 
     pub fn bytes(&self) -> u64 {
-        self.pieces.iter().map(|it| it.file.bytes).sum()
+        self.files.iter().map(|it| it.file.bytes).sum()
     }
 
     /// Returns the last name of the database.

@@ -17,7 +17,7 @@ use crate::storage_path::StoragePath;
 use crate::threads::blocking;
 
 /// Number of segments of one level that are merged into one.
-pub(super) const MERGED: usize = if cfg!(test) { 3 } else { 16 };
+pub(super) const MERGE_FAN_IN: usize = if cfg!(test) { 3 } else { 16 };
 
 /// Size of the records that a writer keeps for merging. A segment of this size is large enough.
 const KEPT_BYTES_MAX: usize = 1 << 20;
@@ -109,7 +109,7 @@ impl SegmentWriter {
         self.kept.clear();
     }
 
-    /// Keeps commits from before `start_ms` out of later merges. A merged file is a new one, so it
+    /// Keeps commits from before `retention_start_ms` out of later merges. A merged file is a new one, so it
     /// would bring back commits that have expired.
     pub fn merge_nothing_before(&mut self, start_ms: u64) {
         let old = self.kept.iter().take_while(|kept| kept.batch.earliest_ms < start_ms).count();
@@ -189,7 +189,7 @@ impl SegmentWriter {
             // They take too much memory. Merge them for the last time, if that saves enough files.
             let bytes: usize = kept.iter().map(|kept| kept.batch.records.len()).sum();
             if bytes > self.kept_bytes_max {
-                if kept.len() >= MERGED / 2 {
+                if kept.len() >= MERGE_FAN_IN / 2 {
                     self.replace_by_one(&kept, to).await?;
                 }
                 return Ok(());
@@ -197,7 +197,7 @@ impl SegmentWriter {
 
             // Merge only segments of the same level, so that a commit is written few times. The
             // result may complete the next level, as a carry does in counting.
-            while let Some(first) = kept.len().checked_sub(MERGED)
+            while let Some(first) = kept.len().checked_sub(MERGE_FAN_IN)
                 && kept[first].level == kept[kept.len() - 1].level
             {
                 let inputs = kept.split_off(first);

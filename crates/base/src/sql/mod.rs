@@ -86,7 +86,7 @@ pub fn is_blank(text: &str) -> bool {
 
 /// Length in bytes of the statement in `text`, semicolon included, if a quick check proves that
 /// `text` has no second statement. Otherwise `None`: the caller must then split with [`pieces`].
-pub fn single_bytes(text: &str) -> Option<usize> {
+pub fn single_statement_len(text: &str) -> Option<usize> {
     match text.split_once(';') {
         None => Some(text.len()),
         Some((first, rest)) => (is_blank(rest) && is_closed(first)).then_some(first.len() + 1),
@@ -301,7 +301,7 @@ pub fn is_read_only(statement: &str) -> bool {
 }
 
 /// PRAGMAs that change what later statements of the connection do.
-const LASTING_PRAGMAS: &[&str] = &[
+const STATEFUL_PRAGMAS: &[&str] = &[
     "case_sensitive_like",
     "defer_foreign_keys",
     "foreign_keys",
@@ -331,7 +331,7 @@ pub fn leaves_state(statement: &str) -> bool {
     match Verb::of(statement) {
         Verb::Attach => true,
         Verb::Pragma | Verb::Explain => {
-            pragma_argument(statement).is_some_and(|(name, _)| is_any(name, LASTING_PRAGMAS))
+            pragma_argument(statement).is_some_and(|(name, _)| is_any(name, STATEFUL_PRAGMAS))
         }
         Verb::Create => {
             let head: Vec<&str> = lexer::tokens(skip_blank(statement)).skip(1).take(7).collect();

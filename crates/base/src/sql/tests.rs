@@ -80,14 +80,14 @@ fn a_comment_that_hides_statements_is_named() {
 
 #[test]
 fn single_or_perhaps_not() {
-    assert_eq!(single_bytes("SELECT 1; -- done"), Some(9));
-    assert_eq!(single_bytes("SELECT ';'; SELECT 2"), None);
-    assert_eq!(single_bytes("SELECT 1 ;; -- done"), Some(10));
-    assert_eq!(single_bytes("SELECT 1 -- done"), Some(16));
-    assert_eq!(single_bytes("SELECT 'a';"), Some(11));
+    assert_eq!(single_statement_len("SELECT 1; -- done"), Some(9));
+    assert_eq!(single_statement_len("SELECT ';'; SELECT 2"), None);
+    assert_eq!(single_statement_len("SELECT 1 ;; -- done"), Some(10));
+    assert_eq!(single_statement_len("SELECT 1 -- done"), Some(16));
+    assert_eq!(single_statement_len("SELECT 'a';"), Some(11));
     // A semicolon inside quotes or inside a comment is no place to cut a text.
     for sql in ["SELECT 'Stop; -- now'", "SELECT \"a; -- b\"", "SELECT 1 -- a;\n", "SELECT [;"] {
-        assert_eq!(single_bytes(sql), None, "{sql}");
+        assert_eq!(single_statement_len(sql), None, "{sql}");
     }
 }
 

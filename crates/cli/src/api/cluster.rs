@@ -57,7 +57,7 @@ pub(super) async fn choose(addresses: &[String], deadline: Instant) -> Result<Cl
 
     let (probe, mut vote) = (&anonymous(PROBE_OF_MEMBER), Vote::new(voters.len(), None));
     let ask = async |address: &'_ String| {
-        crate::ask::learn_name(address).await;
+        crate::ask::resolve_name(address).await;
         let deadline = deadline.min(Instant::now() + ANSWER_MAX);
         (address.clone(), transmit(address, probe, deadline).await.ok())
     };
@@ -72,7 +72,7 @@ pub(super) async fn choose(addresses: &[String], deadline: Instant) -> Result<Cl
         };
         let Ok(Some((address, answer))) = timeout_at(until, answers.next()).await else { continue };
         if answer.is_some() {
-            vote.hear();
+            vote.record_answer();
         }
         let cluster = answer.and_then(|answer| answer.cluster);
         vote.cast(&address, cluster);
@@ -83,6 +83,6 @@ pub(super) async fn choose(addresses: &[String], deadline: Instant) -> Result<Cl
 }
 
 /// Makes the next request vote again: the cluster may have been recovered under a new id.
-pub(super) fn forget() {
+pub(super) fn clear_choice() {
     *LAST.lock() = None;
 }

@@ -40,7 +40,7 @@ use crate::backup::history::past::PastArgs;
 use crate::data::database::ClusterArgs;
 use crate::events::erasures::RepeatArgs;
 use crate::piped::PipeSpool;
-use crate::process::{CommandError, remember_interruption, unless_interrupted};
+use crate::process::{CommandError, latch_interruption, unless_interrupted};
 use running::TargetCluster;
 use source::RestoreSource;
 
@@ -222,7 +222,7 @@ impl<'a> RestoreRequest<'a> {
 
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
     let request = RestoreRequest::of(args)?;
-    remember_interruption()?;
+    latch_interruption()?;
     Ok(restore(request).await?)
 }
 

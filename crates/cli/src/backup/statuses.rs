@@ -14,7 +14,7 @@ use quire_base::DatabaseSet;
 use quire_client::Value;
 
 use crate::api::Api;
-use crate::data::sets::some_of;
+use crate::data::sets::join_truncated;
 use crate::process::note;
 
 /// The name under which the users and settings are archived.
@@ -78,7 +78,7 @@ pub(crate) fn route_of(set: &DatabaseSet) -> String {
 }
 
 /// Formats a duration as `--keep` accepts it.
-pub(crate) fn show_keep(seconds: u64) -> String {
+pub(crate) fn show_duration(seconds: u64) -> String {
     if seconds.is_multiple_of(86_400) {
         return format!("{}d", seconds / 86_400);
     }
@@ -95,7 +95,7 @@ pub(crate) async fn show(api: &Api, mode: OutputMode, is_strict: bool) -> Result
         [
             it.database.clone().into(),
             it.destination.clone().into(),
-            show_keep(it.keep_seconds).into(),
+            show_duration(it.keep_seconds).into(),
             it.version.map_or(Value::Null, |version| version.cast_signed().into()),
             lag.into(),
             (it.gaps.len() as i64).into(),
@@ -117,7 +117,7 @@ pub(crate) async fn show(api: &Api, mode: OutputMode, is_strict: bool) -> Result
         let names = Vec::from_iter(listed.exceptions().filter(|it| set.includes(it))).join(", ");
         let except = if names.is_empty() { names } else { format!(", except {names}") };
         let every = Some(*every_seconds).filter(|seconds| *seconds > 1);
-        let every = every.map(|it| format!(" every {}", show_keep(it))).unwrap_or_default();
+        let every = every.map(|it| format!(" every {}", show_duration(it))).unwrap_or_default();
         note(format_args!(
             "note: each new database{of} is archived to {destination}{every}{except}"
         ));
@@ -158,7 +158,7 @@ fn print_own_intervals(listed: &ArchiveList) {
         }
     }
     for (seconds, names) in names_by_seconds {
-        note(format_args!("note: archived every {}: {}", show_keep(seconds), some_of(&names)));
+        note(format_args!("note: archived every {}: {}", show_duration(seconds), join_truncated(&names)));
     }
 }
 
@@ -172,12 +172,12 @@ fn describe_requests(requests: &RequestCounts) -> String {
         return format!(
             "{writes} writes, {listings} listings, {reads} reads and {removals} removals so far. \
              The estimate for a day needs {}",
-            show_keep(START_SECONDS)
+            show_duration(START_SECONDS)
         );
     }
 
     let a_day = |count: u64| count * DAY_SECONDS / seconds;
-    let counted = show_keep(seconds / 60 * 60);
+    let counted = show_duration(seconds / 60 * 60);
     format!(
         "a day has {} writes, {} listings, {} reads and {} removals, at the leader's rate of the \
          last {counted}",

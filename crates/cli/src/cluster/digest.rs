@@ -196,14 +196,14 @@ async fn compare(
 
     // Polls until every member has reached the leader's version. Even with --deep, these requests
     // ask only for the stored digests, which is cheap.
-    let mut answers = ask(comparison, client, database, false).await?;
+    let mut answers = fetch_digests(comparison, client, database, false).await?;
     let target = answers.iter().find(|a| a.leader).map_or(0, |a| a.version);
     while answers.iter().any(|a| a.version < target) {
         if Instant::now() > deadline {
             return Ok((answers.clone(), behind(&answers, target, args.timeout.as_secs())));
         }
         tokio::time::sleep(PAUSE).await;
-        answers = ask(comparison, client, database, false).await?;
+        answers = fetch_digests(comparison, client, database, false).await?;
     }
 
     let mut history = DigestHistory::default();
@@ -213,16 +213,16 @@ async fn compare(
         // case the loop below compares the members by their stored digests.
         let options = Options { call_timeout: DEEP_MAX, ..Options::default() };
         let deep = args.server.client(options)?;
-        answers = ask(comparison, &deep, database, true).await?;
-        if let Some(verdict) = history.judge(&answers) {
+        answers = fetch_digests(comparison, &deep, database, true).await?;
+        if let Some(verdict) = history.add_and_compare(&answers) {
             return Ok((answers, verdict));
         }
         deadline = Instant::now() + args.timeout;
     }
 
     loop {
-        answers = ask(comparison, client, database, false).await?;
-        match history.judge(&answers) {
+        answers = fetch_digests(comparison, client, database, false).await?;
+        match history.add_and_compare(&answers) {
             Some(verdict) => return Ok((answers, verdict)),
             None if Instant::now() > deadline => {
                 if let Some(verdict) = ahead(&answers, target) {
@@ -264,7 +264,7 @@ fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> DigestVerdict 
     ))
 }
 
-async fn ask(
+async fn fetch_digests(
     Comparison { members, leader, .. }: &Comparison<'_>,
     client: &Client,
     database: &str,
@@ -288,7 +288,7 @@ impl DigestHistory {
     /// Adds one answer of each member. Returns `Err` if a copy is damaged, or if two copies differ
     /// at the same version. Returns `Ok` if each member has matched the leader at some version.
     /// Returns `None` if more answers are needed.
-    fn judge(&mut self, answers: &[MemberDigest]) -> Option<DigestVerdict> {
+    fn add_and_compare(&mut self, answers: &[MemberDigest]) -> Option<DigestVerdict> {
         if let Some(damaged) = answers.iter().find(|answer| answer.damaged) {
             return Some(Err(format!("{} is damaged", damaged.name())));
         }
@@ -330,22 +330,22 @@ mod tests {
     #[test]
     fn equal_at_one_version() {
         let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 7)];
-        assert_eq!(DigestHistory::default().judge(&answers), Some(Ok(())));
-        assert_eq!(DigestHistory::default().judge(&answers[..1]), Some(Ok(())));
+        assert_eq!(DigestHistory::default().add_and_compare(&answers), Some(Ok(())));
+        assert_eq!(DigestHistory::default().add_and_compare(&answers[..1]), Some(Ok(())));
     }
 
     #[test]
     fn compared_over_several_rounds() {
         let mut history = DigestHistory::default();
-        assert_eq!(history.judge(&[answer(1, 5, 7), answer(2, 6, 8)]), None);
-        assert_eq!(history.judge(&[answer(1, 6, 8), answer(2, 9, 9)]), Some(Ok(())));
+        assert_eq!(history.add_and_compare(&[answer(1, 5, 7), answer(2, 6, 8)]), None);
+        assert_eq!(history.add_and_compare(&[answer(1, 6, 8), answer(2, 9, 9)]), Some(Ok(())));
     }
 
     #[test]
     fn disagreement_and_damage() {
         let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 8)];
         assert_eq!(
-            DigestHistory::default().judge(&answers),
+            DigestHistory::default().add_and_compare(&answers),
             Some(Err(
                 "member 1 (127.0.0.1:1) and member 3 (127.0.0.1:3) disagree at version 5".into()
             ))
@@ -353,7 +353,7 @@ mod tests {
         let digest = Digest { version: 5, digest: [7, 0], state: 1, ..Digest::default() };
         let damaged = MemberDigest::new(2, "127.0.0.1:2".into(), false, digest);
         assert_eq!(
-            DigestHistory::default().judge(&[answer(1, 5, 7), damaged]),
+            DigestHistory::default().add_and_compare(&[answer(1, 5, 7), damaged]),
             Some(Err("member 2 (127.0.0.1:2) is damaged".into()))
         );
     }

@@ -25,7 +25,7 @@ use quire_client::{Client, DriverError, NodeInfo, Options, Role};
 use crate::api::Api;
 use crate::api::answers::{ClearedLoss, ClusterIdentity, ClusterState, ConfirmedCopy, Invitation};
 use crate::args::{ServerArgs, parse_wait};
-use crate::ask::{self, ANSWER_MAX, learn_name};
+use crate::ask::{self, ANSWER_MAX, resolve_name};
 use crate::credentials::THIS_NODE;
 use crate::data::schema;
 use crate::process::{note, plural, say, say_json};
@@ -315,7 +315,7 @@ async fn assign(named: &MemberArgs, role: Role) -> Result<()> {
     // The change is made, so the command succeeds even if this check for a warning fails.
     let api = Api { timeout: ANSWER_MAX, ..named.asked.api() };
     if let Ok(cluster) = api.get_as::<ClusterState>("/cluster?leader").await
-        && let Some(why) = super::roles::why_not_lasting(&cluster, role)
+        && let Some(why) = super::roles::reassignment_warning(&cluster, role)
     {
         note(format_args!("warning: {why}"));
     }
@@ -441,7 +441,7 @@ impl RequestArgs {
         let addresses = self.server.addresses();
         let servers: Vec<&str> = addresses.iter().map(String::as_str).collect();
         let question = |server| async move {
-            learn_name(server).await;
+            resolve_name(server).await;
             client.check_address(server).await?;
             ask::client(server, ANSWER_MAX, ANSWER_MAX)?.cluster().await
         };
@@ -467,7 +467,7 @@ impl RequestArgs {
         let asked =
             members.iter().map(|member| MemberLine::ask(client, member, member.id == leader));
         let (mut lines, gate, status) =
-            join3(join_all(asked), schema::ask(client), client.status()).await;
+            join3(join_all(asked), schema::fetch_gate_status(client), client.status()).await;
         // A failed status request is ignored, because a dqlite server does not support it.
         for known in status.map(|status| status.members).unwrap_or_default() {
             if let Some(line) = lines.iter_mut().find(|line| line.id == known.id) {

@@ -5,7 +5,7 @@ use quire_client::Role;
 use crate::api::answers::ClusterState;
 
 /// `cluster` is the leader's answer to `GET /cluster`, after a member has got the role `assigned`.
-pub(super) fn why_not_lasting(cluster: &ClusterState, assigned: Role) -> Option<String> {
+pub(super) fn reassignment_warning(cluster: &ClusterState, assigned: Role) -> Option<String> {
     let targets = Some(cluster.roles).filter(|it| it.automatic)?;
     let members = &cluster.members;
     let count = |role: Role| {
@@ -58,7 +58,7 @@ mod tests {
             roles: RoleTargets { automatic, voters: 3, standbys: 3 },
             ..ClusterState::default()
         };
-        why_not_lasting(&cluster, assigned)
+        reassignment_warning(&cluster, assigned)
     }
 
     /// An operator assigns a role, and a few seconds later the leader has undone it without a word.

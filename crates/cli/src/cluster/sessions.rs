@@ -99,7 +99,7 @@ async fn members(server: &ServerArgs) -> Result<(Client, Vec<NodeInfo>)> {
     let servers: Vec<&str> = servers.iter().map(String::as_str).collect();
 
     let question = async |server| {
-        ask::learn_name(server).await;
+        ask::resolve_name(server).await;
         client.check_address(server).await?;
         let members = ask::members(server, ANSWER_MAX).await?;
         ensure!(!members.is_empty(), "{server} belongs to no cluster yet");
@@ -124,7 +124,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
 
     let asked = members.iter().map(async |member| {
         let listed = member.address.to_string();
-        ask::learn_name(&listed).await;
+        ask::resolve_name(&listed).await;
         let reply = async {
             let address = client.locate(member.id, &listed).await?;
             ask::client(&address, ANSWER_MAX, ANSWER_MAX)?.sessions().await

@@ -159,9 +159,9 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
 /// Returns the width of the terminal. The program `watch` puts it into `COLUMNS`. A serial line
 /// reports a width of 0, and gets 80.
 fn width() -> Option<u16> {
-    let told = termios::tcgetwinsize(io::stdout()).ok().map(|size| size.ws_col);
+    let reported = termios::tcgetwinsize(io::stdout()).ok().map(|size| size.ws_col);
     let named = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
-    [told, named, told.and(Some(80))].into_iter().flatten().find(|width| *width > 0)
+    [reported, named, reported.and(Some(80))].into_iter().flatten().find(|width| *width > 0)
 }
 
 /// Returns the sample of the leader, or else of the member with the highest term.
@@ -201,23 +201,23 @@ impl MemberSample {
         self.metrics.iter().filter(|(series, _)| is_wanted(series)).map(|(_, value)| value).sum()
     }
 
-    fn grown(&self, before: Option<&MemberSample>, name: &str, label: &str) -> f64 {
+    fn increase(&self, before: Option<&MemberSample>, name: &str, label: &str) -> f64 {
         before.map_or(0.0, |it| (self.sum(name, label) - it.sum(name, label)).max(0.0))
     }
 
     fn rate(&self, before: Option<&MemberSample>, name: &str, label: &str) -> f64 {
         let seconds = before.map_or(1.0, |before| (self.at - before.at).as_secs_f64());
-        self.grown(before, name, label) / seconds
+        self.increase(before, name, label) / seconds
     }
 
     /// Returns the cells from "reads/s" to "memory".
     fn figures(&self, before: Option<&MemberSample>) -> [String; 6] {
-        let grown = |name, label| self.grown(before, name, label);
+        let increase = |name, label| self.increase(before, name, label);
         let rate = |kind| {
             format!("{:.0}", self.rate(before, "quire_statement_duration_seconds_count", kind))
         };
-        let commits = grown("quire_commit_duration_seconds_count", "");
-        let commit_ms = 1000.0 * grown("quire_commit_duration_seconds_sum", "") / commits;
+        let commits = increase("quire_commit_duration_seconds_count", "");
+        let commit_ms = 1000.0 * increase("quire_commit_duration_seconds_sum", "") / commits;
         [
             rate("\"read\""),
             rate("\"write\""),

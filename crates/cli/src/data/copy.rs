@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 use hyper::Method;
 use serde_json::json;
 
-use super::database::{explain, granted_on, look_up_users};
+use super::database::{explain, describe_grants, look_up_users};
 use super::sets::{SetRoles, digest_if_exists};
 use crate::api::Api;
 use crate::api::answers::ImportSummary;
@@ -47,7 +47,7 @@ pub(super) async fn run(
     let _ = output.line(&format!("{to}: copied version {version} of {from}, {}", ByteSize(bytes)));
     let users = look_up_users(client).await;
     SetRoles::of(&users).print_gains(&[to], None);
-    let granted = granted_on(&users, to);
+    let granted = describe_grants(&users, to);
     if !granted.is_empty() {
         note(format_args!(
             "note: these existed for the name {to}, and reach it: {}",

@@ -19,7 +19,7 @@ use super::{copy, settings};
 use crate::api::Api;
 use crate::api::answers::{ArchiveList, ListedDatabase, Users};
 use crate::args::{ServerArgs, parse_wait};
-use crate::backup::statuses::show_keep;
+use crate::backup::statuses::show_duration;
 use crate::process::note;
 
 /// Timeout and maximum number of attempts of [`look_up`].
@@ -139,7 +139,7 @@ pub async fn execute(
             (client.rename_database(name, to).await, format!("{name}: renamed to {to}"))
         }
         DatabaseCommand::Drop { name } => {
-            let granted = granted_on(&look_up_users(client).await, name);
+            let granted = describe_grants(&look_up_users(client).await, name);
             if !granted.is_empty() {
                 let advice = "`quire restore` brings them back only with --with-tokens";
                 notes.push(format!("removed with it: {}; {advice}", granted.join(", ")));
@@ -187,7 +187,7 @@ async fn archive_after_rename(client: &Client, name: &str) -> Option<String> {
     let seconds = of_name.clone().rfind(|it| !it.is_dropped)?.keep_seconds;
     let earlier_seconds = of_name.map(|it| it.keep_seconds).max()?;
     (seconds < earlier_seconds).then(|| {
-        let (keep, earlier) = (show_keep(seconds), show_keep(earlier_seconds));
+        let (keep, earlier) = (show_duration(seconds), show_duration(earlier_seconds));
         format!(
             "{name} is archived for {keep}, and not for {earlier}: see `quire archive on --keep`"
         )
@@ -258,7 +258,7 @@ pub(super) async fn look_up_users(client: &Client) -> Users {
 }
 
 /// Describes the roles and tokens for exactly this database.
-pub fn granted_on(listed: &Users, database: &str) -> Vec<String> {
+pub fn describe_grants(listed: &Users, database: &str) -> Vec<String> {
     let mut granted = Vec::new();
     for user in &listed.users {
         if let Some(role) = user.roles.get(database) {

@@ -80,7 +80,7 @@ async fn begin(args: &DumpArgs) -> Result<Dump, CommandError> {
     let mut client = args.server.client(Options::default()).map_err(usage)?;
     if let Some(address) = &args.at {
         client = client.at(address).map_err(usage)?;
-        ask::check_answers(address).await?;
+        ask::check_responsive(address).await?;
     }
     let database = &args.database;
     Ok(client.dump(database).await.with_context(|| format!("database {database}"))?)

@@ -157,7 +157,7 @@ async fn write(
     let mut rows = session.query_stream(&query, params![]).await?;
     // An untyped column may have a type in the importing table, so values are written for that
     // case.
-    let with_type = |it: &Column| Column { awaits_type: false, ..it.clone() };
+    let with_type = |it: &Column| Column { is_type_pending: false, ..it.clone() };
     let columns = table.map(|table| table.columns.iter().map(with_type).collect());
     let columns: Vec<Column> = columns.unwrap_or_else(|| {
         let mut names = rows.columns().to_vec();

@@ -27,16 +27,16 @@ pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
     let switch = |database, is_on| settings::switch(api, database, "lease-reads", is_on);
     match command {
         ReadsCommand::Lease(SelectorArg { database }) => {
-            tell(&switch(database, true).await?, ReadLevel::Lease.name());
+            print_level(&switch(database, true).await?, ReadLevel::Lease.name());
             note(WARNING);
         }
         ReadsCommand::Linearizable(SelectorArg { database }) => {
-            tell(&switch(database, false).await?, ReadLevel::Linearizable.name());
+            print_level(&switch(database, false).await?, ReadLevel::Linearizable.name());
         }
         ReadsCommand::Show(SelectorArg { database }) => {
             let read = async |name: &str| api.get_as(&format!("/db/{name}/lease-reads")).await;
             settings::for_each(api, database, read, |name, DefaultReadLevel { level }| {
-                tell(name, &level)
+                print_level(name, &level)
             })
             .await?;
         }
@@ -44,6 +44,6 @@ pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
     Ok(())
 }
 
-fn tell(database: &str, level: &str) {
+fn print_level(database: &str, level: &str) {
     say(format_args!("{database}: clients that name no read level get {level}"));
 }

@@ -231,7 +231,7 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
     let client = &server.client(Options { create: false, ..Options::default() })?;
     let is_meant =
         |gate: &SchemaStatus| database.is_none_or(|name| gate.database.to_string() == name);
-    let Some(reply) = ask(client).await?.filter(is_meant) else {
+    let Some(reply) = fetch_gate_status(client).await?.filter(is_meant) else {
         return instances::list(client, database, json).await;
     };
 
@@ -240,7 +240,7 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
         let mut line = LevelLine::of(node);
         // Only members are asked. An application's instance must not get our token.
         if line.name == name_of_member(line.id)
-            && let Some(own) = ask_at(client, line.id, &line.address, ASK_MAX).await
+            && let Some(own) = fetch_gate_status_at(client, line.id, &line.address, ASK_MAX).await
         {
             line.gate = Some(own.gate.to_string());
             // An open gate stays open even if another node is downgraded to fewer API extensions.
@@ -273,23 +273,23 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
 /// Asks the leader for the state of the gate, and adds what only the members themselves know. If
 /// the request to the leader fails, uses the answer of any member. Returns `None` if no member
 /// reports a gate.
-pub(crate) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
+pub(crate) async fn fetch_gate_status(client: &Client) -> Result<Option<SchemaStatus>> {
     if let Ok(status) = client.schema().await {
         return Ok(Some(add_own_reports(client, status).await));
     }
     let members = client.cluster().await?;
-    let asked = members.iter().map(|member| ask_at(client, member.id, &member.address, ASK_MAX));
+    let asked = members.iter().map(|member| fetch_gate_status_at(client, member.id, &member.address, ASK_MAX));
     Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
 }
 
-async fn ask_at(
+async fn fetch_gate_status_at(
     client: &Client,
     id: u64,
     listed: &impl ToString,
     within: Duration,
 ) -> Option<SchemaStatus> {
     let listed = listed.to_string();
-    crate::ask::learn_name(&listed).await;
+    crate::ask::resolve_name(&listed).await;
     let asked = async { client.at(&client.locate(id, &listed).await?)?.schema().await };
     tokio::time::timeout(within, asked).await.ok()?.ok()
 }
@@ -300,7 +300,7 @@ async fn ask_at(
 async fn add_own_reports(client: &Client, of_leader: SchemaStatus) -> SchemaStatus {
     let members =
         of_leader.nodes.iter().filter(|node| node.name.to_string() == name_of_member(node.id));
-    let asked = members.map(|node| ask_at(client, node.id, &node.address, ASK_EACH_MAX));
+    let asked = members.map(|node| fetch_gate_status_at(client, node.id, &node.address, ASK_EACH_MAX));
     let reports = Vec::from_iter(futures::future::join_all(asked).await.into_iter().flatten());
 
     let migrating = NodeStatus::Migrating(Duration::ZERO).to_string();

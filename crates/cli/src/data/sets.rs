@@ -17,7 +17,7 @@ use quire_client::wire::code;
 use quire_client::{Client, Digest, DriverError};
 
 /// Tenants that a command works on at the same time.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// Failed tenants that the last line of a command names again.
 const NAMED_MAX: usize = 10;
@@ -104,7 +104,7 @@ impl<'a> TenantRun<'a> {
         let work = &work;
         let mut results = futures::stream::iter(names)
             .map(|&name| async move { (name, work(name).await) })
-            .buffered(AT_ONCE);
+            .buffered(CONCURRENCY);
 
         let mut left = names.len();
         while let Some((name, result)) = results.next().await {
@@ -121,7 +121,7 @@ impl<'a> TenantRun<'a> {
             self.failed.push(name.to_owned());
 
             // Otherwise each further tenant would wait for its own time limit.
-            if let Some(api) = self.api.filter(|_| self.failed.len().is_multiple_of(AT_ONCE))
+            if let Some(api) = self.api.filter(|_| self.failed.len().is_multiple_of(CONCURRENCY))
                 && let Err(error) = api.get("/db?limit=1").await
             {
                 bail!(
@@ -140,7 +140,7 @@ impl<'a> TenantRun<'a> {
             self.failed.is_empty(),
             "{done}, but {} failed (see above): {}",
             self.failed.len(),
-            some_of(&self.failed)
+            join_truncated(&self.failed)
         );
         Ok(())
     }
@@ -151,14 +151,14 @@ pub(crate) fn count(databases: usize) -> String {
 }
 
 /// Joins the first `NAMED_MAX` of `names`.
-pub(crate) fn some_of(names: &[String]) -> String {
+pub(crate) fn join_truncated(names: &[String]) -> String {
     let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
     names[..names.len().min(NAMED_MAX)].join(", ") + more
 }
 
 pub(crate) fn progress_bar(tenants: usize) -> ProgressBar {
     match ProgressStyle::with_template("{wide_bar} {pos} of {len} databases, {eta} left") {
-        Ok(style) if tenants > AT_ONCE => ProgressBar::new(tenants as u64).with_style(style),
+        Ok(style) if tenants > CONCURRENCY => ProgressBar::new(tenants as u64).with_style(style),
         _ => ProgressBar::hidden(),
     }
 }
@@ -182,7 +182,7 @@ impl SetRoles {
         SetRoles(roles)
     }
 
-    pub(crate) fn reach(&self, name: &str) -> bool {
+    pub(crate) fn apply_to(&self, name: &str) -> bool {
         self.0.iter().any(|(set, ..)| set.contains(name))
     }
 
@@ -206,7 +206,7 @@ impl SetRoles {
             let reached = names.iter().filter(|name| set.contains(name));
             let reached: Vec<String> = reached.map(|name| name.to_string()).collect();
             if !reached.is_empty() {
-                let reached = some_of(&reached);
+                let reached = join_truncated(&reached);
                 gains.push(format!("roles on {set} reach {reached}: {}", users.join(", ")));
             }
         }

@@ -13,7 +13,7 @@ use crate::output::escape::one_line;
 use crate::process::say;
 use quire_base::DatabaseName;
 
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum SupervisedCommand {
@@ -91,23 +91,23 @@ async fn hand_over(
             return Ok(now);
         }
         ensure!(Instant::now() < deadline, "no other machine has taken {database} yet: try again");
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 fn show(database: &DatabaseName, state: &SupervisionInfo) {
-    let tell = |line: String| say(one_line(&line));
+    let print_line = |line: String| say(one_line(&line));
     match (&state.primary, state.since_ms) {
-        _ if !state.is_on => return tell(format!("{database}: not supervised")),
+        _ if !state.is_on => return print_line(format!("{database}: not supervised")),
         (Some(machine), Some(ms)) => {
             let since = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms));
-            tell(format!("{database}: {machine} runs the program, since {since}"));
+            print_line(format!("{database}: {machine} runs the program, since {since}"));
         }
-        _ => tell(format!("{database}: no machine runs the program")),
+        _ => print_line(format!("{database}: no machine runs the program")),
     }
     match &state.standbys[..] {
-        [] => tell("waiting: no machine".to_owned()),
-        machines => tell(format!("waiting: {}", machines.join(", "))),
+        [] => print_line("waiting: no machine".to_owned()),
+        machines => print_line(format!("waiting: {}", machines.join(", "))),
     }
-    state.alert.iter().for_each(|alert| tell(format!("alert: {alert}")));
+    state.alert.iter().for_each(|alert| print_line(format!("alert: {alert}")));
 }

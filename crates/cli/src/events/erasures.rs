@@ -107,7 +107,7 @@ pub struct PendingErasures {
 
 /// What is known of the database that the upload replaces.
 enum ReplacedDatabase {
-    Unasked,
+    NotRead,
     /// It is missing, damaged or not readable by this user. The string is the reason.
     Lost(String),
     Read {
@@ -142,7 +142,7 @@ impl PendingErasures {
             file: None,
             has_key_table: false,
             is_repeated: false,
-            replaced: ReplacedDatabase::Unasked,
+            replaced: ReplacedDatabase::NotRead,
             // The operator's list stands in for that of a lost database.
             is_complete: args.erasures.is_some(),
         })
@@ -150,7 +150,7 @@ impl PendingErasures {
 
     /// Call with each chunk of restored pages, then with `None`, which collects the erasures and
     /// saves them in a file. `sources` are read only if the pages have the table `ev_key`.
-    pub(crate) async fn follow(
+    pub(crate) async fn scan_pages(
         &mut self,
         pages: Option<&[u8]>,
         sources: &ErasureSources<'_>,
@@ -167,7 +167,7 @@ impl PendingErasures {
         self.save()
     }
 
-    /// Like [`Self::follow`], for the whole file of an import. `has_keys` says if it has rows in
+    /// Like [`Self::scan_pages`], for the whole file of an import. `has_keys` says if it has rows in
     /// `ev_key`, and is `None` if it lacks that table.
     pub(crate) async fn collect_for(
         &mut self,
@@ -266,7 +266,7 @@ impl PendingErasures {
     }
 
     /// True if a closed schema gate may refuse the SQL that repeats the erasures after the upload.
-    pub(crate) fn may_meet_gate(&self) -> bool {
+    pub(crate) fn may_be_gated(&self) -> bool {
         let has_gate = matches!(self.replaced, ReplacedDatabase::Read { has_gate: true, .. });
         has_gate && self.has_key_table && !self.subjects.is_empty()
     }
@@ -343,7 +343,7 @@ impl PendingErasures {
         let name = &self.name;
         let open = || ReadHandle::open(&self.client, name, Some(PROBE_MAX));
         let why = match &self.replaced {
-            ReplacedDatabase::Unasked => return,
+            ReplacedDatabase::NotRead => return,
             ReplacedDatabase::Lost(why) => {
                 let has_keys = async { Ok(erasure::has_keys(&*open().await?.db).await?) };
                 if !unless_interrupted(has_keys).await.unwrap_or(true) {

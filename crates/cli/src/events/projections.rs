@@ -258,8 +258,8 @@ async fn check_failures(db: &dyn Database, name: &str, new: Generation) -> Resul
     Ok(())
 }
 
-/// Shows a rebuild's progress until the swap. Fails if it makes no progress for `patience`.
-async fn follow(db: &dyn Database, name: &str, generation: u64, patience: Duration) -> Result<()> {
+/// Shows a rebuild's progress until the swap. Fails if it makes no progress for `stall_timeout`.
+async fn follow(db: &dyn Database, name: &str, generation: u64, stall_timeout: Duration) -> Result<()> {
     let style =
         ProgressStyle::with_template("{wide_bar} {human_pos} of {human_len} events, {eta} left")?;
     let (bar, mut last) = (ProgressBar::new(0).with_style(style), (0, Instant::now()));
@@ -279,7 +279,7 @@ async fn follow(db: &dyn Database, name: &str, generation: u64, patience: Durati
             last = (bar.position(), Instant::now());
         }
         ensure!(
-            last.1.elapsed() < patience,
+            last.1.elapsed() < stall_timeout,
             "no projector builds {name} now: the rebuild goes on when the application runs one"
         );
         // The status query is slow with many aggregates, and must not starve the rebuild.

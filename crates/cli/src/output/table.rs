@@ -283,7 +283,7 @@ impl ResultWriter<'_, '_> {
         text.clear();
         match output.mode {
             OutputMode::Table | OutputMode::Column | OutputMode::Box | OutputMode::Markdown => {
-                return self.hold(row);
+                return self.buffer_row(row);
             }
             OutputMode::Csv | OutputMode::List | OutputMode::Tabs | OutputMode::Quote => {
                 output.put_separated(text, row)
@@ -337,7 +337,7 @@ impl ResultWriter<'_, '_> {
         self.output.out.write_all(&text)
     }
 
-    fn hold(&mut self, row: &[Value]) -> io::Result<()> {
+    fn buffer_row(&mut self, row: &[Value]) -> io::Result<()> {
         let cells: Vec<String> = row.iter().map(|value| self.output.cell(value)).collect();
         self.pending_bytes += cells.iter().map(String::len).sum::<usize>();
         self.pending.push(cells);

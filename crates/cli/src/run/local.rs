@@ -39,7 +39,7 @@ const RESTART_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RESTART_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// If a node ran at least this long before it ended, its pause is reset to `RESTART_PAUSE_MIN`.
-const RAN_WELL: Duration = Duration::from_secs(2);
+const STABLE_UPTIME: Duration = Duration::from_secs(2);
 
 /// Number of exits with code 2 in a row after which a node is not restarted. That code means that
 /// the operator must fix something.
@@ -52,7 +52,7 @@ const LOG_POLL: Duration = Duration::from_millis(200);
 
 /// Environment variables that the nodes do not inherit, because this process chooses
 /// these settings for each node.
-const DECIDED_HERE: [&str; 8] = [
+const NOT_INHERITED: [&str; 8] = [
     "QUIRE_CONFIG",
     "QUIRE_DATA_DIR",
     "QUIRE_ID",
@@ -90,14 +90,14 @@ pub fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<NodePlan>
 /// Checks the configuration that all nodes share, before any node starts. `set` holds the
 /// `KEY=VALUE` texts of the `--set` options.
 pub fn check_settings(set: &[String], log: &LogArgs) -> Result<(), CommandError> {
-    NodeArgs { set: set.to_vec(), ..NodeArgs::default() }.load_without(&DECIDED_HERE, log).map(drop)
+    NodeArgs { set: set.to_vec(), ..NodeArgs::default() }.load_without(&NOT_INHERITED, log).map(drop)
 }
 
 pub struct LocalCluster {
     size: usize,
     stop: CancellationToken,
     ended: CancellationToken,
-    keepers: JoinSet<Result<()>>,
+    supervisors: JoinSet<Result<()>>,
     copiers: JoinSet<()>,
 }
 
@@ -107,21 +107,21 @@ impl LocalCluster {
         let program = std::env::current_exe().context("cannot find this executable")?;
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
         let size = nodes.len();
-        let (mut keepers, mut copiers) = (JoinSet::new(), JoinSet::new());
+        let (mut supervisors, mut copiers) = (JoinSet::new(), JoinSet::new());
         for node in nodes {
             let log = node.open_log()?;
             copiers.spawn(copy_warnings(node.id, node.log_path(), ended.clone()));
-            keepers.spawn(keep_running(program.clone(), node, log, stop.clone()));
+            supervisors.spawn(keep_running(program.clone(), node, log, stop.clone()));
         }
-        Ok(LocalCluster { size, stop, ended, keepers, copiers })
+        Ok(LocalCluster { size, stop, ended, supervisors, copiers })
     }
 
     /// Waits until so many nodes cannot be restarted that no majority is left. Returns the error of
     /// the node that failed last. The errors of the nodes that failed earlier are only printed.
     pub async fn wait_until_broken(&mut self) -> anyhow::Error {
         loop {
-            match self.keepers.join_next().await {
-                Some(Ok(Err(error))) if self.keepers.len() > self.size / 2 => {
+            match self.supervisors.join_next().await {
+                Some(Ok(Err(error))) if self.supervisors.len() > self.size / 2 => {
                     say(format_args!("{error:#}; the other nodes keep running"));
                 }
                 Some(Ok(Err(error))) => return error,
@@ -133,9 +133,9 @@ impl LocalCluster {
     }
 
     pub async fn stop(self) {
-        let LocalCluster { stop, ended, mut keepers, mut copiers, .. } = self;
+        let LocalCluster { stop, ended, mut supervisors, mut copiers, .. } = self;
         stop.cancel();
-        while keepers.join_next().await.is_some() {}
+        while supervisors.join_next().await.is_some() {}
         ended.cancel();
         while copiers.join_next().await.is_some() {}
     }
@@ -195,7 +195,7 @@ impl NodePlan {
         command.arg("serve").arg("--parent-pipe").arg("--dir").arg(&self.dir);
         command.args(["--id", &self.id.to_string(), "--address", &self.address]);
         command.args(["--cluster", &self.cluster.join(",")]).args(&self.flags);
-        for name in DECIDED_HERE {
+        for name in NOT_INHERITED {
             command.env_remove(name);
         }
         command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log.try_clone()?);
@@ -252,7 +252,7 @@ async fn keep_running(
         if refusals == REFUSALS_MAX {
             bail!("node {} does not start: {}", node.id, node.last_log_line());
         }
-        if started.elapsed() >= RAN_WELL {
+        if started.elapsed() >= STABLE_UPTIME {
             pause = RESTART_PAUSE_MIN;
         }
         say(format_args!(
@@ -305,10 +305,10 @@ async fn copy_warnings(id: u16, path: PathBuf, ended: CancellationToken) {
     let mut partial = Vec::new();
     loop {
         // Reads once more after the node has ended, because the last lines matter most.
-        let last_look = ended.is_cancelled();
-        let news = read_from(&path, offset).unwrap_or_default();
-        offset += news.len() as u64;
-        partial.extend(news);
+        let is_last_read = ended.is_cancelled();
+        let appended = read_from(&path, offset).unwrap_or_default();
+        offset += appended.len() as u64;
+        partial.extend(appended);
         while let Some(end) = partial.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = partial.drain(..=end).collect();
             let line = String::from_utf8_lossy(&line);
@@ -317,7 +317,7 @@ async fn copy_warnings(id: u16, path: PathBuf, ended: CancellationToken) {
                 let _ = write!(std::io::stderr(), "[{id}] {line}");
             }
         }
-        if last_look {
+        if is_last_read {
             return;
         }
         tokio::time::sleep(LOG_POLL).await;

@@ -64,7 +64,7 @@ struct UpLayout {
 pub fn run(args: &UpArgs, log: &LogArgs) -> Result<(), CommandError> {
     local::check_settings(&args.set, log)?;
     let before = read_layout(&args.dir)?;
-    let layout = decide(args, before.as_ref().map(|(layout, _)| *layout))?;
+    let layout = choose_layout(args, before.as_ref().map(|(layout, _)| *layout))?;
     if let Some((layout, _lock)) = &before {
         wait_for_orphans(&args.dir, *layout);
     }
@@ -207,7 +207,7 @@ fn lock(path: &Path, dir: &Path) -> Result<File, CommandError> {
 }
 
 /// Takes the number of nodes and the first port from the arguments, the directory or the defaults.
-fn decide(args: &UpArgs, before: Option<UpLayout>) -> Result<UpLayout, CommandError> {
+fn choose_layout(args: &UpArgs, before: Option<UpLayout>) -> Result<UpLayout, CommandError> {
     let dir = args.dir.display();
     let kept = before.filter(|_| !args.fresh);
     let layout = UpLayout {
@@ -293,7 +293,7 @@ mod tests {
     use std::path::Path;
 
     use super::{
-        CommandError, FORMAT, LAYOUT_FILE, UpArgs, UpLayout, decide, how_to_connect, prepare,
+        CommandError, FORMAT, LAYOUT_FILE, UpArgs, UpLayout, choose_layout, how_to_connect, prepare,
         read_layout,
     };
 
@@ -311,7 +311,7 @@ mod tests {
     /// Runs the part of `up` that concerns the directory.
     fn up(args: &UpArgs) -> Result<UpLayout, CommandError> {
         let before = read_layout(&args.dir)?;
-        let layout = decide(args, before.as_ref().map(|(layout, _)| *layout))?;
+        let layout = choose_layout(args, before.as_ref().map(|(layout, _)| *layout))?;
         prepare(args, layout, before.map(|(_, lock)| lock))?;
         Ok(layout)
     }

@@ -149,7 +149,7 @@ pub(super) struct Shell {
     has_uncommitted: bool,
     /// True for a non-interactive run. Only then are reads pipelined: stopping early closes the
     /// connection, and a later input would miss its `last_insert_rowid()`.
-    ends_with_script: bool,
+    is_non_interactive: bool,
     /// The pending answers to the statements that were sent ahead.
     pipeline: Option<Pipeline>,
 }
@@ -170,7 +170,7 @@ impl Shell {
             exit_code: 0,
             files: Vec::new(),
             has_uncommitted: false,
-            ends_with_script: false,
+            is_non_interactive: false,
             pipeline: None,
         })
     }
@@ -197,7 +197,7 @@ impl Shell {
             let created = create_if_missing(&self.admin, &mut self.session, &self.args.database);
             created.await.map_err(|error| ScriptEnd::at(1, &error))?;
         }
-        self.ends_with_script = true;
+        self.is_non_interactive = true;
         match self.script(text).await {
             Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) if self.has_uncommitted => {
                 let why = "the script ends without COMMIT, so its transaction was rolled back";
@@ -233,7 +233,7 @@ impl Shell {
             self.has_uncommitted |= self.session.in_transaction() && step.may_write();
             let result = self.redirected(&step, steps).await;
             self.has_uncommitted &= self.session.in_transaction();
-            if self.ends_with_script {
+            if self.is_non_interactive {
                 // Results must show before a later error or a long statement. If this fails, they
                 // stay in the buffer, and so a later write fails too.
                 let _ = self.output.flush();
@@ -301,7 +301,7 @@ impl Shell {
     async fn step(&mut self, step: &ScriptStep<'_>, rest: &Script<'_>) -> Result<(), ScriptEnd> {
         let failed = |error| ScriptEnd::at(step.line(), &error);
         let command = match step {
-            ScriptStep::Statement(piece) => return self.statement_before(*piece, rest).await,
+            ScriptStep::Statement(piece) => return self.statement_pipelined(*piece, rest).await,
             ScriptStep::Batch(batch) => return self.batch(batch).await,
             ScriptStep::Dot { text, .. } => DotCommand::parse(text).map_err(failed)?,
         };
@@ -335,13 +335,13 @@ impl Shell {
     }
 
     /// Runs one statement. A read is pipelined with the reads that follow it in `rest`.
-    async fn statement_before(
+    async fn statement_pipelined(
         &mut self,
         piece: Piece<'_>,
         rest: &Script<'_>,
     ) -> Result<(), ScriptEnd> {
         // Pipelining would falsify `.timer`, and `.output |head` can end a read early.
-        let may_send_ahead = self.ends_with_script && !self.timer && self.redirect.is_none();
+        let may_send_ahead = self.is_non_interactive && !self.timer && self.redirect.is_none();
         if may_send_ahead && self.pipeline.is_none() {
             let statements = std::iter::once(piece.text).chain(rest.upcoming());
             let sent = Pipeline::send(&self.session, statements).await;
@@ -375,7 +375,7 @@ impl Shell {
             // BEGIN CONCURRENT, whose rowids are not in commit order.
             ("BEGIN IMMEDIATE", "COMMIT", "ROLLBACK")
         };
-        let Err(error) = self.together(begin, &text, end).await else { return Ok(()) };
+        let Err(error) = self.execute_batch(begin, &text, end).await else { return Ok(()) };
         let refused = matches!(error, DriverError::Sqlite { .. });
         let undone =
             !self.session.in_transaction() || self.session.execute(undo, params![]).await.is_ok();
@@ -423,7 +423,7 @@ impl Shell {
         Ok(())
     }
 
-    async fn together(&mut self, begin: &str, text: &str, end: &str) -> Result<(), DriverError> {
+    async fn execute_batch(&mut self, begin: &str, text: &str, end: &str) -> Result<(), DriverError> {
         for sql in [begin, text, end] {
             self.session.execute(sql, params![]).await?;
         }

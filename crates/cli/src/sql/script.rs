@@ -168,9 +168,9 @@ impl<'a> Script<'a> {
             sql::pieces(rest).next().map(|piece| (piece.text, piece.complete))?
         };
         let start = self.text.len() - rest.len();
-        self.line.pass(&self.text.as_bytes()[self.at..start]);
+        self.line.advance(&self.text.as_bytes()[self.at..start]);
         let line = self.line.number() as usize;
-        self.line.pass(text.as_bytes());
+        self.line.advance(text.as_bytes());
         self.at = start + text.len();
         Some(Piece { text, line, start, complete })
     }

@@ -123,7 +123,7 @@ impl QuireConnection {
     pub(super) fn run(&mut self, statement: &BoundSql) -> Result<QueryOutput, DriverError> {
         self.transactions.check_alive()?;
         let answer = wait(&self.runtime, send(&mut self.session, statement));
-        answer.map_err(|error| self.judge_failure(error))
+        answer.map_err(|error| self.check_transaction_after(error))
     }
 }
 

@@ -224,7 +224,7 @@ impl QuireConnection {
     }
 
     /// Finds out whether a failed statement has also ended its transaction.
-    pub(super) fn judge_failure(&mut self, error: DriverError) -> DriverError {
+    pub(super) fn check_transaction_after(&mut self, error: DriverError) -> DriverError {
         if self.transactions.depth().is_none() {
             return error;
         }

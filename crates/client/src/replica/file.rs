@@ -39,13 +39,13 @@ pub(super) struct Staging {
     page_size: usize,
     /// XOR of the hashes of these pages.
     digest: u128,
-    turn: SyncGuard,
+    sync_guard: SyncGuard,
 }
 
 pub(super) enum DownloadResult {
     Done,
     /// The changed pages do not fit the file, so the next download must bring all pages.
-    Forgotten(SyncGuard),
+    NeedsAllPages(SyncGuard),
 }
 
 fn open_or_create(path: &Path) -> io::Result<File> {
@@ -134,10 +134,10 @@ impl LocalFile {
     }
 
     /// Begins a download. Returns the revision that it starts from.
-    pub(super) fn stage(&self, turn: SyncGuard) -> (Option<Revision>, Staging) {
+    pub(super) fn stage(&self, sync_guard: SyncGuard) -> (Option<Revision>, Staging) {
         let (path, indexes) = (beside(&self.path, "-pull"), Vec::new());
         let (file, target, page_size, digest) = (None, None, 0, 0);
-        (self.revision, Staging { path, file, target, indexes, page_size, digest, turn })
+        (self.revision, Staging { path, file, target, indexes, page_size, digest, sync_guard })
     }
 
     pub(super) fn apply(&mut self, mut staged: Staging) -> io::Result<DownloadResult> {
@@ -163,7 +163,7 @@ impl LocalFile {
             if is_whole || self.revision.take().is_none() {
                 return Err(io::Error::other("the download does not have the leader's digest"));
             }
-            return Ok(DownloadResult::Forgotten(staged.turn));
+            return Ok(DownloadResult::NeedsAllPages(staged.sync_guard));
         }
 
         // Close the connection: the schema may change while the schema cookie stays the same.

@@ -47,10 +47,10 @@ pub(super) async fn pull(
     let request = request.header(HOST, "localhost").body(Full::new(Bytes::from(body)));
     let request = request.map_err(|_| DriverError::Invalid("the name or token is wrong".into()))?;
 
-    let patience = database.timeout + Duration::from_millis(wait_ms.into());
-    let (deadline, mut backoff) = (Instant::now() + patience, Backoff::new(options));
+    let time_limit = database.timeout + Duration::from_millis(wait_ms.into());
+    let (deadline, mut backoff) = (Instant::now() + time_limit, Backoff::new(options));
     let mut download =
-        PageDownload { staging: Some(staging), bytes: 0, patience: database.timeout };
+        PageDownload { staging: Some(staging), bytes: 0, time_limit: database.timeout };
     loop {
         let address = inner.target.address(deadline).await?;
         let mut request = request.clone();
@@ -58,12 +58,12 @@ pub(super) async fn pull(
         if let Some(Ok(cluster)) = cluster.map(|id| format!("{id:016x}").try_into()) {
             request.headers_mut().insert(CLUSTER_HEADER, cluster);
         }
-        let asked = Box::pin(timeout(patience, ask(options, &address, request)));
+        let asked = Box::pin(timeout(time_limit, request_pages(options, &address, request)));
         let read =
             match unless_frozen(inner.target.leaders(), &address, Instant::now(), asked).await {
                 Some(Ok(Ok(body))) => download.read(body).await,
                 Some(Ok(Err(error))) => Err(error),
-                Some(Err(_)) => Err(AttemptError::Again(Outcome::TimedOut(patience))),
+                Some(Err(_)) => Err(AttemptError::Again(Outcome::TimedOut(time_limit))),
                 None => Err(broke(FROZEN)),
             };
 
@@ -81,7 +81,7 @@ async fn send(
     address: &str,
     request: Request<Full<Bytes>>,
 ) -> Result<Response<Incoming>, AttemptError> {
-    options.dial.learn_name(address).await;
+    options.dial.prefetch_dns(address).await;
     let dialled = timeout(options.dial_timeout, options.dial.dial(address)).await;
     let stream = TokioIo::new(dialled.map_err(broke)?.map_err(broke)?);
     let (mut sender, connection) =
@@ -91,7 +91,7 @@ async fn send(
 }
 
 /// Returns the body of a successful answer.
-async fn ask(
+async fn request_pages(
     options: &Options,
     address: &str,
     request: Request<Full<Bytes>>,
@@ -128,7 +128,7 @@ struct PageDownload {
     staging: Option<Staging>,
     bytes: u64,
     /// Time limit for each piece of the body.
-    patience: Duration,
+    time_limit: Duration,
 }
 
 impl PageDownload {
@@ -137,7 +137,7 @@ impl PageDownload {
         self.staging.iter_mut().for_each(Staging::restart);
         let mut unread = BytesMut::new();
         loop {
-            let frame = timeout(self.patience, body.frame()).await.map_err(broke)?;
+            let frame = timeout(self.time_limit, body.frame()).await.map_err(broke)?;
             let piece = frame.transpose().map_err(broke)?.and_then(|it| it.into_data().ok());
             if let Some(piece) = &piece {
                 self.bytes += piece.len() as u64;

@@ -70,7 +70,7 @@ impl CallTarget {
         let CallTarget::Leader(leaders) = self else {
             return Err(DriverError::at_member(address, outcome));
         };
-        leaders.demote(address, outcome);
+        leaders.record_failure(address, outcome);
         if backoff.wait(deadline).await { Ok(()) } else { Err(leaders.no_leader()) }
     }
 }
@@ -172,11 +172,11 @@ impl Inner {
         callers_runtime()?;
         op.check()?;
         self.counters.calls.add();
-        let attempts = std::pin::pin!(self.repeat(call, op));
+        let attempts = std::pin::pin!(self.run_attempts(call, op));
         let answer = match attempts.instrument(op.span(call.database, call.effect)).await {
             // Only the last attempt has failed. An earlier one may still reach the server.
             Err(error @ DriverError::Sqlite { .. }) if call.is_write_in_doubt() => {
-                Box::pin(self.settle(call, op, error)).await
+                Box::pin(self.resolve_in_doubt(call, op, error)).await
             }
             answer => answer,
         };
@@ -196,7 +196,7 @@ impl Inner {
         answer
     }
 
-    pub(super) async fn repeat(&self, call: Call<'_>, op: &Op) -> Result<CallAnswer, DriverError> {
+    pub(super) async fn run_attempts(&self, call: Call<'_>, op: &Op) -> Result<CallAnswer, DriverError> {
         if let Some(answer) = self.read_from_any(call, op).await? {
             return Ok(answer);
         }
@@ -241,8 +241,8 @@ impl Inner {
                 Outcome::ClientsRefused(text) => Some(text.clone()),
                 _ => None,
             };
-            leaders.demote(&address, outcome);
-            self.pool.forget(&address);
+            leaders.record_failure(&address, outcome);
+            self.pool.close_idle_to(&address);
             if Instant::now() >= call.deadline {
                 return Err(late);
             }
@@ -258,7 +258,7 @@ impl Inner {
         if let (CallTarget::Leader(leaders), DriverError::OutcomeUnknown { cause }) =
             (&self.target, error)
         {
-            leaders.demote(address, Outcome::Broke(cause.clone()));
+            leaders.record_failure(address, Outcome::Broke(cause.clone()));
         }
     }
 
@@ -341,7 +341,7 @@ impl Inner {
         let leaders = self.target.leaders().filter(|_| !follower);
         let frozen = || Outcome::Broke(FROZEN.to_owned());
         // The leader may have been found frozen while the call waited for a slot in the pool.
-        if leaders.is_some_and(|leaders| leaders.has_left(address)) {
+        if leaders.is_some_and(|leaders| leaders.is_known_frozen(address)) {
             return Err(frozen());
         }
         let dialled = dial_deadline(&self.options, address, deadline).await;
@@ -370,7 +370,7 @@ impl Inner {
         if let Some(leaders) = self.target.leaders() {
             leaders.admit(&connection).map_err(AttemptError::Again)?;
         }
-        connection.show_token(&self.options, deadline).await.map_err(faulty)?;
+        connection.authenticate(&self.options, deadline).await.map_err(faulty)?;
         Ok(connection)
     }
 

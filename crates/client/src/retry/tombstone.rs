@@ -17,7 +17,7 @@ use quire_base::phrases;
 
 impl Inner {
     /// Returns the final result of a write, after its last attempt has failed with `error`.
-    pub(super) async fn settle(
+    pub(super) async fn resolve_in_doubt(
         &self,
         call: Call<'_>,
         op: &Op,
@@ -36,7 +36,7 @@ impl Inner {
 
         let mut backoff = Backoff::new(&self.options);
         loop {
-            match self.repeat(check, &begin).await {
+            match self.run_attempts(check, &begin).await {
                 // An earlier round has committed the tombstone, and lost that answer.
                 Ok(CallAnswer::First(_, Response::AlreadyExecuted { .. })) => return Err(error),
                 Ok(CallAnswer::First(lent, _)) => {
@@ -49,7 +49,7 @@ impl Inner {
                 Err(DriverError::Sqlite { message, .. })
                     if message.starts_with(phrases::ID_USED_BY_STATEMENT) =>
                 {
-                    return match self.repeat(call, op).await {
+                    return match self.run_attempts(call, op).await {
                         // With OR FAIL, the stored answer is a broken constraint.
                         Err(stored) if stored == error || stored.is_constraint() => Err(stored),
                         Err(other) => Err(unknown(&other.to_string())),

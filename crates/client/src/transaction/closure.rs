@@ -137,9 +137,9 @@ impl Database {
         };
         let done = work(transaction).await;
         let mut transaction = match take(&owner) {
-            ClosureTransaction::Back(transaction) => *transaction,
+            ClosureTransaction::Returned(transaction) => *transaction,
             ClosureTransaction::Ended => return (done, false),
-            ClosureTransaction::Out => {
+            ClosureTransaction::Lent => {
                 let text = "a closure returned and kept its transaction, which is not committed";
                 let kept = |_| Err(DriverError::Invalid(text.to_owned()).into());
                 return (done.and_then(kept), false);
@@ -162,5 +162,5 @@ impl Database {
 }
 
 pub(crate) fn take(owner: &Mutex<ClosureTransaction>) -> ClosureTransaction {
-    std::mem::replace(&mut *owner.lock(), ClosureTransaction::Out)
+    std::mem::replace(&mut *owner.lock(), ClosureTransaction::Lent)
 }

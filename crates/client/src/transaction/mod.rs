@@ -57,9 +57,9 @@ impl Begin {
 /// State of a transaction that was passed to a closure.
 pub(super) enum ClosureTransaction {
     /// The closure still owns the transaction.
-    Out,
+    Lent,
     /// The closure dropped its handle. The transaction is still open, and can be committed.
-    Back(Box<Transaction>),
+    Returned(Box<Transaction>),
     /// The closure committed the transaction or rolled it back.
     Ended,
 }
@@ -131,7 +131,7 @@ impl Transaction {
     /// Prepares the transaction for a closure, and returns it with a shared cell. Dropping the
     /// transaction moves it into the cell.
     pub(super) fn lend(mut self) -> (Transaction, Arc<Mutex<ClosureTransaction>>) {
-        let owner = Arc::new(Mutex::new(ClosureTransaction::Out));
+        let owner = Arc::new(Mutex::new(ClosureTransaction::Lent));
         self.owner = Some(owner.clone());
         (self, owner)
     }
@@ -146,13 +146,13 @@ impl Transaction {
     statement_methods!(self: &mut Self, (sql), sql, '_);
 
     async fn run_execute(&mut self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
-        self.ready(sql).await?;
+        self.prepare_for_sql(sql).await?;
         let result = self.session.run_execute(sql, params).await;
         self.record_error(result)
     }
 
     async fn run_query(&mut self, sql: &str, params: Params) -> Result<Rows, DriverError> {
-        self.ready(sql).await?;
+        self.prepare_for_sql(sql).await?;
         let result = self.session.run_query(sql, params).await;
         self.record_error(result)
     }
@@ -162,7 +162,7 @@ impl Transaction {
         sql: &str,
         params: Params,
     ) -> Result<RowStream<'_>, DriverError> {
-        self.ready(sql).await?;
+        self.prepare_for_sql(sql).await?;
         let result = self.session.run_stream(sql, params).await;
         result.inspect_err(|error| self.worth_repeating = is_worth_repeating(error))
     }
@@ -258,7 +258,7 @@ impl Transaction {
 
     /// Checks that `sql` may run, and undoes a dropped savepoint. Refuses BEGIN, COMMIT and
     /// ROLLBACK without TO. Refuses all statements after the transaction was lost.
-    async fn ready(&mut self, sql: &str) -> Result<(), DriverError> {
+    async fn prepare_for_sql(&mut self, sql: &str) -> Result<(), DriverError> {
         let ends = |piece: sql::Piece<'_>| {
             matches!(
                 sql::control(piece.text),
@@ -312,7 +312,7 @@ impl Drop for Transaction {
         let (session, undo) = (self.session.take(), self.undo);
         let (depth, worth_repeating) = (self.depth, self.worth_repeating);
         let back = Transaction { session, depth, undo, worth_repeating, owner: None };
-        *owner.lock() = ClosureTransaction::Back(Box::new(back));
+        *owner.lock() = ClosureTransaction::Returned(Box::new(back));
     }
 }
 

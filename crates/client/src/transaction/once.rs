@@ -41,7 +41,7 @@ impl Client {
 
 impl Database {
     /// Returns a new id if [`crate::Options::request_ids`] is set and the statement can have one.
-    pub(crate) fn own_id(&self, sql: &str, effect: CallEffect) -> Option<RequestId> {
+    pub(crate) fn automatic_id(&self, sql: &str, effect: CallEffect) -> Option<RequestId> {
         const VERBS_WITH_ID: &[&str] =
             &["INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "CREATE", "ALTER", "DROP"];
         let carries =
@@ -152,8 +152,8 @@ impl Database {
             let (transaction, owner) = transaction.lend();
             let done = work(transaction).await;
             let mut transaction = match take(&owner) {
-                ClosureTransaction::Back(transaction) => *transaction,
-                ClosureTransaction::Ended | ClosureTransaction::Out => {
+                ClosureTransaction::Returned(transaction) => *transaction,
+                ClosureTransaction::Ended | ClosureTransaction::Lent => {
                     let text = "the closure of transaction_once() must let its transaction go";
                     return Err(done.err().unwrap_or(DriverError::Invalid(text.to_owned()).into()));
                 }

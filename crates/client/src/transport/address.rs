@@ -30,7 +30,7 @@ pub trait Dial: Send + Sync {
     /// Waits for the first DNS lookup of `address`, so that a slow lookup does not count towards
     /// the time limit for connecting. The caller limits the time.
     #[doc(hidden)]
-    fn learn_name<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
+    fn prefetch_dns<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
 
@@ -92,10 +92,10 @@ impl Dial for PlainDial {
         })
     }
 
-    fn learn_name<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+    fn prefetch_dns<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             if matches!(AddressKind::of(address), AddressKind::Tcp) {
-                names::SYSTEM.learn(address).await;
+                names::SYSTEM.prefetch(address).await;
             }
         })
     }

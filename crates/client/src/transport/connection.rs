@@ -72,7 +72,7 @@ pub(crate) struct Connection {
     answer_overdue: bool,
     in_transaction: bool,
     /// Generation of the pool's `PoolPragmas` that this connection has.
-    pub(crate) settings: u64,
+    pub(crate) pragma_generation: u64,
     /// True when this connection may read from a server that is not the leader. The Hello request
     /// sends this as a flag.
     follower: bool,
@@ -82,7 +82,7 @@ pub(crate) struct Connection {
     /// Version of Quire's extension of the protocol, from the answer to Hello. `None` for dqlite.
     extension_version: Option<u64>,
     identity: ServerIdentity,
-    has_shown_token: bool,
+    has_sent_token: bool,
     level: Option<Freshness>,
     /// Prepared statements, least recently used first.
     statements: VecDeque<PreparedHandle>,
@@ -138,7 +138,7 @@ fn decode(frame: &Frame) -> Result<(Response, RowsEnd), WireError> {
 
 /// Waits for the first DNS lookup of `address`. Returns the deadline for connecting to it.
 pub(crate) async fn dial_deadline(options: &Options, address: &str, deadline: Instant) -> Instant {
-    match timeout_at(deadline, options.dial.learn_name(address)).await {
+    match timeout_at(deadline, options.dial.prefetch_dns(address)).await {
         Ok(()) => deadline.min(Instant::now() + options.dial_timeout),
         Err(_) => deadline,
     }
@@ -174,13 +174,13 @@ impl Connection {
             interruptible: false,
             answer_overdue: false,
             in_transaction: false,
-            settings: 0,
+            pragma_generation: 0,
             follower,
             create: true,
             database: None,
             extension_version: None,
             identity: ServerIdentity::default(),
-            has_shown_token: false,
+            has_sent_token: false,
             level: None,
             statements: VecDeque::new(),
             last_answer_at: Instant::now(),
@@ -470,12 +470,12 @@ impl Connection {
 
     /// Sends the token once. A node that refuses plain text does not get it, and reports that in
     /// its answer to the next request.
-    pub(crate) async fn show_token(
+    pub(crate) async fn authenticate(
         &mut self,
         options: &Options,
         deadline: Instant,
     ) -> Result<(), SendFault> {
-        let Some(token) = options.token.as_ref().filter(|_| !self.has_shown_token) else {
+        let Some(token) = options.token.as_ref().filter(|_| !self.has_sent_token) else {
             return Ok(());
         };
         if !options.dial.is_encrypted()
@@ -492,7 +492,7 @@ impl Connection {
             let why = "the server knows no tokens: it runs an earlier version";
             return Err(SendFault::NotSent(why.to_owned()));
         }
-        self.has_shown_token = true;
+        self.has_sent_token = true;
         Ok(())
     }
 

@@ -130,7 +130,7 @@ impl Drop for RefreshGuard {
 /// Result of a Leader request to one address.
 enum Probe {
     Leads(Box<Connection>),
-    Names(String, Box<Connection>),
+    NamesLeader(String, Box<Connection>),
     KnowsNone(Box<Connection>),
     Fails(Outcome),
 }
@@ -138,7 +138,7 @@ enum Probe {
 impl Probe {
     fn connection(&self) -> Option<&Connection> {
         match self {
-            Probe::Leads(it) | Probe::Names(_, it) | Probe::KnowsNone(it) => Some(it),
+            Probe::Leads(it) | Probe::NamesLeader(_, it) | Probe::KnowsNone(it) => Some(it),
             Probe::Fails(_) => None,
         }
     }
@@ -186,7 +186,7 @@ impl Leaders {
             };
             match timeout_at(deadline, search.clone()).await {
                 Ok(Some(address)) => return Ok(address),
-                Ok(None) => self.forget(&search),
+                Ok(None) => self.clear_search(&search),
                 Err(_) => return Err(self.no_leader()),
             }
             let is_tied = self.state.lock().members.tie.is_some();
@@ -199,7 +199,7 @@ impl Leaders {
     /// Removes the finished `search` from the state, so that the next caller starts a new search.
     /// The search task normally does this itself, but not if its runtime shut down before the task
     /// ended.
-    fn forget(&self, search: &Search) {
+    fn clear_search(&self, search: &Search) {
         let mut state = self.state.lock();
         if state.search.as_ref().is_some_and(|current| current.ptr_eq(search)) {
             state.search = None;
@@ -211,7 +211,7 @@ impl Leaders {
     }
 
     /// Records that an address failed or does not lead, and the reason.
-    pub(crate) fn demote(&self, address: &Arc<str>, outcome: Outcome) {
+    pub(crate) fn record_failure(&self, address: &Arc<str>, outcome: Outcome) {
         let mut state = self.state.lock();
         if state.current.as_ref() == Some(address) {
             state.current = None;
@@ -221,7 +221,7 @@ impl Leaders {
 
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
-        self.state.lock().checks.kept = None;
+        self.state.lock().checks.idle_connection = None;
     }
 
     /// Returns the next member to read from, or `None` if the caller must ask the leader. A spare
@@ -295,14 +295,14 @@ impl Leaders {
                 state.members.tie = None;
                 (state.members.given(), state.members.candidates())
             };
-            let mut found = self.ask(&known, &given, without, deadline, &mut non_leaders).await;
+            let mut found = self.probe_round(&known, &given, without, deadline, &mut non_leaders).await;
             if let Ok(None) = found {
                 // The store's first list votes only if no member of its current list answers.
                 let voters = if non_leaders.is_empty() { &first[..] } else { &[] };
-                found = self.ask(&first, voters, without, deadline, &mut non_leaders).await;
+                found = self.probe_round(&first, voters, without, deadline, &mut non_leaders).await;
             }
             match found {
-                Ok(None) => self.ask_why(non_leaders, deadline).await,
+                Ok(None) => self.collect_statuses(non_leaders, deadline).await,
                 Ok(found) => return found,
                 Err(tie) => {
                     self.state.lock().members.tie = Some(tie);
@@ -332,7 +332,7 @@ impl Leaders {
 
     /// Asks addresses, and the leaders that they name, until one leads the cluster of `voters`. The
     /// error says that the voters disagree on the cluster.
-    async fn ask(
+    async fn probe_round(
         &self,
         addresses: &[String],
         voters: &[String],
@@ -347,7 +347,7 @@ impl Leaders {
         let mut queue: VecDeque<ProbeRequest> =
             addresses.map(|to| (to[..].into(), true, None)).collect();
         let mut vote = Vote::new(voters.len(), self.cluster());
-        let (mut probes, mut unjudged, mut repeats) = (FuturesUnordered::new(), Vec::new(), 0);
+        let (mut probes, mut held_answers, mut repeats) = (FuturesUnordered::new(), Vec::new(), 0);
         loop {
             while probes.len() < PROBES_MAX
                 && let Some((address, follow, connection)) = queue.pop_front()
@@ -364,7 +364,7 @@ impl Leaders {
             let due = match vote.verdict() {
                 VoteVerdict::Open(until) => until.into_iter().chain(repeat_at).min(),
                 // The vote has timed out since the last iteration, so process the held answers now.
-                _ if !unjudged.is_empty() => Some(Instant::now()),
+                _ if !held_answers.is_empty() => Some(Instant::now()),
                 _ => repeat_at,
             };
             let next = match due {
@@ -375,13 +375,13 @@ impl Leaders {
                 Ok(None) => return Ok(None),
                 Ok(Some((address, follow, probe))) => {
                     if probe.connection().is_some() {
-                        vote.hear();
+                        vote.record_answer();
                     }
                     // A probe cut off by the deadline is no failure: a slow majority may exist.
                     if Instant::now() < deadline && voters.remove(&*address) {
                         vote.cast(&address, probe.cluster());
                     }
-                    unjudged.push((address, follow, probe));
+                    held_answers.push((address, follow, probe));
                 }
                 // The slow address may be a frozen leader that the others have replaced.
                 Err(_) if due == repeat_at => {
@@ -393,7 +393,7 @@ impl Leaders {
 
             let is_open = match vote.verdict() {
                 VoteVerdict::Tied(why) => return Err(why),
-                VoteVerdict::Chosen(cluster) if vote.has_heard() => {
+                VoteVerdict::Chosen(cluster) if vote.has_answer() => {
                     self.cluster.send_replace(Some(cluster));
                     false
                 }
@@ -402,14 +402,14 @@ impl Leaders {
 
             // An answer that names a cluster waits until the vote has chosen ours.
             let is_due = |(.., probe): &mut (_, _, Probe)| !is_open || probe.cluster().is_none();
-            for (address, follow, probe) in unjudged.extract_if(.., is_due) {
+            for (address, follow, probe) in held_answers.extract_if(.., is_due) {
                 let (outcome, connection) = match self.reject_other_cluster(&address, probe) {
                     Probe::Leads(connection) => {
                         let cluster = connection.identity().cluster.or(self.cluster());
                         self.cluster.send_replace(Some(cluster));
                         return Ok(Some((address, connection)));
                     }
-                    Probe::Names(named, connection) => {
+                    Probe::NamesLeader(named, connection) => {
                         self.counters.redirects.add();
                         if follow && asked.insert(named.clone()) {
                             queue.push_front((named.as_str().into(), false, None));
@@ -450,13 +450,13 @@ impl Leaders {
         request: &Request,
         deadline: Instant,
     ) -> Result<Response, SendFault> {
-        connection.show_token(&self.options, deadline).await?;
+        connection.authenticate(&self.options, deadline).await?;
         connection.request(request, deadline).await
     }
 
     /// Asks each server in `non_leaders` why there is no leader, for the client's error message. A
     /// dqlite server refuses this Status request.
-    async fn ask_why(&self, non_leaders: NonLeaders, deadline: Instant) {
+    async fn collect_statuses(&self, non_leaders: NonLeaders, deadline: Instant) {
         let answered = deadline.min(Instant::now() + self.options.probe_timeout);
         let ask = |(address, mut connection): (Arc<str>, Box<Connection>)| async move {
             if let Ok(Response::StatusOk(status)) =
@@ -501,7 +501,7 @@ impl Leaders {
                     self.verify(address, connection, answered).await
                 }
                 Some(named) if super::address::check_for(&*self.options.dial, named).is_ok() => {
-                    Probe::Names(named.into(), connection)
+                    Probe::NamesLeader(named.into(), connection)
                 }
                 _ => Probe::Fails(Outcome::Broke(format!("named `{named}`, which is no address"))),
             },

@@ -50,7 +50,7 @@ pub(crate) struct Members {
     /// Members on which a read failed, each with the time until which it gets no reads.
     avoided: HashMap<String, Instant>,
     /// Index in `known` of the member that was picked for the last read.
-    turn: usize,
+    last_picked: usize,
 }
 
 /// Drops malformed addresses and sorts voters first.
@@ -260,11 +260,11 @@ impl Members {
         self.avoided.retain(|_, until| *until > now);
         let count = self.known.len();
         for step in 1..=count {
-            let at = (self.turn + step) % count;
+            let at = (self.last_picked + step) % count;
             let Some(server) = self.known.get(at) else { continue };
             let may = spares || server.role != Role::Spare;
             if may && !self.avoided.contains_key(&server.address) {
-                self.turn = at;
+                self.last_picked = at;
                 return Some(server.address.clone());
             }
         }

@@ -1,6 +1,6 @@
 //! A DNS cache, so that a slow name server delays only the first connection to each name.
 //!
-//! Each connection asks the name server. If that has not answered within [`PATIENCE`], the
+//! Each connection asks the name server. If that has not answered within [`LOOKUP_WAIT_MAX`], the
 //! connection uses the cached answer. The lookup continues, and serves later connections.
 //!
 //! *Invariant*: at most one lookup runs for a name, and at most [`NAMES_MAX`] names are kept.
@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_millis(250);
+const LOOKUP_WAIT_MAX: Duration = Duration::from_millis(250);
 const NAMES_MAX: usize = 1024;
 
 /// All clients of a process share the answers, as they share the name server.
@@ -73,8 +73,8 @@ impl NameCache {
 
         let lookup = self.join_or_start(address)?;
         let answer = if lookup.earlier.is_some() {
-            let patience = PATIENCE.saturating_sub(lookup.began.elapsed());
-            timeout(patience, lookup.wait()).await.unwrap_or_else(|_| lookup.best_answer())
+            let time_left = LOOKUP_WAIT_MAX.saturating_sub(lookup.began.elapsed());
+            timeout(time_left, lookup.wait()).await.unwrap_or_else(|_| lookup.best_answer())
         } else {
             lookup.wait().await
         };
@@ -83,7 +83,7 @@ impl NameCache {
     }
 
     /// Waits for the first lookup of `address`. After that, [`NameCache::resolve`] is always quick.
-    pub(super) async fn learn(&self, address: &str) {
+    pub(super) async fn prefetch(&self, address: &str) {
         let known = self.lookups.lock().get(address).and_then(Lookup::best_answer);
         if known.is_none() {
             // The connection reports a failure.
@@ -146,7 +146,7 @@ mod tests {
             server.send(answer).unwrap();
             assert!(running.wait().await.is_some());
 
-            names.learn("a:1").await;
+            names.prefetch("a:1").await;
             assert_eq!(names.resolve("a:1").await.unwrap(), at(host));
         }
     }

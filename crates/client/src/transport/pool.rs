@@ -155,7 +155,7 @@ impl Pool {
     }
 
     /// Closes the idle connections to an address that failed or no longer leads.
-    pub(crate) fn forget(&self, address: &str) {
+    pub(crate) fn close_idle_to(&self, address: &str) {
         self.idle.lock().retain(|connection| **connection.address() != *address);
     }
 

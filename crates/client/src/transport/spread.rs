@@ -62,7 +62,7 @@ impl Inner {
             self.counters.spread_fallbacks.add();
             tracing::debug!(%member, why = ?failure, "a member could not serve a read");
             leaders.avoid(&member);
-            self.pool.forget(&member);
+            self.pool.close_idle_to(&member);
         }
         Ok(None)
     }

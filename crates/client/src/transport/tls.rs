@@ -87,8 +87,8 @@ impl Dial for TlsDial {
         })
     }
 
-    fn learn_name<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
-        PlainDial.learn_name(address)
+    fn prefetch_dns<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        PlainDial.prefetch_dns(address)
     }
 
     fn is_encrypted(&self) -> bool {

@@ -33,7 +33,7 @@ pub struct Vote {
     /// Each cluster with its addresses, most votes first.
     clusters: Vec<(ClusterId, Vec<String>)>,
     /// Time of the first answer of any node.
-    heard: Option<Instant>,
+    first_answer_at: Option<Instant>,
 }
 
 /// State of a [`Vote`].
@@ -50,16 +50,16 @@ pub enum VoteVerdict {
 impl Vote {
     /// Begins a vote among `given` addresses.
     pub fn new(given: usize, last: Option<ClusterId>) -> Vote {
-        Vote { last, outstanding: given, clusters: Vec::new(), heard: None }
+        Vote { last, outstanding: given, clusters: Vec::new(), first_answer_at: None }
     }
 
     /// Records that a node has answered, at whichever address. The wait for the others begins.
-    pub fn hear(&mut self) {
-        self.heard.get_or_insert_with(Instant::now);
+    pub fn record_answer(&mut self) {
+        self.first_answer_at.get_or_insert_with(Instant::now);
     }
 
-    pub(crate) fn has_heard(&self) -> bool {
-        self.heard.is_some()
+    pub(crate) fn has_answer(&self) -> bool {
+        self.first_answer_at.is_some()
     }
 
     /// Counts a given address. `None` means that it has failed, or has reported no cluster.
@@ -80,7 +80,7 @@ impl Vote {
         let best = self.clusters.first().map(|(id, _)| *id).or(self.last);
         let wait =
             if lead == self.outstanding || best == self.last { SHORT_WAIT } else { LONG_WAIT };
-        match self.heard.map(|heard| heard + wait) {
+        match self.first_answer_at.map(|first_answer_at| first_answer_at + wait) {
             _ if is_tied && self.outstanding == 0 => VoteVerdict::Tied(self.describe()),
             _ if is_tied => VoteVerdict::Open(None),
             _ if self.outstanding == 0 || lead > self.outstanding => VoteVerdict::Chosen(best),

@@ -67,11 +67,11 @@ impl Conductor {
         // Processors see the event as all later readers will. One that cannot be read is refused.
         let message = self.codec.decode(Event { version: assumed + 1, ..event.clone() })?;
         for processor in &self.stateless {
-            let judged = processor.process(&message, tx).await;
+            let verdict = processor.process(&message, tx).await;
             if tx.is_outdated() {
                 return Err(Error::OutOfSync);
             }
-            judged.map_err(Error::Veto)?;
+            verdict.map_err(Error::Veto)?;
         }
         let commits = self.prepare_stateful(tx, assumed, &message).await?;
         match tx.append_last(assumed, event).await {

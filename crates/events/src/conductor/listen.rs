@@ -84,7 +84,7 @@ impl Conductor {
                 () = due.notified() => {}
                 () = sleep(SKIPPED_PAUSE), if !is_complete => {}
             }
-            is_complete = self.sync_in_turn(stop).await?;
+            is_complete = self.wait_and_sync(stop).await?;
         }
     }
 }

@@ -50,7 +50,7 @@ impl Conductor {
     }
 
     /// Like [`Conductor::sync`], but waits for a running append or sync.
-    pub(super) async fn sync_in_turn(&self, stop: &CancellationToken) -> Result<bool, Error> {
+    pub(super) async fn wait_and_sync(&self, stop: &CancellationToken) -> Result<bool, Error> {
         let _syncing = self.syncing.lock().await;
         self.sync_all(self.processing.lock().await, Some(stop)).await
     }

@@ -184,10 +184,10 @@ impl Consumer {
     /// Catches up, and then follows the feed until `stop`. Waits out outages of the database.
     /// Retries a failing event until it succeeds or an operator skips it.
     pub async fn run(&self, handler: &dyn Handler, stop: &CancellationToken) -> Result<(), Error> {
-        let (events, orders) = (self.feed.watch(), self.db.watch(poison::TOPIC));
+        let (events, requests) = (self.feed.watch(), self.db.watch(poison::TOPIC));
         let (mut failures, mut is_checked) = (0_u32, false);
         while !stop.is_cancelled() {
-            let seen = (events.version(), orders.version());
+            let seen = (events.version(), requests.version());
             let attempt = async {
                 if !is_checked {
                     self.check().await?;
@@ -209,7 +209,7 @@ impl Consumer {
                 () = stop.cancelled() => {}
                 () = sleep(self.backoff.pause(failures)), if failures > 0 => {}
                 () = events.changed(seen.0), if failures == 0 => {}
-                () = orders.changed(seen.1), if failures == 0 => {}
+                () = requests.changed(seen.1), if failures == 0 => {}
             }
         }
         Ok(())
@@ -231,20 +231,20 @@ impl Consumer {
         while !stop.is_cancelled() {
             // Checks for work first, because taking and releasing the lease costs writes.
             let at = self.position().await?;
-            let look = match self.feed.read(at, &self.any_of, 1).await {
+            let peeked = match self.feed.read(at, &self.any_of, 1).await {
                 // A restore between the two reads may have moved the checkpoint back too.
                 Err(log::Error::BeyondHead { .. }) if self.position().await? != at => continue,
-                look => look?,
+                peeked => peeked?,
             };
-            let last = last.min(look.head);
-            if at.number() >= last && self.poisons.orders(db).await?.due.is_empty() {
+            let last = last.min(peeked.head);
+            if at.number() >= last && self.poisons.operator_requests(db).await?.due.is_empty() {
                 break;
             }
             let lease =
                 Lease::acquire(self.db.clone(), &self.poisons.consumer, &self.lease).await?;
             let Some(lease) = lease else { return Ok(false) };
             let turn = ConsumerTurn { consumer: self, handler, lease: &lease, stop, at };
-            let ended = turn.run(last, look.next).await;
+            let ended = turn.run(last, peeked.next).await;
             if let Err(error) = lease.release().await {
                 tracing::debug!(%error, consumer = self.name, "a lease was not released");
             }
@@ -253,7 +253,7 @@ impl Consumer {
                 Err(TurnEnd::Replaced) => return Ok(false),
                 Err(TurnEnd::Failed(Error::Log(log::Error::BeyondHead { .. }))) => {}
                 Err(TurnEnd::Failed(error)) => return Err(error),
-                Err(TurnEnd::Again) => failures = failures.saturating_add(1),
+                Err(TurnEnd::Retry) => failures = failures.saturating_add(1),
             }
             stop.run_until_cancelled(sleep(self.backoff.pause(failures))).await;
         }

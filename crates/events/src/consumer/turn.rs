@@ -22,7 +22,7 @@ pub(super) enum TurnEnd {
     /// The lease is lost, or the checkpoint was moved.
     Replaced,
     /// An event has failed, and must be retried. After enough failures it is parked.
-    Again,
+    Retry,
     Failed(Error),
 }
 
@@ -51,13 +51,13 @@ struct HandledEvents<'a> {
 }
 
 impl ConsumerTurn<'_> {
-    /// Handles the events up to the number `last`. `looked` is the end of the page that was read
+    /// Handles the events up to the number `last`. `peeked_to` is the end of the page that was read
     /// before the lease was taken.
-    pub(super) async fn run(mut self, last: u64, looked: Position) -> Result<(), TurnEnd> {
+    pub(super) async fn run(mut self, last: u64, peeked_to: Position) -> Result<(), TurnEnd> {
         let Consumer { feed, db, any_of, poisons, .. } = self.consumer;
         self.at = self.consumer.position().await?;
-        let (orders, mut size) = (poisons.orders(&**db).await?, PageSize::default());
-        for poison in &orders.due {
+        let (requests, mut size) = (poisons.operator_requests(&**db).await?, PageSize::default());
+        for poison in &requests.due {
             self.retry(poison).await?;
         }
         while self.at.number() < last && !self.stop.is_cancelled() {
@@ -68,9 +68,9 @@ impl ConsumerTurn<'_> {
                 _ if page.next.number() <= last => page.next,
                 Some(event) => Position::of(event),
                 // The read fails if the database was restored before the lease was taken.
-                None => feed.read(looked, any_of, 1).await.map(|_| looked)?,
+                None => feed.read(peeked_to, any_of, 1).await.map(|_| peeked_to)?,
             };
-            let wanted = events.filter(|event| !orders.skipped.contains(&event.position));
+            let wanted = events.filter(|event| !requests.skipped.contains(&event.position));
             self.handle_all(wanted.collect()).await?;
             if (self.at.number() + 1..=last).contains(&end.number()) && !self.stop.is_cancelled() {
                 self.commit(end, Vec::new()).await?.map_err(|_| TurnEnd::Replaced)?;
@@ -111,7 +111,7 @@ impl ConsumerTurn<'_> {
         let mut effects = Vec::new();
         let handled =
             AssertUnwindSafe(self.handler.handle(event, &mut effects)).catch_unwind().await;
-        Ok(handled.unwrap_or_else(|panic| Err(poison::cause_of(panic))).map(|()| effects))
+        Ok(handled.unwrap_or_else(|panic| Err(poison::panic_to_error(panic))).map(|()| effects))
     }
 
     /// Commits events together. If the database refuses that, each gets its own commit.
@@ -145,12 +145,12 @@ impl ConsumerTurn<'_> {
 
     async fn write(
         &self,
-        own: Vec<Statement>,
+        bookkeeping: Vec<Statement>,
         effects: Vec<Statement>,
     ) -> Result<Result<(), BoxError>, TurnEnd> {
-        let (db, count, has_effects) = (&self.consumer.db, 1 + own.len(), !effects.is_empty());
+        let (db, count, has_effects) = (&self.consumer.db, 1 + bookkeeping.len(), !effects.is_empty());
         let fence = self.lease.fence().check(db.dialect());
-        let statements = Vec::from_iter([fence].into_iter().chain(own).chain(effects));
+        let statements = Vec::from_iter([fence].into_iter().chain(bookkeeping).chain(effects));
         match db.write_new(statements).await {
             Ok(_) => Ok(Ok(())),
             Err(DbError::Unmet { statement }) if statement < count => Err(TurnEnd::Replaced),
@@ -164,16 +164,16 @@ impl ConsumerTurn<'_> {
         let Consumer { db, name, poisons, park_after, .. } = self.consumer;
         let attempt =
             FailedAttempt { part: "", position: event.position, kind: &event.kind, error: &*why };
-        let (poison, will_park) = poisons.judge(&**db, attempt, *park_after).await?;
+        let (poison, will_park) = poisons.classify_failure(&**db, attempt, *park_after).await?;
         let is_parked = poison.state == State::Parked;
         let to = if is_parked { Position::of(event) } else { self.at };
-        let own = [self.consumer.save(self.at, to)?, poisons.save(&poison, will_park)].concat();
-        self.write(own, Vec::new()).await?.map_err(|_| TurnEnd::Replaced)?;
+        let bookkeeping = [self.consumer.save(self.at, to)?, poisons.save(&poison, will_park)].concat();
+        self.write(bookkeeping, Vec::new()).await?.map_err(|_| TurnEnd::Replaced)?;
         self.at = to;
         poison::report(name, &poison, poison::is_undecoded(&*why));
         match (is_parked, will_park) {
             (true, _) => Ok(()),
-            (_, true) => Err(TurnEnd::Again),
+            (_, true) => Err(TurnEnd::Retry),
             _ => Err(Error::Stopped(event.position, why).into()),
         }
     }

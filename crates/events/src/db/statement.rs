@@ -63,7 +63,7 @@ impl Statement {
     }
 
     /// Refuses a statement that would end its transaction.
-    pub(super) fn check_stays(&self) -> Result<(), DbError> {
+    pub(super) fn check_no_transaction_control(&self) -> Result<(), DbError> {
         // These words control transactions on PostgreSQL or MariaDB, but not on SQLite.
         let is_word = |word: &&str| word.eq_ignore_ascii_case(sql::operation(&self.sql));
         if sql::control(&self.sql).is_some() || ["START", "ABORT", "PREPARE"].iter().any(is_word) {
@@ -89,7 +89,7 @@ impl Batch {
         limits::check_count("statements in the batch", self.statements.len(), BATCH_STATEMENTS_MAX)
             .and(limits::check_size("the batch", values.map(Value::bytes).sum(), BATCH_BYTES_MAX))
             .map_err(DbError::Refused)?;
-        self.statements.iter().try_for_each(Statement::check_stays)
+        self.statements.iter().try_for_each(Statement::check_no_transaction_control)
     }
 }
 

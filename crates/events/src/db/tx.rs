@@ -56,7 +56,7 @@ impl Tx {
             Ok(()) => open.run(batch).await,
             Err(error) => Err(error),
         };
-        self.keep(open, result).await
+        self.put_back_or_abort(open, result).await
     }
 
     /// Runs one statement and returns its rows.
@@ -66,7 +66,7 @@ impl Tx {
             Ok(()) => open.read(query).await,
             Err(error) => Err(error),
         };
-        self.keep(open, result).await
+        self.put_back_or_abort(open, result).await
     }
 
     /// Commits. A later `begin_once` with the same id returns `outcome`, which is at most 60 KiB.
@@ -97,7 +97,7 @@ impl Tx {
     fn allow(&self, statement: &Statement) -> Result<(), DbError> {
         match self.access {
             Access::Read => statement.check_reads(),
-            Access::Write => statement.check_stays(),
+            Access::Write => statement.check_no_transaction_control(),
         }
     }
 
@@ -109,7 +109,7 @@ impl Tx {
         std::mem::replace(&mut self.state, Err(DbError::Refused(text.to_owned())))
     }
 
-    async fn keep<T>(
+    async fn put_back_or_abort<T>(
         &mut self,
         open: Box<dyn EngineTx>,
         result: Result<T, DbError>,

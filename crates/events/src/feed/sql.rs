@@ -191,7 +191,7 @@ impl SqlFeed {
 
     /// Reads a page of events without their payloads.
     #[cfg(any(feature = "http", feature = "projections"))]
-    pub(crate) async fn outline(&self, after: Position) -> Result<Page, Error> {
+    pub(crate) async fn read_without_payloads(&self, after: Position) -> Result<Page, Error> {
         Ok(self.select(after, &[], PAGE_EVENTS_MAX, false).await?.1)
     }
 
@@ -275,7 +275,7 @@ fn page(
         let lost = Error::BeyondHead { position: after.number(), head };
         after = Position::of(&before.ok_or(lost)?);
     }
-    let (mut events, mut passed) = (Vec::new(), None);
+    let (mut events, mut last_unmatched) = (Vec::new(), None);
     for event in all {
         let event = match event {
             // The next read reports the damaged row.
@@ -289,10 +289,10 @@ fn page(
         if limit > 0 && (any_of.is_empty() || any_of.iter().any(|it| it.matches(&event))) {
             events.push(event);
         } else {
-            passed = Some(event);
+            last_unmatched = Some(event);
         }
     }
-    let next = passed.as_ref().or(events.last()).map_or(after, Position::of);
+    let next = last_unmatched.as_ref().or(events.last()).map_or(after, Position::of);
     // Manual SQL may have raised the head without adding an event. A reader must not wait for it.
     let head = if next == after { after.number() } else { head };
     Ok((after, Page { events, next, head }))

@@ -66,7 +66,7 @@ fn keep_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<Box<RawValue>>
 }
 
 impl EventBody {
-    fn into_event(self, writer: Option<&AppendSource>) -> Result<NewEvent, String> {
+    fn into_event(self, append_source: Option<&AppendSource>) -> Result<NewEvent, String> {
         let (payload, default_type) = match (self.data, self.data_base64) {
             (Some(_), Some(_)) => return Err("give data or data_base64, not both".into()),
             (Some(_), None) if !self.media_type.as_deref().is_none_or(json::is_json_type) => {
@@ -90,7 +90,7 @@ impl EventBody {
         let event = NewEvent {
             kind: self.kind,
             id: self.id,
-            source: writer.map(source),
+            source: append_source.map(source),
             tags: self.tags.unwrap_or_default(),
             created_at: from_micros(0),
             media_type: self.media_type.unwrap_or_else(|| default_type.to_owned()),
@@ -131,7 +131,7 @@ pub(super) struct LogAppend {
     log: String,
     /// There is at least one event. No event has its time or its version yet.
     events: Vec<NewEvent>,
-    writer: Option<AppendSource>,
+    append_source: Option<AppendSource>,
     none_since: Vec<(Vec<Filter>, Position)>,
     fence: Option<Fence>,
 }
@@ -139,7 +139,7 @@ pub(super) struct LogAppend {
 impl LogAppend {
     pub(super) fn parse(log: String, body: &[u8]) -> Result<LogAppend, Refusal> {
         let body: AppendBody = json::parse(body)?;
-        let (writer, conditions) = (body.source, body.none_since.unwrap_or_default());
+        let (append_source, conditions) = (body.source, body.none_since.unwrap_or_default());
         if body.events.is_empty() {
             return Err(Refusal::bad("the append has no events"));
         }
@@ -149,18 +149,18 @@ impl LogAppend {
         let (mut events, mut none_since) = (Vec::new(), Vec::new());
         for (index, event) in body.events.into_iter().enumerate() {
             let numbered = |why: String| Refusal::bad(format!("event {}: {why}", index + 1));
-            events.push(event.into_event(writer.as_ref()).map_err(numbered)?);
+            events.push(event.into_event(append_source.as_ref()).map_err(numbered)?);
         }
         check_ids(&events)?;
         for ConditionBody { query, after } in conditions {
             none_since.push((json::filters(query)?, json::position(&after)?));
         }
         let fence = body.fence.map(|token| token.parse::<Fence>()).transpose()?;
-        Ok(LogAppend { log, events, writer, none_since, fence })
+        Ok(LogAppend { log, events, append_source, none_since, fence })
     }
 
     pub(super) async fn run(&self, db: &dyn Database, id: &WriteId) -> Result<String, Refusal> {
-        if let Some(log) = logs::find_quickly(db, &self.log).await? {
+        if let Some(log) = logs::find_locally(db, &self.log).await? {
             match self.write(db, &log, id).await {
                 // After a restore, the log may have another id.
                 Err(refusal) if refusal.code == NO_LOG => {}
@@ -180,7 +180,7 @@ impl LogAppend {
         let (mut statements, reasons): (Vec<_>, Vec<_>) = self.plan(log).into_iter().unzip();
         let results = statements.len();
         statements.extend([log.select_head(), Statement::new(LAST_TIME).bind(log.id())]);
-        if let Some(AppendSource { kind, id, expected_version: None }) = &self.writer {
+        if let Some(AppendSource { kind, id, expected_version: None }) = &self.append_source {
             statements.push(log.select_version(kind, id));
         }
         let done = match db.write(id, Batch { statements, topics: vec![log.topic()] }).await {
@@ -203,7 +203,7 @@ impl LogAppend {
 
     /// With an expected version: returns the version of the event `later` places before the last.
     fn known_version(&self, later: u64) -> Option<u64> {
-        let before = self.writer.as_ref()?.expected_version?;
+        let before = self.append_source.as_ref()?.expected_version?;
         Some(before.saturating_add(self.events.len() as u64 - later))
     }
 
@@ -218,11 +218,11 @@ impl LogAppend {
         if let Some(fence) = &self.fence {
             plan.push((fence.check(log.dialect()), Some(Reason::Fenced)));
         }
-        if let Some(writer) = &self.writer
-            && let Some(version) = writer.expected_version
+        if let Some(append_source) = &self.append_source
+            && let Some(version) = append_source.expected_version
         {
-            let check = log.check_version_is(&writer.kind, &writer.id, version);
-            plan.push((check, Some(Reason::WrongVersion(writer))));
+            let check = log.check_version_is(&append_source.kind, &append_source.id, version);
+            plan.push((check, Some(Reason::WrongVersion(append_source))));
         }
         for (index, (any_of, after)) in self.none_since.iter().enumerate() {
             for filter in any_of {
@@ -253,7 +253,7 @@ impl LogAppend {
             Reason::Rewound(after) => {
                 let head = db.read_one(log.select_head()).await?;
                 let rewound = Refusal::rewound(after.number(), log.head_from_row(head)?);
-                rewound.at(Kind::Log, &self.log, after)
+                rewound.with_lost_position(Kind::Log, &self.log, after)
             }
             Reason::Gone => Refusal::no_log(&self.log),
             Reason::Fenced => Refusal::fenced(),

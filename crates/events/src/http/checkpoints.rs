@@ -89,7 +89,7 @@ impl NamedCheckpoint {
 
     /// Returns the refusal for a failed check of `position`.
     fn refuse(&self, error: impl Into<Refusal>, position: Position) -> Refusal {
-        error.into().at(self.kind, self.log.as_deref().unwrap_or_default(), position)
+        error.into().with_lost_position(self.kind, self.log.as_deref().unwrap_or_default(), position)
     }
 
     /// Fails if `position` is in a dropped log. Numbers are not reused, so the number shows that.
@@ -110,21 +110,21 @@ impl NamedCheckpoint {
         }
 
         let head = logs::open_feed(db.clone(), Kind::Log, &log).await?.head().await?;
-        let cure = if number == 0 { "delete it" } else { "move it to 0, or delete it" };
-        let message = format!("the checkpoint belongs to an earlier log {log}: {cure}.");
+        let remedy = if number == 0 { "delete it" } else { "move it to 0, or delete it" };
+        let message = format!("the checkpoint belongs to an earlier log {log}: {remedy}.");
         let refusal = Refusal { message, ..Refusal::rewound(number, head.number()) };
-        Err(refusal.at(Kind::Log, &log, position))
+        Err(refusal.with_lost_position(Kind::Log, &log, position))
     }
 
-    /// Returns the name of the log that the save of `at` has named, if that log was dropped since.
+    /// Returns the name of the log that the save of `with_lost_position` has named, if that log was dropped since.
     async fn recorded_log_if_dropped(
         &self,
         db: &dyn Database,
         at: Position,
     ) -> Result<Option<String>, DbError> {
-        let noted =
+        let recorded_log =
             format!("SELECT scanned_to FROM ev_checkpoint WHERE {IS_NAMED} AND position = ?3");
-        let select = format!("SELECT id, name FROM ev_log WHERE id = ({noted}) AND kind = ?4");
+        let select = format!("SELECT id, name FROM ev_log WHERE id = ({recorded_log}) AND kind = ?4");
         let query = self.checkpoint.bind(select).bind(at.number()).bind(dropped::KIND);
         let Some(mut row) = db.read(ReadLevel::Local, query).await?.pop() else { return Ok(None) };
         Ok(Some(dropped::former_name(row.take(0)?, &row.take::<String>(1)?)))
@@ -142,8 +142,8 @@ impl NamedCheckpoint {
     ) -> Result<(), DbError> {
         let differs = format!("{IS_NAMED} AND scanned_to <> ?3 AND position = ?4");
         let bind = |sql: String| self.checkpoint.bind(sql).bind(log_id).bind(at.number());
-        let look = bind(format!("SELECT 1 FROM ev_checkpoint WHERE {differs}"));
-        if !db.read(ReadLevel::Local, look).await?.is_empty() {
+        let probe = bind(format!("SELECT 1 FROM ev_checkpoint WHERE {differs}"));
+        if !db.read(ReadLevel::Local, probe).await?.is_empty() {
             let update = bind(format!("UPDATE ev_checkpoint SET scanned_to = ?3 WHERE {differs}"));
             db.write_new(update).await?;
         }
@@ -170,7 +170,7 @@ impl NamedCheckpoint {
         Ok(format!(r#"{{"position":"{position}",{state}}}"#))
     }
 
-    /// Returns a statement that fails its batch if the number of `at` is saved with another mark.
+    /// Returns a statement that fails its batch if the number of `with_lost_position` is saved with another mark.
     fn check_mark(&self, at: Position) -> Statement {
         let other = format!(
             "SELECT 1 FROM ev_checkpoint WHERE {IS_NAMED} AND failed LIKE ?3 AND failed <> ?4"
@@ -221,9 +221,9 @@ impl SaveRequest {
         let feed = named.open(&db).await?;
         // A checkpoint in a dropped log may move back, but not on into the new log. An unchanged
         // position counts as forward: an idle consumer's save would record the new log.
-        let goes_on = to.number() >= from.number();
+        let is_forward = to.number() >= from.number();
         let is_checked_by_mark = feed.is_some() && if_marked(from).is_some();
-        if !is_checked_by_mark && goes_on {
+        if !is_checked_by_mark && is_forward {
             named.check_not_dropped(&db, from).await?;
         }
 
@@ -241,7 +241,7 @@ impl SaveRequest {
         statements.extend(if_marked(from).map(|from| named.check_mark(from)));
         statements.extend(named.checkpoint.statements(db.dialect(), from.number(), progress)?);
         statements.push(named.save_mark(to));
-        let own_statements = statements.len();
+        let internal_statements = statements.len();
         statements.extend(effects);
         let failed = match db.write(id, statements.into()).await {
             Ok(_) => {
@@ -253,7 +253,7 @@ impl SaveRequest {
                 return Ok(json::EMPTY.to_owned());
             }
             Err(DbError::Unmet { statement }) => statement,
-            Err(error) => return Err(Refusal { own_statements, ..Refusal::from(error) }),
+            Err(error) => return Err(Refusal { internal_statements, ..Refusal::from(error) }),
         };
         Err(match feed {
             Some(feed) if failed < in_log.len() => {
@@ -261,12 +261,12 @@ impl SaveRequest {
                 named.refuse(Refusal::rewound(lost.number(), feed.head().await?.number()), lost)
             }
             _ if failed < checks => Refusal::fenced(),
-            _ if failed < own_statements => {
+            _ if failed < internal_statements => {
                 let why = format!("the checkpoint is not at position {from}: read it again");
                 Refusal::new(409, "CHECKPOINT_MOVED", why)
             }
             _ => {
-                let number = failed - own_statements + 1;
+                let number = failed - internal_statements + 1;
                 let why = format!("statement {number} has another number of changes than expected");
                 Refusal::new(409, CONDITION_FAILED, why)
             }

@@ -10,7 +10,7 @@ use crate::schema;
 /// The condition for the log's row in `ev_log`.
 const IS_LOG: &str = "kind = 'log' AND name = ?1";
 
-const KEEP_EVENTS: &str = "CREATE TRIGGER ev_event_keep BEFORE DELETE ON ev_event
+const APPEND_ONLY_TRIGGER: &str = "CREATE TRIGGER ev_event_keep BEFORE DELETE ON ev_event
   BEGIN SELECT RAISE(ABORT, 'events are append-only'); END";
 
 /// Makes a recreated log continue after the numbers of the dropped one. As a trigger, this also
@@ -50,7 +50,7 @@ fn statements(name: &str, last_lost: u64) -> Vec<Statement> {
         of_log(format!("SELECT ({count}) FROM ev_log WHERE {IS_LOG}")).expect(1),
         Statement::new("DROP TRIGGER IF EXISTS ev_event_keep"),
         of_log(format!("DELETE FROM ev_event WHERE log_id = {id}")),
-        Statement::new(KEEP_EVENTS),
+        Statement::new(APPEND_ONLY_TRIGGER),
         of_log(format!("DELETE FROM ev_tag WHERE log_id = {id}")),
         // Only snapshots go. A consumer without its checkpoint would silently start the new log.
         of_log(format!(

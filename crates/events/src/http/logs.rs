@@ -17,7 +17,7 @@ const FIND: &str = "SELECT id FROM ev_log WHERE kind = 'log' AND name = ?1 \
     AND (SELECT max(readable_from) FROM ev_schema) <= ?2";
 
 /// Finds a log by a local read, without a quorum. It may miss the log, or return a stale id.
-pub(super) async fn find_quickly(
+pub(super) async fn find_locally(
     db: &dyn Database,
     name: &str,
 ) -> Result<Option<LogTable>, DbError> {

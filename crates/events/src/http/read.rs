@@ -96,7 +96,7 @@ impl LogRead {
         if self.known_dropped.is_some_and(|known| known < last_dropped) {
             let message = format!("the log has lost its events up to {last_dropped}.");
             let refusal = Refusal { message, ..Refusal::rewound(0, feed.head().await?.number()) };
-            return Err(refusal.at(self.kind, &self.log, after));
+            return Err(refusal.with_lost_position(self.kind, &self.log, after));
         }
         Ok(last_dropped)
     }
@@ -104,7 +104,7 @@ impl LogRead {
     /// Returns the refusal for a failed read from the reader's position.
     fn refuse(&self, error: log::Error) -> Refusal {
         match self.start {
-            Some(start) => Refusal::from(error).at(self.kind, &self.log, start),
+            Some(start) => Refusal::from(error).with_lost_position(self.kind, &self.log, start),
             None => error.into(),
         }
     }
@@ -196,8 +196,8 @@ impl Follower {
         if self.head.replace(page.head).is_none() {
             text += "retry: 500\n";
             text += &match self.last_dropped {
-                0 => self.named("ready", json::EMPTY),
-                number => self.named("ready", &format!(r#"{{"dropped":{number}}}"#)),
+                0 => self.control_event("ready", json::EMPTY),
+                number => self.control_event("ready", &format!(r#"{{"dropped":{number}}}"#)),
             };
         }
         for event in page.events {
@@ -206,11 +206,11 @@ impl Follower {
         }
         if page.next.number() > self.sent.number() {
             self.sent = page.next;
-            text += &self.named("progress", json::EMPTY);
+            text += &self.control_event("progress", json::EMPTY);
         }
         if self.is_at_head() && !self.has_caught_up {
             self.has_caught_up = true;
-            text += &self.named("caught-up", json::EMPTY);
+            text += &self.control_event("caught-up", json::EMPTY);
         }
         Ok(text)
     }
@@ -220,7 +220,7 @@ impl Follower {
         self.head.is_some_and(|head| head <= self.sent.number())
     }
 
-    fn named(&self, name: &str, data: &str) -> String {
+    fn control_event(&self, name: &str, data: &str) -> String {
         format!("event: {name}\nid: {}\ndata: {data}\n\n", self.sent)
     }
 }

@@ -27,13 +27,13 @@ pub struct Refusal {
     /// One more field of the JSON.
     pub(super) detail: Option<(&'static str, u64)>,
     /// Number of internal statements that precede the client's in the failed batch.
-    pub(super) own_statements: usize,
+    pub(super) internal_statements: usize,
 }
 
 impl Refusal {
     pub(super) fn new(status: u16, code: &'static str, message: impl Into<String>) -> Refusal {
         let message = message.into();
-        Refusal { status, code, message, cause: None, lost: None, detail: None, own_statements: 0 }
+        Refusal { status, code, message, cause: None, lost: None, detail: None, internal_statements: 0 }
     }
 
     pub(super) fn bad(message: impl Into<String>) -> Refusal {
@@ -55,7 +55,7 @@ impl Refusal {
     }
 
     /// Records which position was checked, if the refusal says that it is lost.
-    pub(super) fn at(mut self, kind: Kind, log: &str, position: Position) -> Refusal {
+    pub(super) fn with_lost_position(mut self, kind: Kind, log: &str, position: Position) -> Refusal {
         if self.code == REWOUND {
             let log = log.to_owned();
             self.lost =
@@ -82,8 +82,8 @@ impl Refusal {
     /// numbered as in the client's request, without the internal statements.
     pub fn renumber(&self, message: &str) -> String {
         match phrases::split_batch(message) {
-            Some((number, why)) if (1..number).contains(&self.own_statements) => {
-                format!("statement {}: {why}", number - self.own_statements)
+            Some((number, why)) if (1..number).contains(&self.internal_statements) => {
+                format!("statement {}: {why}", number - self.internal_statements)
             }
             Some((_, why)) => why.to_owned(),
             None => message.to_owned(),

@@ -23,9 +23,9 @@ impl Trail {
     /// will probably lose events. That event and the next are added, however old they are.
     pub async fn read(feed: &SqlFeed, count: usize, fork: Option<u64>) -> Result<Trail, Error> {
         let first = feed.head().await?.number().saturating_sub(count as u64);
-        let mut all = run_from(feed, first, count).await?;
+        let mut all = positions_from(feed, first, count).await?;
         if let Some(fork) = fork.filter(|fork| *fork < first) {
-            all.extend(run_from(feed, fork, 1).await?);
+            all.extend(positions_from(feed, fork, 1).await?);
             all.sort_by_key(|position| position.number());
             all.dedup();
         }
@@ -71,7 +71,7 @@ impl Trail {
 }
 
 /// Returns the position of the event `number`, and those of the next `count` events.
-async fn run_from(feed: &SqlFeed, number: u64, count: usize) -> Result<Vec<Position>, Error> {
+async fn positions_from(feed: &SqlFeed, number: u64, count: usize) -> Result<Vec<Position>, Error> {
     let first = match feed.position(number).await {
         // The log begins later, because an earlier one of its name was dropped.
         Err(Error::BeyondHead { .. }) => Position::START,
@@ -87,7 +87,7 @@ async fn positions_after(
 ) -> Result<Vec<Position>, Error> {
     let mut all = Vec::new();
     loop {
-        let page = feed.outline(after).await?;
+        let page = feed.read_without_payloads(after).await?;
         all.extend(page.events.iter().map(Position::of).take(count - all.len()));
         if all.len() == count || page.next.number() >= page.head {
             return Ok(all);

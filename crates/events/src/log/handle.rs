@@ -158,7 +158,7 @@ impl GroupCommitter for Appender {
         let (events, exact): (Vec<_>, Vec<_>) = appends.iter().flatten().cloned().unzip();
         let mut later = events.len() as u64;
         let all = Append { log: &self.table, events, only_if: Vec::new() };
-        let (plan, batch) = Plan::with_exact(vec![all], None, &exact)?;
+        let (plan, batch) = Plan::with_exact_versions(vec![all], None, &exact)?;
         let head = plan.heads(self.db.write_new(batch).await)?[0];
         let last_position = |events: &Vec<Self::Item>| {
             later -= events.len() as u64;

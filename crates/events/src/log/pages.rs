@@ -25,7 +25,7 @@ pub(crate) struct Pages {
     /// True if the last read has returned no row.
     pub(super) found_nothing: bool,
     /// The prefetch of the next page. It is not aborted on drop, which would close its connection.
-    ahead: Option<JoinHandle<Result<Vec<Row>, DbError>>>,
+    prefetch: Option<JoinHandle<Result<Vec<Row>, DbError>>>,
 }
 
 impl Pages {
@@ -43,21 +43,21 @@ impl Pages {
             left: count,
             page: VecDeque::new(),
             found_nothing: false,
-            ahead: None,
+            prefetch: None,
         }
     }
 
     /// Forgets all rows, and reads no more.
     pub(crate) fn close(&mut self) {
-        (self.left, self.page, self.ahead) = (0, VecDeque::new(), None);
+        (self.left, self.page, self.prefetch) = (0, VecDeque::new(), None);
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<Row>, DbError> {
         if self.page.is_empty()
-            && let Some(ahead) = self.read_ahead()
+            && let Some(prefetch) = self.read_ahead()
         {
-            let read = ahead.await.unwrap_or_else(|ended| Err(DbError::Lost(ended.to_string())));
-            self.ahead = None;
+            let read = prefetch.await.unwrap_or_else(|ended| Err(DbError::Lost(ended.to_string())));
+            self.prefetch = None;
             // The page's size may have caused a timeout, so the next one is small.
             let rows = read.inspect_err(|_| self.window.limit(1))?;
             self.window.advance(&rows)?;
@@ -70,12 +70,12 @@ impl Pages {
 
     /// Starts the read of the next page, unless it runs already or there is none.
     fn read_ahead(&mut self) -> Option<&mut JoinHandle<Result<Vec<Row>, DbError>>> {
-        if self.ahead.is_none() && self.left > 0 && !self.window.is_empty() {
+        if self.prefetch.is_none() && self.left > 0 && !self.window.is_empty() {
             self.window.limit(self.left);
             let (db, query) = (self.db.clone(), (self.select)(&self.window));
             let read = async move { db.read_all(query).await };
-            self.ahead = Some(tokio::spawn(read));
+            self.prefetch = Some(tokio::spawn(read));
         }
-        self.ahead.as_mut()
+        self.prefetch.as_mut()
     }
 }

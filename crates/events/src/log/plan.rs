@@ -36,12 +36,12 @@ pub struct Plan {
 impl Plan {
     /// Checks the appends and builds their batch. Each log may occur once.
     pub fn new(appends: Vec<Append<'_>>, fence: Option<&Fence>) -> Result<(Plan, Batch), Error> {
-        Plan::with_exact(appends, fence, &[])
+        Plan::with_exact_versions(appends, fence, &[])
     }
 
     /// Like [`Plan::new`]. Where `exact` is true for an event, its source's version must follow the
     /// stored one without a gap.
-    pub(super) fn with_exact(
+    pub(super) fn with_exact_versions(
         appends: Vec<Append<'_>>,
         fence: Option<&Fence>,
         exact: &[bool],
@@ -97,14 +97,14 @@ impl Plan {
             batch.topics.push(log.topic());
         }
         let mut exact = exact.iter();
-        for (event, later) in append.events.into_iter().zip((0..count).rev()) {
+        for (event, events_after) in append.events.into_iter().zip((0..count).rev()) {
             let is_next = exact.next() == Some(&true);
             if let Some(source) = event.source.as_ref().filter(|source| source.version.is_some()) {
                 let taken = Some(Error::VersionTaken(source.clone()));
                 self.add(batch, log.check_version(source, is_next), taken);
             }
             let mut duplicate = event.id.clone().map(Error::DuplicateEvent);
-            for insert in log.insert(event, later) {
+            for insert in log.insert(event, events_after) {
                 self.add(batch, insert, duplicate.take());
             }
         }

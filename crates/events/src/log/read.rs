@@ -34,7 +34,7 @@ impl Cursor {
         is_backward: bool,
     ) -> Result<Cursor, Error> {
         filter.check().map_err(Error::Invalid)?;
-        let ends = db.read_one(log.select_ends()).await?;
+        let ends = db.read_one(log.select_head_and_last_dropped()).await?;
         let mut ends = ends.ok_or_else(|| Error::Gone(log.name.clone()))?;
         let head: u64 = ends.take(0)?;
 

@@ -83,17 +83,17 @@ impl LogTable {
     }
 
     /// Binds the log's id and name. Both are needed: after a restore, the id may be another log's.
-    fn of_row(&self, sql: &'static str) -> Statement {
+    fn bind_id_and_name(&self, sql: &'static str) -> Statement {
         Statement::new(sql).bind(self.id).bind(&self.name)
     }
 
     /// Returns a query for the head.
     pub fn select_head(&self) -> Statement {
-        self.of_row("SELECT head FROM ev_log WHERE id = ?1 AND name = ?2")
+        self.bind_id_and_name("SELECT head FROM ev_log WHERE id = ?1 AND name = ?2")
     }
 
     /// Returns a query for the head, and the last dropped number of the log's name.
-    pub(super) fn select_ends(&self) -> Statement {
+    pub(super) fn select_head_and_last_dropped(&self) -> Statement {
         let last_dropped = dropped::LAST_NUMBER;
         let sql = format!("SELECT head, {last_dropped} FROM ev_log l WHERE id = ?1 AND name = ?2");
         Statement::new(sql).bind(self.id).bind(&self.name)
@@ -108,36 +108,36 @@ impl LogTable {
     /// must insert that many events.
     pub fn raise_head(&self, count: u64) -> Statement {
         let sql = "UPDATE ev_log SET head = head + ?3 WHERE id = ?1 AND name = ?2";
-        self.of_row(sql).bind(count).expect(1)
+        self.bind_id_and_name(sql).bind(count).expect(1)
     }
 
     /// Returns a statement that is unmet unless the head is `head`.
     pub(crate) fn check_head(&self, head: u64) -> Statement {
         let sql = "SELECT 1 FROM ev_log WHERE id = ?1 AND name = ?2 AND head = ?3";
-        self.of_row(sql).bind(head).expect(1)
+        self.bind_id_and_name(sql).bind(head).expect(1)
     }
 
     /// Returns the statements that insert an event with the number `head - later`.
-    pub fn insert(&self, event: NewEvent, later: u64) -> Vec<Statement> {
+    pub fn insert(&self, event: NewEvent, events_after: u64) -> Vec<Statement> {
         const INSERT: &str = "INSERT INTO ev_event(log_id, seq, event_id, type, source_type, \
             source_id, source_no, created_at, media_type, tags, meta, payload) VALUES(?1, \
             (SELECT head FROM ev_log WHERE id = ?1) - ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12)";
-        let tags = self.insert_tags(&event, later);
+        let tags = self.insert_tags(&event, events_after);
         let (kind, id, version) = match event.source {
             Some(Source { kind, id, version }) => (Some(kind), Some(id), version),
             None => (None, None, None),
         };
-        let insert = Statement::new(INSERT).bind(self.id).bind(later).bind(event.id);
+        let insert = Statement::new(INSERT).bind(self.id).bind(events_after).bind(event.id);
         let insert = insert.bind(event.kind).bind(kind).bind(id).bind(version);
         let insert = insert.bind(to_micros(event.created_at)).bind(event.media_type);
         let insert = insert.bind(serde_json::Value::from(event.tags).to_string());
         [insert.bind(event.meta).bind(event.payload)].into_iter().chain(tags).collect()
     }
 
-    pub(crate) fn insert_tags(&self, event: &NewEvent, later: u64) -> Option<Statement> {
+    pub(crate) fn insert_tags(&self, event: &NewEvent, events_after: u64) -> Option<Statement> {
         let tags = BTreeSet::from_iter(&event.tags);
         tags.first()?;
-        let mut insert = Statement::new("").bind(self.id).bind(later).bind(&event.kind);
+        let mut insert = Statement::new("").bind(self.id).bind(events_after).bind(&event.kind);
         let row = |tag| {
             let tag = insert.name_parameter(tag);
             format!("(?1, {tag}, ?3, (SELECT head FROM ev_log WHERE id = ?1) - ?2)")
@@ -148,7 +148,7 @@ impl LogTable {
     }
 
     /// Makes a SELECT from the subquery `newest`, whose `source_no` is a source's latest version.
-    fn of_version(&self, columns: &str, rest: &str, kind: &str, id: &str) -> Statement {
+    fn query_version(&self, columns: &str, rest: &str, kind: &str, id: &str) -> Statement {
         let (table, hint) = (&self.events, self.index_hint("source"));
         let sql = format!(
             "SELECT {columns} FROM (SELECT source_no FROM {table}{hint} WHERE log_id = ?1 AND \
@@ -161,14 +161,14 @@ impl LogTable {
     /// Returns a query for the version of a source, which is 0 without events.
     #[cfg(feature = "http")]
     pub(crate) fn select_version(&self, kind: &str, id: &str) -> Statement {
-        self.of_version("COALESCE(MAX(source_no), 0)", "", kind, id)
+        self.query_version("COALESCE(MAX(source_no), 0)", "", kind, id)
     }
 
     /// Returns a statement that is unmet unless the source is at this version.
     pub(crate) fn check_version_is(&self, kind: &str, id: &str, version: u64) -> Statement {
         match version {
-            0 => self.of_version("1", " WHERE source_no > 0", kind, id).expect(0),
-            _ => self.of_version("1", " WHERE source_no = ?4", kind, id).bind(version).expect(1),
+            0 => self.query_version("1", " WHERE source_no > 0", kind, id).expect(0),
+            _ => self.query_version("1", " WHERE source_no = ?4", kind, id).bind(version).expect(1),
         }
     }
 
@@ -178,7 +178,7 @@ impl LogTable {
         let Source { kind, id, version } = source;
         match version {
             Some(version @ 1..) if is_next => self.check_version_is(kind, id, version - 1),
-            _ => self.of_version("1", " WHERE source_no >= ?4", kind, id).bind(*version).expect(0),
+            _ => self.query_version("1", " WHERE source_no >= ?4", kind, id).bind(*version).expect(0),
         }
     }
 
@@ -197,7 +197,7 @@ impl LogTable {
 
     /// Returns a statement that is unmet if an event after a position matches `filter`.
     pub(crate) fn check_none(&self, filter: &Filter, after: u64) -> Statement {
-        let mut check = self.of_range(after.saturating_add(1), POSITION_MAX);
+        let mut check = self.bind_range(after.saturating_add(1), POSITION_MAX);
         check.sql = format!("{} LIMIT 1", self.numbers(&mut check, filter, false)).into();
         check.expect(0)
     }
@@ -212,7 +212,7 @@ impl LogTable {
         limit: usize,
         has_payloads: bool,
     ) -> Statement {
-        let mut query = self.of_range(after, POSITION_MAX).bind(self.kind).bind(&self.name);
+        let mut query = self.bind_range(after, POSITION_MAX).bind(self.kind).bind(&self.name);
         let head = "SELECT head FROM ev_log WHERE id = ?1 AND kind = ?4 AND name = ?5";
         let mut terms = "seq BETWEEN ?2 AND ?3".to_owned();
         if limit == 0 || !any_of.is_empty() {
@@ -223,7 +223,7 @@ impl LogTable {
                 all += &format!(" UNION SELECT seq FROM ({page}) f{at}");
             }
             // `seq + 0` makes the planner look up the listed numbers, and not scan the range.
-            terms = format!("seq + 0 BETWEEN ?2 AND ?3 AND {}", self.is_among(&all));
+            terms = format!("seq + 0 BETWEEN ?2 AND ?3 AND {}", self.seq_in(&all));
         }
         let (columns, table) = (Event::COLUMNS.trim_end_matches("payload"), &self.events);
         let payload = if has_payloads { "CASE WHEN seq > ?2 THEN payload END" } else { "NULL" };
@@ -238,7 +238,7 @@ impl LogTable {
     /// Returns a query for the newest `limit` matching events up to the number `last`, newest
     /// first. The columns are [`Event::COLUMNS`].
     pub(crate) fn select_backward(&self, last: u64, any_of: &[Filter], limit: usize) -> Statement {
-        let mut query = self.of_range(1, last);
+        let mut query = self.bind_range(1, last);
         let newest = format!("ORDER BY seq DESC LIMIT {limit}");
         let mut pages = Vec::new();
         for (at, filter) in any_of.iter().enumerate() {
@@ -248,7 +248,7 @@ impl LogTable {
         let terms = if pages.is_empty() {
             "seq BETWEEN ?2 AND ?3".to_owned()
         } else {
-            self.is_among(&pages.join(" UNION "))
+            self.seq_in(&pages.join(" UNION "))
         };
 
         let columns = Event::COLUMNS;
@@ -265,7 +265,7 @@ impl LogTable {
 
     /// Returns a query for the next page of a window. The first of `columns` must be `seq`.
     pub fn select(&self, columns: &str, filter: &Filter, window: &Window) -> Statement {
-        let mut query = self.of_range(window.first, window.last);
+        let mut query = self.bind_range(window.first, window.last);
         let order = if window.is_backward { "ORDER BY seq DESC" } else { "ORDER BY seq" };
         let (numbers, limit) = (self.numbers(&mut query, filter, true), window.limit);
         let page = format!("{numbers} {order} LIMIT {limit}");
@@ -275,14 +275,14 @@ impl LogTable {
                 format!("log_id = ?1 AND seq BETWEEN ?2 AND ?3 {order} LIMIT {limit}")
             }
             Dialect::Sqlite if is_few_types(filter) => merge_types(query.params.len() - 3, window),
-            _ => format!("log_id = ?1 AND {} {order}", self.is_among(&page)),
+            _ => format!("log_id = ?1 AND {} {order}", self.seq_in(&page)),
         };
         query.sql = format!("SELECT {columns} FROM ev_event WHERE {rest}").into();
         Statement { bytes_max: PAGE_BYTES_MAX, ..query }
     }
 
     /// Returns the condition that `seq` is among the results of a query.
-    fn is_among(&self, numbers: &str) -> String {
+    fn seq_in(&self, numbers: &str) -> String {
         match self.dialect {
             // An array is computed once, also if the table has no statistics yet.
             Dialect::Postgres => format!("seq = ANY(ARRAY({numbers}))"),
@@ -296,7 +296,7 @@ impl LogTable {
     }
 
     /// Begins a query with the log's id as `?1`, and a range of numbers as `?2` and `?3`.
-    fn of_range(&self, first: u64, last: u64) -> Statement {
+    fn bind_range(&self, first: u64, last: u64) -> Statement {
         Statement::new("").bind(self.id).bind(first.min(POSITION_MAX)).bind(last.min(POSITION_MAX))
     }
 

@@ -10,14 +10,14 @@ use super::reactors::{self, Reactor};
 use super::registration::{self, ProjectionRow};
 use crate::db::{Batch, Database, DbError, Row, Statement};
 use crate::log::LogTable;
-use crate::poison::{self, IS_NOT_PASSED, Poison, Poisons, State};
+use crate::poison::{self, IS_STILL_STOPPED, Poison, Poisons, State};
 use crate::schema;
 
 /// Most failures of each generation that [`failures`] returns.
 const FAILURES_MAX: usize = 1000;
 
 /// Most attempts of [`reset`] and [`rebuild`].
-const PLANS_MAX: usize = 16;
+const ATTEMPTS_MAX: usize = 16;
 
 /// State of a projection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,35 +116,35 @@ pub async fn passed(db: &dyn Database, name: &str) -> Result<Vec<Passed>, Error>
 pub async fn accept_passed(db: &dyn Database, name: &str) -> Result<Vec<Passed>, Error> {
     let (projection, all) = (load(db, name).await?, passed(db, name).await?);
     let accept = |passed: &Passed| projection.tallies(passed.generation).accept(passed);
-    projection.request(db, all.iter().map(accept).collect::<Vec<_>>()).await?;
+    projection.write_and_notify(db, all.iter().map(accept).collect::<Vec<_>>()).await?;
     Ok(all)
 }
 
 /// Returns the number of projectors that pause because another one handles more event types.
 pub async fn standing_back(db: &dyn Database, name: &str) -> Result<usize, Error> {
     let all = Instance::all(db, name).await?;
-    Ok(all.iter().filter(|one| all.iter().any(|other| other.outranks(&one.types))).count())
+    Ok(all.iter().filter(|one| all.iter().any(|other| other.handles_more_than(&one.types))).count())
 }
 
 /// Requests a retry of a stopped or parked event.
 pub async fn retry_event(db: &dyn Database, name: &str, position: u64) -> Result<(), Error> {
     let consumer = Consumer::find(db, name).await?;
     let mut statements = Vec::new();
-    for (poisons, event) in consumer.open_events(db, name, position).await? {
+    for (poisons, event) in consumer.unresolved_events(db, name, position).await? {
         let due = "UPDATE ev_checkpoint SET locked = 1 WHERE name = ?1 AND part = ?2";
         statements.push(match event.state {
             State::Parked => poisons.row(&event).bind(due.to_owned()),
             _ => resume(&poisons, &event),
         });
     }
-    consumer.request(db, statements).await
+    consumer.write_and_notify(db, statements).await
 }
 
 /// Makes a projection or a reactor skip a stopped or parked event, in all later generations too.
 pub async fn skip(db: &dyn Database, name: &str, position: u64, why: &str) -> Result<(), Error> {
     let consumer = Consumer::find(db, name).await?;
     let mut statements = Vec::new();
-    for (poisons, event) in consumer.open_events(db, name, position).await? {
+    for (poisons, event) in consumer.unresolved_events(db, name, position).await? {
         statements.push(match event.state {
             State::Parked => poisons.delete(&event).expect(1),
             _ => resume(&poisons, &event),
@@ -152,13 +152,13 @@ pub async fn skip(db: &dyn Database, name: &str, position: u64, why: &str) -> Re
         let error = format!("{why} ({})", event.error);
         statements.extend(poisons.save(&Poison { state: State::Skipped, error, ..event }, false));
     }
-    consumer.request(db, statements).await
+    consumer.write_and_notify(db, statements).await
 }
 
 /// Returns the statement that clears the failure of the checkpoint that an event has stopped.
 fn resume(poisons: &Poisons, event: &Poison) -> Statement {
     let sql = "UPDATE ev_checkpoint SET failed = NULL WHERE name = ?1 AND part = ?2";
-    Statement::new(sql).bind(&poisons.copy).bind(&event.part)
+    Statement::new(sql).bind(&poisons.checkpoint_name).bind(&event.part)
 }
 
 enum Consumer {
@@ -201,7 +201,7 @@ impl Consumer {
     }
 
     /// Returns an event once for each generation that it has stopped or that has parked it.
-    async fn open_events(
+    async fn unresolved_events(
         &self,
         db: &dyn Database,
         name: &str,
@@ -220,9 +220,9 @@ impl Consumer {
     }
 
     /// Commits a change, and wakes the consumer.
-    async fn request(&self, db: &dyn Database, statements: Vec<Statement>) -> Result<(), Error> {
+    async fn write_and_notify(&self, db: &dyn Database, statements: Vec<Statement>) -> Result<(), Error> {
         let written = match self {
-            Consumer::Projection(projection) => projection.request(db, statements).await.map(drop),
+            Consumer::Projection(projection) => projection.write_and_notify(db, statements).await.map(drop),
             Consumer::Reactor(_) => {
                 let batch = Batch { statements, topics: vec![poison::TOPIC.to_owned()] };
                 db.write_new(batch).await.map(drop)
@@ -267,7 +267,7 @@ pub async fn retry(db: &dyn Database, name: &str, aggregate: Option<&str>) -> Re
     );
     let clear = projection.checkpoint(projection.active, aggregate.unwrap_or_default()).bind(sql);
     Ok(projection
-        .request(db, clear.bind(projection.checkpoint(projection.building, "").name))
+        .write_and_notify(db, clear.bind(projection.checkpoint(projection.building, "").name))
         .await?)
 }
 
@@ -294,13 +294,13 @@ enum Start {
 
 /// Retries if the generations have changed since they were read, as when a rebuild ends.
 async fn begin_generation(db: &dyn Database, name: &str, start: Start) -> Result<u64, Error> {
-    for _ in 0..PLANS_MAX {
+    for _ in 0..ATTEMPTS_MAX {
         let projection = load_rebuildable(db, name).await?;
         let (new, statements) = match start {
             Start::AtOnce => plan_reset(db, &projection).await?,
             Start::WhenBuilt => plan_rebuild(&projection)?,
         };
-        match projection.request(db, statements).await {
+        match projection.write_and_notify(db, statements).await {
             Err(DbError::Unmet { .. }) => {}
             changed => return Ok(changed.map(|_| new)?),
         }
@@ -379,9 +379,9 @@ async fn describe_reactor(db: &dyn Database, reactor: Reactor) -> Result<Status,
 async fn count_poison(db: &dyn Database, poisons: &Poisons) -> Result<u64, DbError> {
     let sql = format!(
         "SELECT COUNT(*) FROM ev_checkpoint p WHERE name IN (?1, ?3) AND (name = ?3 OR locked = 0 \
-         AND {IS_NOT_PASSED} AND NOT EXISTS (SELECT 1 FROM ev_checkpoint c WHERE \
+         AND {IS_STILL_STOPPED} AND NOT EXISTS (SELECT 1 FROM ev_checkpoint c WHERE \
          c.name = ?2 AND c.part = p.part AND c.failed IS NOT NULL))"
     );
-    let query = Statement::new(sql).bind(poisons.name(State::Stopped)).bind(&poisons.copy);
+    let query = Statement::new(sql).bind(poisons.name(State::Stopped)).bind(&poisons.checkpoint_name);
     Ok(db.read_value::<u64>(query.bind(poisons.name(State::Parked))).await?.unwrap_or(0))
 }

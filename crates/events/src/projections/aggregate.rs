@@ -73,7 +73,7 @@ impl<A: AggregateRoot, Id: Clone + Display> Root<A, Id> {
         let message = message.with_source(A::TYPE, &id, version);
         self.state.apply(Changed {
             aggregate_type: A::TYPE,
-            aggregate_id: AggregateId::standing_for(&id),
+            aggregate_id: AggregateId::parse_or_hash(&id),
             version,
             message: &message,
         });

@@ -125,7 +125,7 @@ impl Error {
 }
 
 /// Repeats a call for as long as its errors are temporary.
-pub(super) async fn outlast<T, F>(mut call: impl FnMut() -> F) -> Result<T, Error>
+pub(super) async fn retry_while_temporary<T, F>(mut call: impl FnMut() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {

@@ -24,14 +24,14 @@ use crate::db::{Database, DbError, Row, Statement};
 use crate::lease::LeaseOptions;
 
 /// Times that a projector reads the rows within one time to live.
-const LOOKS_PER_TTL: u32 = 4;
+const POLLS_PER_TTL: u32 = 4;
 
 /// A new projector removes rows with its own types if there are more than this. Killed projectors
 /// leave theirs behind, and a running one writes its row again.
 const SAME_ROWS_MAX: usize = 100;
 
 /// Timeout for removing this projector's row. If the row stays, others wait for its time to live.
-const LEAVE_MAX: Duration = Duration::from_secs(2);
+const DEREGISTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) type Types = BTreeSet<String>;
 
@@ -57,7 +57,7 @@ impl Instance {
     }
 
     /// True when a projector of `types` has to stand back for this one.
-    pub(super) fn outranks(&self, types: &Types) -> bool {
+    pub(super) fn handles_more_than(&self, types: &Types) -> bool {
         self.types.len() > types.len() && self.types.is_superset(types)
     }
 }
@@ -73,13 +73,13 @@ pub(super) struct Presence {
     types: Types,
     id: String,
     options: LeaseOptions,
-    stands_back: AtomicBool,
+    is_paused: AtomicBool,
 }
 
 /// The heartbeat counter of another projector, and for how long it has had that value.
 struct LastHeartbeat {
     beats: u64,
-    length: Duration,
+    unchanged_for: Duration,
 }
 
 impl Presence {
@@ -95,21 +95,21 @@ impl Presence {
             types,
             id: random_uuid().to_string(),
             options: LeaseOptions { ttl: options.ttl_in_effect(), ..options.clone() },
-            stands_back: AtomicBool::new(false),
+            is_paused: AtomicBool::new(false),
         }
     }
 
-    /// True if the last [`Presence::look`] has found a projector that handles more types.
-    pub(super) fn stands_back(&self) -> bool {
-        self.stands_back.load(Ordering::Relaxed)
+    /// True if the last [`Presence::refresh`] has found a projector that handles more types.
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused.load(Ordering::Relaxed)
     }
 
     /// Reads the rows, and decides whether to stand back.
-    pub(super) async fn look(&self) -> Result<Vec<Instance>, DbError> {
+    pub(super) async fn refresh(&self) -> Result<Vec<Instance>, DbError> {
         let all = Instance::all(&*self.db, &self.projection).await?;
-        let wider = all.iter().find(|other| other.outranks(&self.types));
+        let wider = all.iter().find(|other| other.handles_more_than(&self.types));
         let projection = &self.projection;
-        match (self.stands_back.swap(wider.is_some(), Ordering::Relaxed), wider) {
+        match (self.is_paused.swap(wider.is_some(), Ordering::Relaxed), wider) {
             (false, Some(wider)) => {
                 let types: Vec<_> = wider.types.difference(&self.types).collect();
                 tracing::info!(
@@ -125,8 +125,8 @@ impl Presence {
     }
 
     /// Writes this projector's row.
-    pub(super) async fn enter(&self) -> Result<(), DbError> {
-        let all = self.look().await?;
+    pub(super) async fn register(&self) -> Result<(), DbError> {
+        let all = self.refresh().await?;
         let same: Vec<_> = all.iter().filter(|other| other.types == self.types).collect();
         let mut statements = Vec::new();
         if same.len() > SAME_ROWS_MAX {
@@ -137,12 +137,12 @@ impl Presence {
     }
 
     /// Sends heartbeats when they are needed, and removes the rows of dead projectors.
-    pub(super) async fn stay(&self) -> Infallible {
+    pub(super) async fn run_heartbeats(&self) -> Infallible {
         let LeaseOptions { ttl, clock } = &self.options;
         let mut heartbeats = BTreeMap::new();
         loop {
-            clock.sleep_until(clock.monotonic() + *ttl / LOOKS_PER_TTL).await;
-            if let Err(error) = self.tend(&mut heartbeats).await {
+            clock.sleep_until(clock.monotonic() + *ttl / POLLS_PER_TTL).await;
+            if let Err(error) = self.heartbeat_round(&mut heartbeats).await {
                 tracing::debug!(%error, projection = self.projection, "a projector cannot see the others");
                 // In an outage the others cannot send heartbeats either, so restart their timeouts.
                 heartbeats.clear();
@@ -150,8 +150,8 @@ impl Presence {
         }
     }
 
-    async fn tend(&self, heartbeats: &mut BTreeMap<String, LastHeartbeat>) -> Result<(), DbError> {
-        let all = self.look().await?;
+    async fn heartbeat_round(&self, heartbeats: &mut BTreeMap<String, LastHeartbeat>) -> Result<(), DbError> {
+        let all = self.refresh().await?;
         let others: Vec<_> = all.iter().filter(|other| other.types != self.types).collect();
         if others.is_empty() && all.iter().any(|row| row.id == self.id) {
             return Ok(());
@@ -162,24 +162,24 @@ impl Presence {
         let mut statements = self.beat();
         let before = std::mem::take(heartbeats);
         for other in others {
-            let length = match before.get(&other.id) {
+            let unchanged_for = match before.get(&other.id) {
                 Some(last) if last.beats == other.beats => {
-                    last.length + self.options.ttl / LOOKS_PER_TTL
+                    last.unchanged_for + self.options.ttl / POLLS_PER_TTL
                 }
                 _ => Duration::ZERO,
             };
-            if length >= other.ttl {
+            if unchanged_for >= other.ttl {
                 statements.push(self.remove(other));
             }
-            heartbeats.insert(other.id.clone(), LastHeartbeat { beats: other.beats, length });
+            heartbeats.insert(other.id.clone(), LastHeartbeat { beats: other.beats, unchanged_for });
         }
         self.db.write_new(statements).await.map(drop)
     }
 
     /// Removes this projector's row, so that an older build resumes at once.
-    pub(super) async fn leave(&self) {
+    pub(super) async fn deregister(&self) {
         let row = self.row(&self.id);
-        if !matches!(tokio::time::timeout(LEAVE_MAX, row.remove(&*self.db)).await, Ok(Ok(()))) {
+        if !matches!(tokio::time::timeout(DEREGISTER_TIMEOUT, row.remove(&*self.db)).await, Ok(Ok(()))) {
             tracing::debug!(projection = self.projection, "a projector has left its row behind");
         }
     }

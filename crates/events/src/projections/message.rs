@@ -47,15 +47,15 @@ impl AggregateId {
 
     /// Parses a UUID, but only in its canonical form. A store finds an aggregate by the text of its
     /// id, so an id must have one spelling.
-    fn spelled(text: &str) -> Option<AggregateId> {
+    fn parse_canonical(text: &str) -> Option<AggregateId> {
         let id: Uuid = text.parse().ok()?;
         (text == id.hyphenated().encode_lower(&mut Uuid::encode_buffer()))
             .then_some(AggregateId(id))
     }
 
     /// Returns `text` as a UUID if it is a canonical one, and else its hash.
-    pub(super) fn standing_for(text: &str) -> AggregateId {
-        AggregateId::spelled(text).unwrap_or_else(|| AggregateId(hash_as_uuid(text)))
+    pub(super) fn parse_or_hash(text: &str) -> AggregateId {
+        AggregateId::parse_canonical(text).unwrap_or_else(|| AggregateId(hash_as_uuid(text)))
     }
 }
 
@@ -109,7 +109,7 @@ impl Message {
     #[must_use]
     pub fn with_source(&self, kind: &str, id: &str, version: u64) -> Message {
         let mut metadata = self.metadata.with(AGGREGATE_TYPE, kind).with(AGGREGATE_ID, id);
-        if AggregateId::spelled(id).is_none() {
+        if AggregateId::parse_canonical(id).is_none() {
             metadata = metadata.with(AGGREGATE_UUID, hash_as_uuid(id).to_string());
         }
         Message { metadata: metadata.with(AGGREGATE_VERSION, version), ..self.clone() }
@@ -193,11 +193,11 @@ impl<'a> Changed<'a> {
     pub fn of(message: &'a Message) -> Result<Changed<'a>, Error> {
         let metadata = &message.metadata;
         let id = field(metadata, AGGREGATE_ID, "string", Value::as_str)?;
-        if AggregateId::spelled(id).is_none() && metadata.value(AGGREGATE_UUID).is_null() {
+        if AggregateId::parse_canonical(id).is_none() && metadata.value(AGGREGATE_UUID).is_null() {
             return Err(Error::InvalidAggregateId);
         }
         check_name("the aggregate's id", id, NAME_BYTES_MAX).map_err(Error::Invalid)?;
-        let aggregate_id = AggregateId::standing_for(id);
+        let aggregate_id = AggregateId::parse_or_hash(id);
         let version = field(metadata, AGGREGATE_VERSION, "int64", Value::as_i64)?;
         let version = u64::try_from(version).ok().filter(|version| *version > 0);
         let zero = "a changed event must have a version number greater than zero";

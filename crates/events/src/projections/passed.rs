@@ -45,7 +45,7 @@ pub(super) struct Tallies<'a> {
 pub(super) struct CommitRange<'a> {
     pub(super) part: &'a str,
     /// Where the last projector that keeps tallies has left the checkpoint.
-    pub(super) mark: u64,
+    pub(super) counted_to: u64,
     pub(super) from: u64,
     pub(super) to: u64,
 }
@@ -64,7 +64,7 @@ impl Tallies<'_> {
     }
 
     /// Creates missing tallies for the types `own`. Returns those that only other builds handle.
-    pub(super) async fn join(&self, db: &dyn Database, own: &Types) -> Result<Types, DbError> {
+    pub(super) async fn register_types(&self, db: &dyn Database, own: &Types) -> Result<Types, DbError> {
         loop {
             let select = Statement::new("SELECT part, locked FROM ev_checkpoint WHERE name = ?1");
             let (mut known, mut statements) = (Types::new(), Vec::new());
@@ -78,7 +78,7 @@ impl Tallies<'_> {
             }
             let is_first = known.is_empty();
             if is_first {
-                statements.extend(self.first_marks(self.of.settled(db, self.generation).await?));
+                statements.extend(self.first_marks(self.of.low_watermark(db, self.generation).await?));
             }
             statements.extend(own.difference(&known).map(|kind| self.first_tally(kind, is_first)));
             if statements.is_empty() {
@@ -98,15 +98,15 @@ impl Tallies<'_> {
 
     /// Sets the first marks at the checkpoints' positions. An aggregate without a mark uses that of
     /// the whole stream.
-    fn first_marks(&self, settled: u64) -> [Statement; 3] {
+    fn first_marks(&self, low_watermark: u64) -> [Statement; 3] {
         let of_aggregates = "INSERT INTO ev_checkpoint(name, part, scanned_to) SELECT ?1, part, scanned_to \
                              FROM ev_checkpoint WHERE name = ?3 AND part <> '' AND scanned_to > ?2";
         let of_stream = "INSERT INTO ev_checkpoint(name, part, scanned_to) VALUES(?1, '', ?2)";
         let statement = |sql: &'static str| Statement::new(sql).bind(self.marks_name());
         [
             statement("DELETE FROM ev_checkpoint WHERE name = ?1"),
-            statement(of_stream).bind(settled),
-            statement(of_aggregates).bind(settled).bind(self.checkpoints_name()),
+            statement(of_stream).bind(low_watermark),
+            statement(of_aggregates).bind(low_watermark).bind(self.checkpoints_name()),
         ]
     }
 
@@ -154,8 +154,8 @@ impl Tallies<'_> {
         step: &CommitRange<'_>,
     ) -> Vec<Statement> {
         let mut statements = vec![self.add("position", step.part, step.from, step.to, own)];
-        if step.mark < step.from {
-            statements.push(self.add("scanned_to", step.part, step.mark, step.from, &Types::new()));
+        if step.counted_to < step.from {
+            statements.push(self.add("scanned_to", step.part, step.counted_to, step.from, &Types::new()));
         }
         let mark = Checkpoint::new(self.marks_name(), step.part);
         let update = format!("UPDATE ev_checkpoint SET scanned_to = ?3 WHERE {IS_NAMED}");

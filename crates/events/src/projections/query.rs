@@ -18,7 +18,7 @@ use super::store::ReadOnlyEventStore;
 use crate::BoxError;
 use crate::db::{Statement, Value};
 use crate::payload::Registry;
-use crate::poison::cause_of;
+use crate::poison::panic_to_error;
 
 /// State of a query or a projection. Implemented, with JSON, for each type that has `Default` and
 /// serde's traits.
@@ -145,7 +145,7 @@ pub(super) async fn handle<Q: Query>(
         return Ok(false);
     }
     let handled = AssertUnwindSafe(query.handle(state, message, effects)).catch_unwind().await;
-    handled.unwrap_or_else(|panic| Err(cause_of(panic))).map_err(Error::ProjectionHandler)?;
+    handled.unwrap_or_else(|panic| Err(panic_to_error(panic))).map_err(Error::ProjectionHandler)?;
     Ok(true)
 }
 

@@ -43,7 +43,7 @@ pub(super) struct ProjectionRow {
 }
 
 /// Returns the counter that operators raise to wake the listeners of a stream.
-pub(super) fn requests(log_id: i64) -> Checkpoint {
+pub(super) fn request_counter(log_id: i64) -> Checkpoint {
     Checkpoint::new("projection requests", log_id.to_string())
 }
 
@@ -116,13 +116,13 @@ impl ProjectionRow {
 
     pub(super) fn poisons(&self, generation: u64) -> Poisons {
         // Generation 0 does not exist, so its name can stand for the projection as a whole.
-        let [consumer, copy] = [0, generation].map(|it| self.checkpoint(it, "").name);
-        Poisons { consumer, copy, generation }
+        let [consumer, checkpoint_name] = [0, generation].map(|it| self.checkpoint(it, "").name);
+        Poisons { consumer, checkpoint_name, generation }
     }
 
     /// Returns a statement that fails its batch if the generation is outdated. Its row lock makes
     /// an operator's change wait until the transaction has ended.
-    pub(super) fn check_wanted(&self, dialect: Dialect, generation: u64) -> Statement {
+    pub(super) fn check_generation(&self, dialect: Dialect, generation: u64) -> Statement {
         let sql = "SELECT 1 FROM ev_projection WHERE name = ?1 AND ?2 IN (generation, building)";
         let check = Statement::new(format!("{sql}{}", dialect.share_lock()));
         check.bind(&self.name).bind(generation).expect(1)
@@ -137,12 +137,12 @@ impl ProjectionRow {
     }
 
     /// Commits a change, and has all projectors of the stream catch up. Returns its changed rows.
-    pub(super) async fn request(
+    pub(super) async fn write_and_notify(
         &self,
         db: &dyn Database,
         change: impl Into<Batch>,
     ) -> Result<u64, DbError> {
-        let counter = requests(self.log_id);
+        let counter = request_counter(self.log_id);
         let raise =
             "UPDATE ev_checkpoint SET position = position + 1 WHERE name = ?1 AND part = ?2";
         let mut statements = change.into().statements;
@@ -152,29 +152,29 @@ impl ProjectionRow {
     }
 
     /// Returns the number up to which a generation has looked at all events, except for those of
-    /// aggregates that [`ProjectionRow::stopped`] finds.
-    pub(super) async fn settled(&self, db: &dyn Database, generation: u64) -> Result<u64, DbError> {
+    /// aggregates that [`ProjectionRow::stopped_aggregates`] finds.
+    pub(super) async fn low_watermark(&self, db: &dyn Database, generation: u64) -> Result<u64, DbError> {
         let sql = "SELECT scanned_to FROM ev_checkpoint WHERE name IN (?1, ?3) AND part = ?2 \
                    ORDER BY scanned_to DESC";
         let query = self.checkpoint(generation, "").bind(sql.to_owned());
-        let query = query.bind(self.settled_past_stops(generation).name);
+        let query = query.bind(self.watermark_past_stops(generation).name);
         Ok(db.read_value::<u64>(query).await?.unwrap_or(0))
     }
 
-    /// Returns the checkpoint for [`ProjectionRow::settled`] that may move past stopped aggregates.
+    /// Returns the checkpoint for [`ProjectionRow::low_watermark`] that may move past stopped aggregates.
     /// The whole stream's must not: a projector of release 0.14 would never look at them again.
-    pub(super) fn settled_past_stops(&self, generation: u64) -> Checkpoint {
-        Checkpoint::new(format!("poison:settled:{}", self.poisons(generation).copy), "")
+    pub(super) fn watermark_past_stops(&self, generation: u64) -> Checkpoint {
+        Checkpoint::new(format!("poison:settled:{}", self.poisons(generation).checkpoint_name), "")
     }
 
     /// Returns the statements that record that all aggregates have looked at their events up to
     /// `no`, or are stopped.
-    pub(super) fn settle(&self, dialect: Dialect, generation: u64, no: u64) -> Vec<Statement> {
+    pub(super) fn raise_watermark(&self, dialect: Dialect, generation: u64, no: u64) -> Vec<Statement> {
         let sql = "UPDATE ev_checkpoint SET scanned_to = ?3 WHERE name = ?1 AND part = ?2 AND scanned_to < ?3";
         // MySQL lets an UPDATE read its own table only through a derived one.
         let no_stops =
             "NOT EXISTS (SELECT 1 FROM (SELECT part FROM ev_checkpoint WHERE name = ?4 LIMIT 1) s)";
-        let (past, all) = (self.settled_past_stops(generation), self.checkpoint(generation, ""));
+        let (past, all) = (self.watermark_past_stops(generation), self.checkpoint(generation, ""));
         let stops = self.poisons(generation).name(State::Stopped);
         vec![
             past.create(dialect),
@@ -184,15 +184,15 @@ impl ProjectionRow {
         ]
     }
 
-    /// Splits the numbers after `settled` into ranges for [`ProjectionRow::behind`].
-    pub(super) fn ranges(&self, settled: u64) -> Vec<RangeInclusive<u64>> {
-        let settled = settled.max(self.last_dropped);
-        let firsts = (settled.saturating_add(1)..=self.head).step_by(SCANNED_AT_ONCE as usize);
+    /// Splits the numbers after `low_watermark` into ranges for [`ProjectionRow::lagging_aggregates`].
+    pub(super) fn ranges(&self, low_watermark: u64) -> Vec<RangeInclusive<u64>> {
+        let low_watermark = low_watermark.max(self.last_dropped);
+        let firsts = (low_watermark.saturating_add(1)..=self.head).step_by(SCANNED_AT_ONCE as usize);
         firsts.map(|first| first..=self.head.min(first + SCANNED_AT_ONCE - 1)).collect()
     }
 
     /// Returns the aggregates with events in `range` that a generation has not looked at.
-    pub(super) async fn behind(
+    pub(super) async fn lagging_aggregates(
         &self,
         db: &dyn Database,
         generation: u64,
@@ -210,18 +210,18 @@ impl ProjectionRow {
         );
         let query = Statement::new(sql).bind(self.log_id).bind(*range.start()).bind(*range.end());
         let poisons = self.poisons(generation);
-        let query = query.bind(&poisons.copy).bind(self.aggregate_type.clone());
+        let query = query.bind(&poisons.checkpoint_name).bind(self.aggregate_type.clone());
         let rows = db.read_all(query.bind(poisons.name(State::Stopped))).await?;
         rows.into_iter().map(LaggingAggregate::from_row).collect()
     }
 
     /// Returns a page of the aggregates that a poison event has stopped, after the id `after`. Each
-    /// has the count of its events left up to `settled`. One that has caught up since has `no` 0.
-    pub(super) async fn stopped(
+    /// has the count of its events left up to `low_watermark`. One that has caught up since has `no` 0.
+    pub(super) async fn stopped_aggregates(
         &self,
         db: &dyn Database,
         generation: u64,
-        settled: u64,
+        low_watermark: u64,
         after: &str,
     ) -> Result<Vec<LaggingAggregate>, DbError> {
         let hint = db.dialect().index_hint(&schema::index_name(&self.table, "source"));
@@ -238,29 +238,29 @@ impl ProjectionRow {
         );
         let query = Statement::new(sql).bind(self.log_id).bind(self.aggregate_type.clone());
         let poisons = self.poisons(generation);
-        let query = query.bind(settled).bind(&poisons.copy).bind(poisons.name(State::Stopped));
+        let query = query.bind(low_watermark).bind(&poisons.checkpoint_name).bind(poisons.name(State::Stopped));
         let rows = db.read_all(query.bind(after)).await?;
         rows.into_iter().map(LaggingAggregate::from_row).collect()
     }
 
-    /// Returns the aggregates with work before `settled`, where [`ProjectionRow::behind`] does not
+    /// Returns the aggregates with work before `low_watermark`, where [`ProjectionRow::lagging_aggregates`] does not
     /// look: they were stopped, or an operator retries one of their parked events.
-    pub(super) async fn resumed(
+    pub(super) async fn resumed_aggregates(
         &self,
         db: &dyn Database,
         generation: u64,
-        settled: u64,
+        low_watermark: u64,
     ) -> Result<Vec<ProjectionNotification>, DbError> {
         let (poisons, mut after) = (self.poisons(generation), String::new());
         // The number is past the head, so that the notification is not skipped as handled already.
         let of_parked = |aggregate_id| ProjectionNotification { no: self.head + 1, aggregate_id };
-        let due = poisons.orders(db).await?.due.into_iter();
+        let due = poisons.operator_requests(db).await?.due.into_iter();
         let mut all = Vec::from_iter(due.map(|poison| of_parked(poison.part)));
         loop {
-            let some = self.stopped(db, generation, settled, &after).await?;
+            let some = self.stopped_aggregates(db, generation, low_watermark, &after).await?;
             let Some(last) = some.last() else { return Ok(all) };
             after.clone_from(&last.notification.aggregate_id);
-            for LaggingAggregate { notification, events, has_failed, stop } in some {
+            for LaggingAggregate { notification, events, has_failed, stopped_at: stop } in some {
                 if notification.no == 0 {
                     let row =
                         Checkpoint::new(poisons.name(State::Stopped), notification.aggregate_id);
@@ -296,17 +296,17 @@ impl ProjectionRow {
 
     /// Returns the number of events that a generation has not looked at.
     pub(super) async fn lag(&self, db: &dyn Database, generation: u64) -> Result<u64, DbError> {
-        let (settled, mut lag) = (self.settled(db, generation).await?, 0);
+        let (low_watermark, mut lag) = (self.low_watermark(db, generation).await?, 0);
         if self.aggregate_type.is_none() {
-            return Ok(self.head.saturating_sub(settled.max(self.last_dropped)));
+            return Ok(self.head.saturating_sub(low_watermark.max(self.last_dropped)));
         }
-        for range in self.ranges(settled) {
+        for range in self.ranges(low_watermark) {
             lag +=
-                self.behind(db, generation, range).await?.iter().map(|it| it.events).sum::<u64>();
+                self.lagging_aggregates(db, generation, range).await?.iter().map(|it| it.events).sum::<u64>();
         }
         let mut after = String::new();
         loop {
-            let some = self.stopped(db, generation, settled, &after).await?;
+            let some = self.stopped_aggregates(db, generation, low_watermark, &after).await?;
             let Some(last) = some.last() else { return Ok(lag) };
             after.clone_from(&last.notification.aggregate_id);
             lag += some.iter().map(|it| it.events).sum::<u64>();
@@ -319,14 +319,14 @@ pub(super) struct LaggingAggregate {
     pub(super) notification: ProjectionNotification,
     pub(super) events: u64,
     pub(super) has_failed: bool,
-    /// Above 0 if an event has stopped it. [`ProjectionRow::stopped`] gives the event's number.
-    pub(super) stop: u64,
+    /// Above 0 if an event has stopped it. [`ProjectionRow::stopped_aggregates`] gives the event's number.
+    pub(super) stopped_at: u64,
 }
 
 impl LaggingAggregate {
     fn from_row(mut row: Row) -> Result<LaggingAggregate, DbError> {
         let notification = ProjectionNotification { aggregate_id: row.take(0)?, no: row.take(1)? };
         let has_failed = row.take::<u64>(3)? > 0;
-        Ok(LaggingAggregate { notification, events: row.take(2)?, has_failed, stop: row.take(4)? })
+        Ok(LaggingAggregate { notification, events: row.take(2)?, has_failed, stopped_at: row.take(4)? })
     }
 }

@@ -18,7 +18,7 @@ pub(crate) async fn alter(
     keys.limit_to(&statements.join(";"));
     keys.set(tx, false).await?;
     for sql in statements {
-        keys.admit(tx, &sql).await?;
+        keys.refuse_if_cascading(tx, &sql).await?;
         tx.execute(&sql, params![]).await?;
     }
     keys.restore(tx).await?;

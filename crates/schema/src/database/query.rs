@@ -28,7 +28,7 @@ pub async fn count(tx: &mut dyn Tx, sql: &str, params: Vec<Value>) -> Result<u64
 }
 
 /// Like [`count`], but translates the gate's table names: see [`Tx::gate_sql`].
-pub(crate) async fn count_own(
+pub(crate) async fn count_in_gate_tables(
     tx: &mut dyn Tx,
     sql: &str,
     params: Vec<Value>,
@@ -63,7 +63,7 @@ pub(crate) async fn has_table(tx: &mut dyn Tx, name: &str) -> Result<bool, Error
     // old names. It changes only the SQL text, so `name` must be in the text, not a parameter.
     let sql =
         format!("SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{name}'");
-    Ok(count_own(tx, &sql, params![]).await? > 0)
+    Ok(count_in_gate_tables(tx, &sql, params![]).await? > 0)
 }
 
 /// Runs a statement that must change exactly one row.

@@ -66,7 +66,7 @@ impl ChangedObjects {
     }
 
     /// Returns the child tables, in lower case, whose rows and parent rows the SQL cannot change.
-    pub(super) async fn spared_children(
+    pub(super) async fn unaffected_children(
         mut self,
         tx: &mut dyn Tx,
     ) -> Result<BTreeSet<String>, DatabaseError> {
@@ -160,7 +160,7 @@ mod tests {
             ("PRAGMA writable_schema = ON", "a\"b item link sale"),
             ("DELETE FROM page", "link"),
         ] {
-            let spared = ChangedObjects::by(text).spared_children(&mut *tx).await.unwrap();
+            let spared = ChangedObjects::by(text).unaffected_children(&mut *tx).await.unwrap();
             let all = ["a\"b", "item", "link", "sale"].into_iter();
             let found: Vec<&str> = all.filter(|child| !spared.contains(*child)).collect();
             assert_eq!(found.join(" "), checked, "{text}");

@@ -7,11 +7,11 @@ use std::cmp::Ordering;
 
 use super::level::Level;
 use super::{
-    LEVEL_COLUMNS, LevelRow, OwnNode, UNCLUSTERED, ensure_levels, level_of, numbers, publications,
+    LEVEL_COLUMNS, LevelRow, OwnNode, UNCLUSTERED, ensure_levels, level_of, level_counts, publications,
     publish, write_detail,
 };
 use crate::database::Tx;
-use crate::database::query::{count_own, execute, rows};
+use crate::database::query::{count_in_gate_tables, execute, rows};
 use crate::error::{Context, Error};
 use crate::nodes;
 use quire_client::{Value, params};
@@ -77,7 +77,7 @@ async fn check_new(tx: &mut dyn Tx, own: &Registration) -> Result<(), Error> {
         return Err(Error::other(format!("node {what} must not be empty")));
     }
     let sql = "SELECT count(*) FROM quire_nodes WHERE address = ?";
-    if count_own(tx, sql, params![UNCLUSTERED]).await? > 0 {
+    if count_in_gate_tables(tx, sql, params![UNCLUSTERED]).await? > 0 {
         return Err(Error::NotClustered);
     }
     check_names(tx, own).await
@@ -87,7 +87,7 @@ async fn check_new(tx: &mut dyn Tx, own: &Registration) -> Result<(), Error> {
 async fn check_names(tx: &mut dyn Tx, own: &Registration) -> Result<(), Error> {
     for (column, value) in [("name", &own.name), ("address", &own.address)] {
         let sql = format!("SELECT count(*) FROM quire_nodes WHERE {column} = ? AND id <> ?");
-        if count_own(tx, &sql, params![value, own.id()]).await? > 0 {
+        if count_in_gate_tables(tx, &sql, params![value, own.id()]).await? > 0 {
             return Err(match column {
                 "name" => Error::NameTaken(value.clone()),
                 _ => Error::AddressTaken(value.clone()),
@@ -119,7 +119,7 @@ async fn insert(
     level: &Level,
     pending: bool,
 ) -> Result<(), Error> {
-    let (schema, api) = numbers(level);
+    let (schema, api) = level_counts(level);
     let sql = "INSERT INTO quire_nodes(id, name, address, schema, api_extensions, pending) \
                VALUES (?, ?, ?, ?, ?, ?)";
     let params = params![own.id(), &own.name, &own.address, schema, api, i64::from(pending)];

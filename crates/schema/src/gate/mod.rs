@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::database::query::{count_own, execute, has_table, rows};
+use super::database::query::{count_in_gate_tables, execute, has_table, rows};
 use super::database::retry::Deadline;
 use super::database::transaction::run;
 use super::database::{Database, Tx};
@@ -87,7 +87,7 @@ struct GateAttempt {
     database: Arc<dyn Database>,
     disk: Arc<dyn Disk>,
     on_change: Box<dyn Fn() + Send + Sync>,
-    tried: Mutex<GateResult>,
+    result: Mutex<GateResult>,
 }
 
 /// Makes one attempt to pass the gate. No state of an earlier attempt is used. Calls `on_change`
@@ -105,7 +105,7 @@ pub(super) async fn attempt(
         database: database.clone(),
         disk: disk.clone(),
         on_change: Box::new(on_change),
-        tried: Mutex::default(),
+        result: Mutex::default(),
     });
     let checks = attempt.clone();
     let hooks = attempt.clone();
@@ -120,21 +120,21 @@ pub(super) async fn attempt(
     tables::make_nodes_view_writable(&mut *tx).await?;
     let done = schema.ensure_in(tx).await;
 
-    let tried = attempt.tried.lock().clone();
+    let result = attempt.result.lock().clone();
     // A patch file is committed even if the updates must wait.
     let may_have_committed = match &done {
         Ok(_) | Err(Error::GracefulAbort { .. }) => true,
         Err(error) => error.is_outcome_unknown(),
     };
     if may_have_committed
-        && tried.has_copy
-        && let Err(error) = backup::keep(disk).await
+        && result.has_copy
+        && let Err(error) = backup::rename_into_place(disk).await
     {
         tracing::warn!(%error, "the copy from before the migration has kept its temporary name");
     }
     match done {
-        Ok(initial) => Ok(GateResult { initial, ..tried }),
-        Err(Error::GracefulAbort { behind }) => Ok(GateResult { behind: Some(behind), ..tried }),
+        Ok(initial) => Ok(GateResult { initial, ..result }),
+        Err(Error::GracefulAbort { behind }) => Ok(GateResult { behind: Some(behind), ..result }),
         Err(error) => Err(error),
     }
 }
@@ -145,7 +145,7 @@ impl GateAttempt {
         if current > 0 {
             match publish_own(&self.own, tx).await? {
                 Some(arrival) => self.compare_levels(arrival, tx).await?,
-                None => self.tried.lock().no_nodes = true,
+                None => self.result.lock().no_nodes = true,
             }
         }
         let Some(check) = &self.schema.check else { return Ok(()) };
@@ -164,25 +164,25 @@ impl GateAttempt {
         let awaited = snapshot.awaited(level, &self.schema);
         if awaited.is_err() && matches!(snapshot.arrival, GateArrival::Joins) {
             // For a joining node, prefer the error that names both levels.
-            snapshot.counted().try_for_each(|row| join::check_equal(&row.level, level))?;
+            snapshot.non_pending_rows().try_for_each(|row| join::check_equal(&row.level, level))?;
         }
 
         let awaited = Vec::from_iter(awaited?.into_iter().cloned());
         let behind = awaited.len();
-        self.tried.lock().awaited = awaited;
+        self.result.lock().awaited = awaited;
         if behind > 0 { Err(Error::GracefulAbort { behind }) } else { Ok(()) }
     }
 
     async fn hook(self: Arc<Self>, change: Change, tx: &mut dyn Tx) -> Result<(), Error> {
         // The backup is for the content before all changes.
-        let is_first = !std::mem::replace(&mut self.tried.lock().has_changed, true);
+        let is_first = !std::mem::replace(&mut self.result.lock().has_changed, true);
         if is_first {
             (self.on_change)();
             let has_copy = back_up(change, tx, &*self.database, &self.disk).await?;
-            self.tried.lock().has_copy = has_copy;
+            self.result.lock().has_copy = has_copy;
         }
         if change != Change::Patch {
-            self.tried.lock().has_migrated = true;
+            self.result.lock().has_migrated = true;
             tables::drop_nodes_view(tx).await?;
         }
         let Some(hook) = &self.schema.hook else { return Ok(()) };
@@ -190,7 +190,7 @@ impl GateAttempt {
     }
 
     async fn finish(self: Arc<Self>, initial: u64, tx: &mut dyn Tx) -> Result<(), Error> {
-        if self.tried.lock().has_migrated {
+        if self.result.lock().has_migrated {
             tables::create_nodes_view(tx).await?;
         }
         if let Some(registration) = &self.own.registration {
@@ -207,7 +207,7 @@ async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema) -> Result<(), Error
     if !old_names::are_used(tx).await? || old_names::are_kept(tx).await? {
         return Ok(());
     }
-    if let Some(table) = old_names::taken(tx).await?.pop() {
+    if let Some(table) = old_names::names_taken_by_app(tx).await?.pop() {
         return keep_old_names(tx, &format!("the application has its own {table}")).await;
     }
     if schema.uses_old_names() {
@@ -247,7 +247,7 @@ async fn publish_own(own: &OwnNode, tx: &mut dyn Tx) -> Result<Option<GateArriva
         return Ok(Some(before.map_or(GateArrival::Joins, GateArrival::Returns)));
     }
 
-    if !unclustered && count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0 {
+    if !unclustered && count_in_gate_tables(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0 {
         return Ok(None);
     }
     let address = if unclustered { UNCLUSTERED } else { &own.address };
@@ -283,7 +283,7 @@ pub(super) async fn lower_own_row(
     registration: &Registration,
     level: &Level,
 ) -> Result<bool, Error> {
-    if !schema.applied(tx).await?.is_fitted_by(&schema.versions()) {
+    if !schema.applied(tx).await?.is_compatible_with(&schema.versions()) {
         return Ok(false);
     }
     ensure_levels(tx).await?;
@@ -299,7 +299,7 @@ pub(super) async fn lower_own_row(
 /// True if the database belongs to one node alone, whose address is [`UNCLUSTERED`].
 async fn unclustered(tx: &mut dyn Tx) -> Result<bool, Error> {
     let sql = "SELECT count(*) FROM quire_nodes WHERE address = ?";
-    let found = count_own(tx, sql, params![UNCLUSTERED]).await;
+    let found = count_in_gate_tables(tx, sql, params![UNCLUSTERED]).await;
     match found.within("failed to fetch unclustered nodes count")? {
         0 => Ok(false),
         1 => Ok(true),
@@ -353,7 +353,7 @@ pub(super) async fn publish(
     if level_of(row.clone()) == *level {
         return Ok(id.cast_unsigned());
     }
-    let (schema, api) = numbers(level);
+    let (schema, api) = level_counts(level);
     let sql = "UPDATE quire_nodes SET schema = ?, api_extensions = ? WHERE id = ?";
     match execute(tx, sql, params![schema, api, id]).await? {
         1 => write_detail(tx, id, level).await.map(|()| id.cast_unsigned()),
@@ -361,7 +361,7 @@ pub(super) async fn publish(
     }
 }
 
-pub(super) fn numbers(level: &Level) -> (i64, i64) {
+pub(super) fn level_counts(level: &Level) -> (i64, i64) {
     let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     (number(level.schema), number(level.api_extensions))
 }
@@ -418,7 +418,7 @@ async fn is_clustered(tx: &mut dyn Tx) -> Result<bool, Error> {
     if !there || unclustered(tx).await? {
         return Ok(false);
     }
-    Ok(count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? > 1)
+    Ok(count_in_gate_tables(tx, "SELECT count(*) FROM quire_nodes", params![]).await? > 1)
 }
 
 /// Inserts the row of an unclustered node into `quire_nodes`, in a separate transaction. Does
@@ -431,7 +431,7 @@ pub(super) async fn initial_row(
 ) -> Result<(), Error> {
     let level = &own.level;
     run(database, deadline, |mut tx| async move {
-        let (schema, api) = numbers(level);
+        let (schema, api) = level_counts(level);
         let sql = "INSERT INTO quire_nodes(id, name, address, schema, api_extensions) \
                    SELECT 1, 'none', ?, ?, ? WHERE NOT EXISTS (SELECT 1 FROM quire_nodes)";
         let inserted = execute(&mut *tx, sql, params![UNCLUSTERED, schema, api]).await?;

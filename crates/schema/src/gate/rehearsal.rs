@@ -23,7 +23,7 @@ use crate::tables;
 pub async fn rehearse(module: Module, copy: &dyn Database) -> Result<RehearsalReport, Error> {
     let done = Arc::new(Mutex::new(RehearsalReport::default()));
     let mut schema = Schema::of([standard_module()?, module])?;
-    schema.rehearsed = Some(done.clone());
+    schema.rehearsal_report = Some(done.clone());
     schema.hook(Arc::new(|_, tx: &mut dyn Tx| Box::pin(tables::drop_nodes_view(tx))));
     schema.finish(Arc::new(|_, tx: &mut dyn Tx| Box::pin(tables::create_nodes_view(tx))));
 

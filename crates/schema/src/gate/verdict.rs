@@ -38,24 +38,24 @@ pub(super) enum GateArrival {
 impl GateSnapshot {
     /// Returns the nodes that this node must wait for. Without any, it may migrate and open.
     pub(super) fn awaited(&self, own: &Level, schema: &Schema) -> Result<Vec<&NodeRow>, Error> {
-        if planted(Bug::GateAlone) || self.allow_early_migration(own, schema) {
+        if planted(Bug::GateOpensEarly) || self.allow_early_migration(own, schema) {
             return Ok(Vec::new());
         }
 
         let own = own.usable_on(&self.applied);
         let order = |row: &NodeRow| row.level.usable_on(&self.applied).compare(&own);
-        if self.counted().any(|row| order(row).is_none()) {
+        if self.non_pending_rows().any(|row| order(row).is_none()) {
             return Err(Error::Inconsistent);
         }
-        let has_newer = self.counted().any(|row| order(row) == Some(Ordering::Greater));
+        let has_newer = self.non_pending_rows().any(|row| order(row) == Some(Ordering::Greater));
         if has_newer && !self.allow_old_build(&own, schema) {
             return Err(Error::NodeBehind);
         }
-        Ok(self.counted().filter(|row| order(row) == Some(Ordering::Less)).collect())
+        Ok(self.non_pending_rows().filter(|row| order(row) == Some(Ordering::Less)).collect())
     }
 
     /// Returns the rows that are not pending. A joining node serves nobody, so nobody waits for it.
-    pub(super) fn counted(&self) -> impl Iterator<Item = &NodeRow> {
+    pub(super) fn non_pending_rows(&self) -> impl Iterator<Item = &NodeRow> {
         self.rows.iter().filter(|row| !row.pending)
     }
 
@@ -69,13 +69,13 @@ impl GateSnapshot {
 
         self.applied.lacks_only_compatible(schema)
             && self.rows.iter().all(|row| self.published.contains(&row.id))
-            && self.counted().all(is_level)
+            && self.non_pending_rows().all(is_level)
     }
 
     /// True when this node may serve beside newer ones: it needs no migration, and is not being
     /// upgraded. The newer ones cannot migrate past its row.
     fn allow_old_build(&self, own: &Level, schema: &Schema) -> bool {
-        let stays_or_goes_back = match &self.arrival {
+        let is_not_upgrading = match &self.arrival {
             GateArrival::Unregistered => false,
             GateArrival::Joins => true,
             GateArrival::Returns(before) => {
@@ -83,6 +83,6 @@ impl GateSnapshot {
             }
         };
         let build = schema.versions();
-        stays_or_goes_back && self.applied.is_fitted_by(&build) && self.applied.contains(&build)
+        is_not_upgrading && self.applied.is_compatible_with(&build) && self.applied.contains(&build)
     }
 }

@@ -106,7 +106,7 @@ impl Cluster {
             instance.opened = Some(own.clone());
         }
         if instance.heartbeats.as_ref().is_none_or(AbortHandle::is_finished) {
-            let task = tokio::spawn(keep_beating(Arc::downgrade(&self.inner)));
+            let task = tokio::spawn(run_heartbeats(Arc::downgrade(&self.inner)));
             instance.heartbeats = Some(task.abort_handle());
         }
     }
@@ -226,7 +226,7 @@ impl Cluster {
 
 /// Writes heartbeats until the handle is closed or dropped. A local file gets none, because a write
 /// in the background would fail the transactions that other connections have begun as reads.
-async fn keep_beating(inner: Weak<Inner>) {
+async fn run_heartbeats(inner: Weak<Inner>) {
     loop {
         sleep(HEARTBEAT_EVERY).await;
         let Some(inner) = inner.upgrade() else { return };

@@ -99,28 +99,28 @@ impl Takeover {
     }
 
     /// True when the run would repeat the work of another tool.
-    fn forbids(&self, start: &PlannedRun) -> bool {
+    fn would_repeat_files(&self, start: &PlannedRun) -> bool {
         if start.is_first_run {
             return start.to_run().any(|index| Some(index) <= self.last_certain());
         }
 
         // A deployment may still use the other tool. But squashed migrations reuse numbers, and a
         // library numbers its own. So the name or the checksum must match.
-        let mut judged = start.to_run().filter(|index| !start.as_written.contains(index));
-        self.fits_files() && judged.any(|index| self.identifies(index))
+        let mut to_check = start.to_run().filter(|index| !start.as_written.contains(index));
+        self.ends_with_known_file() && to_check.any(|index| self.identifies(index))
     }
 
     /// Fails if another tool has applied the number of a pending file since Quire's first run.
-    fn check_gained(
+    fn check_applied_since_takeover(
         &self,
         files: &OrderedFiles<'_>,
         start: &PlannedRun,
         advice: &Advice<'_>,
     ) -> Result<(), Error> {
-        let is_gained = |index: &usize| self.gained.contains(index) && !self.differs(*index);
-        let mut judged = start.to_run().filter(|index| !start.as_written.contains(index));
-        let Some(first) = judged.find(is_gained) else { return Ok(()) };
-        let last = start.to_run().filter(is_gained).last().unwrap_or(first);
+        let is_newly_applied = |index: &usize| self.applied_since_takeover.contains(index) && !self.differs(*index);
+        let mut to_check = start.to_run().filter(|index| !start.as_written.contains(index));
+        let Some(first) = to_check.find(is_newly_applied) else { return Ok(()) };
+        let last = start.to_run().filter(is_newly_applied).last().unwrap_or(first);
         let name = files.versions.path(first);
         Err(Error::other(format!(
             "{} may run twice, because the history of {} has its number, and is not known to have \
@@ -134,7 +134,7 @@ impl Takeover {
     }
 
     /// Fails if a history contradicts the run. Returns a warning if one is ambiguous.
-    pub(crate) fn judge(
+    pub(crate) fn check_run(
         &self,
         files: &OrderedFiles<'_>,
         start: &PlannedRun,
@@ -149,13 +149,13 @@ impl Takeover {
             let ends = self.show_ends(files);
             return Ok(Some(format!("the histories differ ({ends}), so the baseline decides")));
         }
-        let needs_decision = start.baseline.is_none() && self.may_have_files || self.is_ambiguous();
-        if start.is_first_run && needs_decision || self.forbids(start) {
+        let needs_decision = start.baseline.is_none() && self.may_cover_files || self.is_ambiguous();
+        if start.is_first_run && needs_decision || self.would_repeat_files(start) {
             return Err(Error::other(explained()));
         }
 
         if !start.is_first_run {
-            self.check_gained(files, start, advice)?;
+            self.check_applied_since_takeover(files, start, advice)?;
         }
 
         let mut warning = start.to_run().next().and_then(|first| self.show_duplicate(files, first));
@@ -177,10 +177,10 @@ impl Takeover {
 
         // The baseline records files without running them, so a history should confirm each.
         let is_proven = |index: usize| {
-            self.has_same(index)
+            self.has_applied_same_file(index)
                 || self.precedes_failed(index)
                 || self.has_failed(index)
-                || self.gained.contains(&index) && !self.differs(index)
+                || self.applied_since_takeover.contains(&index) && !self.differs(index)
         };
         let Some(index) = start.recorded().find(|index| !is_proven(*index)) else {
             return Ok(warning);
@@ -214,7 +214,7 @@ impl Takeover {
         }
 
         // If no file has the history's last version, the old files may have been squashed.
-        if self.fits_files() {
+        if self.ends_with_known_file() {
             return Err(Error::other(format!("{covers}, but {}", explained())));
         }
         Ok(Some(format!("{covers}, which the history of {} does not confirm", self.sources())))

@@ -37,7 +37,7 @@ pub(super) fn check(
 /// drizzle fails for a file of its journal that the folder lacks.
 fn lacking_file(folder: &Folder, done: Option<&File>) -> Option<String> {
     let done = done.and_then(|file| folder.journal.position(&file.name));
-    let name = folder.lacking.iter().find(|name| folder.journal.position(name) > done)?;
+    let name = folder.missing_files.iter().find(|name| folder.journal.position(name) > done)?;
     Some(format!(
         "drizzle's journal lists {0}, which is missing in the folder: put it back; only if no \
          database needs it, pass --skip {0}",

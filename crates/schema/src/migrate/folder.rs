@@ -63,7 +63,7 @@ pub struct Folder {
     pub(super) repeatables: Vec<File>,
     pub(super) journal: Journal,
     /// Files that drizzle's journal lists, and the folder lacks.
-    pub(super) lacking: Vec<String>,
+    pub(super) missing_files: Vec<String>,
     /// SQL files in the directories that are not read.
     pub(super) unread: Vec<String>,
     /// True when the order by date differs from that by number.
@@ -139,7 +139,7 @@ impl Folder {
         for file in folder.files.iter_mut().chain(&mut folder.repeatables) {
             file.is_as_written = as_written.contains(&file.name);
         }
-        folder.lacking = order::lacking(&folder);
+        folder.missing_files = order::missing_files(&folder);
         order::sort(&mut folder);
         folder.warn_of_placeholders();
         Ok(folder)
@@ -232,16 +232,16 @@ impl Folder {
         }
 
         for pattern in &self.options.skip {
-            let is_namesake =
+            let has_same_name =
                 |path: &&String| *path != pattern && number::file_name(path) == pattern;
-            if let Some(namesake) =
-                paths.iter().find(is_namesake).filter(|_| paths.contains(pattern))
+            if let Some(same_name) =
+                paths.iter().find(has_same_name).filter(|_| paths.contains(pattern))
             {
                 let name = pattern.escape_debug();
                 return Err(Error::File(format!(
                     "--skip {name} also matches {}: pass --skip ./{name} for the one at the top, \
                      and --skip '*/{name}' for the others",
-                    namesake.escape_debug()
+                    same_name.escape_debug()
                 )));
             }
 

@@ -62,21 +62,21 @@ impl Inheritance {
         let Some(since) = self.since else { return Vec::new() };
 
         let stored = self.stored.get(&history.table);
-        let is_gained = |row: &Row| match stored {
+        let is_new_row = |row: &Row| match stored {
             Some(stored) => !stored.contains(&row.version),
             // If no file has the history's last version, its rows are about squashed files.
             None => indexes.last() != Some(&None) && row.applied_at.is_none_or(|at| at >= since),
         };
         let highest = stored.into_iter().flatten().filter_map(|it| FileNumber::of(it)).max();
 
-        let mut gained = Vec::new();
-        for (row, index) in history.rows.iter().zip(indexes).filter(|(row, _)| is_gained(row)) {
+        let mut newly_applied = Vec::new();
+        for (row, index) in history.rows.iter().zip(indexes).filter(|(row, _)| is_new_row(row)) {
             match row.outcome {
-                RowOutcome::Applied => gained.extend(*index),
+                RowOutcome::Applied => newly_applied.extend(*index),
                 // A history of one row, the current version, implies all lower numbers.
                 RowOutcome::AppliedUpTo | RowOutcome::Failed if history.rows.len() == 1 => {
                     let last = FileNumber::of(&row.version);
-                    gained.extend((0..files.texts.len()).filter(|index| {
+                    newly_applied.extend((0..files.texts.len()).filter(|index| {
                         let number = FileNumber::of(files.versions.path(*index));
                         highest < number && number <= last
                     }));
@@ -84,7 +84,7 @@ impl Inheritance {
                 _ => {}
             }
         }
-        gained
+        newly_applied
     }
 
     /// Stores, for the next run, each history that has no row yet. With `replaces`, stores all.

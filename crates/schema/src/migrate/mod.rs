@@ -148,7 +148,7 @@ async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<MigrationStatus
     let is_first_run = applied.is_empty();
     let comparison = FolderComparison::of(folder, applied);
     let others = OtherTools::read(tx, folder, &comparison).await?;
-    let warning = others.judge(None, is_first_run).unwrap_or_else(|error| Some(error.to_string()));
+    let warning = others.check_run(None, is_first_run).unwrap_or_else(|error| Some(error.to_string()));
     let is_newer = folder.options.allows_newer && comparison.is_ahead_of(folder);
     Ok(MigrationStatus { entries: comparison.into_entries(), warning, is_newer })
 }
@@ -204,8 +204,8 @@ impl Migration<'_> {
         let mut report = MigrationReport { steps: Vec::new(), warnings };
 
         // Files that have left a foreign key broken. A later file may repair it.
-        let mut unsound = Vec::new();
-        let mut may_hide_damage = false;
+        let mut with_violations = Vec::new();
+        let mut may_hide_violations = false;
         for PendingFile { file, is_baseline } in pending {
             allow_long_change(tx).await?;
             history::insert(tx, self.folder, file).await?;
@@ -217,16 +217,16 @@ impl Migration<'_> {
             }
             let ran = self.run_file(tx, file, &mut report).await;
             let mut keys =
-                ran.map_err(|error| self.advise(error, lacks_history, !unsound.is_empty()))?;
-            may_hide_damage |= keys.may_hide_damage();
-            if keys.damage(tx).await.within(&file.name)?.is_some() {
-                keys.watch_all(tx).await.within(&file.name)?;
-                unsound.push((file, keys));
+                ran.map_err(|error| self.advise(error, lacks_history, !with_violations.is_empty()))?;
+            may_hide_violations |= keys.may_hide_violations();
+            if keys.new_violations(tx).await.within(&file.name)?.is_some() {
+                keys.snapshot_all_tables(tx).await.within(&file.name)?;
+                with_violations.push((file, keys));
             }
         }
 
-        for (file, keys) in unsound {
-            let Some(damage) = keys.damage(tx).await? else { continue };
+        for (file, keys) in with_violations {
+            let Some(damage) = keys.new_violations(tx).await? else { continue };
             let text = format!("{}: {damage}", file.name.escape_debug());
             if self.has_foreign_keys {
                 let advice = "to accept that in released files, pass --no-foreign-keys";
@@ -234,7 +234,7 @@ impl Migration<'_> {
             }
             report.warnings.push(text);
         }
-        if may_hide_damage {
+        if may_hide_violations {
             report.warnings.extend(foreign_keys::warn_of_orphans(tx).await?);
         }
         Ok(report)

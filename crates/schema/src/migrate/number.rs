@@ -65,7 +65,7 @@ pub(super) fn file_name(path: &str) -> &str {
 }
 
 /// Returns a file's number as a user would type it: `2` for `0002_b.sql`.
-pub(super) fn spelled(path: &str) -> String {
+pub(super) fn short_version(path: &str) -> String {
     let name = numbered_components(path).next().unwrap_or_default();
     let groups = digit_groups(name);
     match groups.as_slice() {

@@ -101,7 +101,7 @@ pub(super) fn sort(folder: &mut Folder) {
 }
 
 /// Returns the files that drizzle's journal lists, and that the folder lacks.
-pub(super) fn lacking(folder: &Folder) -> Vec<String> {
+pub(super) fn missing_files(folder: &Folder) -> Vec<String> {
     let present: BTreeSet<&str> = folder.files.iter().map(|file| file.name.as_str()).collect();
     let is_lacking = |name: &&str| !present.contains(*name) && !folder.options.skips(name);
     folder.journal.files().filter(is_lacking).map(str::to_owned).collect()

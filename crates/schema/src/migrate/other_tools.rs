@@ -22,9 +22,9 @@ pub(super) enum RowOutcome {
     /// The migration has failed or was interrupted, so a part of it may be in the database.
     Failed,
     /// A repeatable file of Flyway is applied. The version is its name.
-    Repeated,
+    AppliedRepeatable,
     /// `flyway repair` has deleted the version, because its file was missing. That undoes no SQL.
-    Forgotten,
+    Deleted,
 }
 
 pub(super) struct Row {
@@ -51,7 +51,7 @@ pub(super) struct ToolHistory {
     pub(super) tool: &'static str,
     pub(super) table: String,
     pub(super) key: HistoryKey,
-    pub(super) proof: Evidence,
+    pub(super) evidence: Evidence,
     /// Rows that are not rolled back, from the oldest version to the newest.
     pub(super) rows: Vec<Row>,
 }
@@ -78,7 +78,7 @@ struct HistoryLayout {
     name: TablePattern,
     columns: &'static str,
     key: HistoryKey,
-    proof: Evidence,
+    evidence: Evidence,
     /// Returns version, outcome and checksum, from the table `{}`.
     query: &'static str,
 }
@@ -90,7 +90,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Contains("quire_migrations"),
         columns: "file digest format",
         key: HistoryKey::Version,
-        proof: Evidence::Quire,
+        evidence: Evidence::Quire,
         query: "SELECT file, 'applied', digest FROM {} WHERE '/' || file NOT GLOB '*/R__*' \
                 ORDER BY rowid",
     },
@@ -102,7 +102,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Contains("migrat"),
         columns: "version dirty",
         key: HistoryKey::Version,
-        proof: Evidence::Nothing,
+        evidence: Evidence::Nothing,
         query: "SELECT version, iif(dirty IN (0, 'false', 'f'), 'up to', 'failed'), '' FROM {} \
                 ORDER BY version",
     },
@@ -113,7 +113,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Any,
         columns: "installed_rank version type script checksum success",
         key: HistoryKey::Version,
-        proof: Evidence::Flyway,
+        evidence: Evidence::Flyway,
         query: "SELECT coalesce(version, script), \
                 CASE WHEN type = 'DELETE' THEN 'forgotten' \
                 WHEN success IN (0, 'false') THEN 'failed' \
@@ -129,7 +129,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Any,
         columns: "version description installed_on success checksum",
         key: HistoryKey::Version,
-        proof: Evidence::Sqlx,
+        evidence: Evidence::Sqlx,
         query: "SELECT version, iif(success IN (0, 'false'), 'failed', 'applied'), \
                 lower(hex(checksum)) FROM {} ORDER BY version",
     },
@@ -138,7 +138,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Contains("migrat"),
         columns: "version run_on",
         key: HistoryKey::Version,
-        proof: Evidence::Nothing,
+        evidence: Evidence::Nothing,
         query: "SELECT version, 'applied', '' FROM {} ORDER BY version",
     },
     // `prisma migrate resolve` marks a failed row as rolled back, and may add a finished one.
@@ -147,7 +147,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Any,
         columns: "migration_name finished_at rolled_back_at checksum",
         key: HistoryKey::Version,
-        proof: Evidence::Prisma,
+        evidence: Evidence::Prisma,
         query: "SELECT migration_name, iif(finished_at IS NULL, 'failed', 'applied'), checksum \
                 FROM {} WHERE rolled_back_at IS NULL ORDER BY migration_name",
     },
@@ -157,7 +157,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Any,
         columns: "migration_name finished_at rolled_back_at",
         key: HistoryKey::Version,
-        proof: Evidence::Name,
+        evidence: Evidence::Name,
         query: "SELECT migration_name, iif(finished_at IS NULL, 'failed', 'applied'), '' FROM {} \
                 WHERE rolled_back_at IS NULL ORDER BY migration_name",
     },
@@ -166,7 +166,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Contains("migrat"),
         columns: "id hash created_at",
         key: HistoryKey::Drizzle,
-        proof: Evidence::Drizzle,
+        evidence: Evidence::Drizzle,
         query: "SELECT created_at, 'applied', hash FROM {} ORDER BY created_at",
     },
     HistoryLayout {
@@ -174,7 +174,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Contains("gorp_migrations"),
         columns: "id applied_at",
         key: HistoryKey::Version,
-        proof: Evidence::Name,
+        evidence: Evidence::Name,
         query: "SELECT id, 'applied', '' FROM {} ORDER BY CAST(id AS INTEGER), id",
     },
     // The type 1 is a baseline, and 4 marks a file that the user has completed by hand.
@@ -183,7 +183,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Any,
         columns: "version type applied total operator_version",
         key: HistoryKey::Version,
-        proof: Evidence::Nothing,
+        evidence: Evidence::Nothing,
         query: "SELECT version, CASE WHEN type = 1 THEN 'up to' \
                 WHEN applied < total AND NOT type & 4 THEN 'failed' ELSE 'applied' END, '' FROM {} \
                 WHERE version NOT GLOB '.*' ORDER BY CAST(version AS INTEGER), version",
@@ -194,7 +194,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Any,
         columns: "id author filename orderexecuted",
         key: HistoryKey::Guess,
-        proof: Evidence::Liquibase,
+        evidence: Evidence::Liquibase,
         query: "SELECT filename, 'applied', group_concat(author || ':' || id, char(10)) FROM {} \
                 GROUP BY filename ORDER BY min(orderexecuted)",
     },
@@ -205,7 +205,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Is("schema_migrations"),
         columns: "version",
         key: HistoryKey::Version,
-        proof: Evidence::Nothing,
+        evidence: Evidence::Nothing,
         query: "SELECT version, 'applied', '' FROM {} ORDER BY CAST(version AS INTEGER), version",
     },
     // These may be large tables of the application, with any values. So only some rows are read.
@@ -214,7 +214,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Contains("migrat"),
         columns: "name",
         key: HistoryKey::Guess,
-        proof: Evidence::Nothing,
+        evidence: Evidence::Nothing,
         query: "SELECT name, 'applied', '' FROM (SELECT name FROM {} LIMIT 10000) \
                 WHERE typeof(name) = 'text' ORDER BY CAST(name AS INTEGER), name",
     },
@@ -223,7 +223,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Contains("migrations"),
         columns: "version",
         key: HistoryKey::Guess,
-        proof: Evidence::Nothing,
+        evidence: Evidence::Nothing,
         query: "SELECT version, 'applied', '' FROM (SELECT version FROM {} LIMIT 10000) \
                 WHERE typeof(version) = 'text' AND version GLOB '*[A-Za-z]*' \
                 ORDER BY CAST(version AS INTEGER), version",
@@ -233,7 +233,7 @@ const SHAPES: [HistoryLayout; 17] = [
         name: TablePattern::Contains("migrat"),
         columns: "id",
         key: HistoryKey::Guess,
-        proof: Evidence::Nothing,
+        evidence: Evidence::Nothing,
         query: "SELECT id, 'applied', '' FROM (SELECT id FROM {} LIMIT 10000) \
                 WHERE typeof(id) = 'text' ORDER BY CAST(id AS INTEGER), id",
     },
@@ -246,7 +246,7 @@ const GOOSE: HistoryLayout = HistoryLayout {
     name: TablePattern::Any,
     columns: "id version_id is_applied",
     key: HistoryKey::Version,
-    proof: Evidence::Nothing,
+    evidence: Evidence::Nothing,
     query: "SELECT version_id, 'applied', '' FROM {} \
             WHERE id IN (SELECT max(id) FROM {} GROUP BY version_id) \
             AND is_applied NOT IN (0, 'false', 'f') AND version_id <> 0 ORDER BY version_id",
@@ -290,7 +290,7 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<ToolHistory>, Error> {
             tool: shape.tool,
             table,
             key: shape.key,
-            proof: shape.proof,
+            evidence: shape.evidence,
             rows,
         });
     }
@@ -311,8 +311,8 @@ async fn read_rows(tx: &mut dyn Tx, shape: &HistoryLayout, table: &str) -> Resul
         let outcome = match outcome.as_str() {
             "applied" => RowOutcome::Applied,
             "up to" => RowOutcome::AppliedUpTo,
-            "repeated" => RowOutcome::Repeated,
-            "forgotten" => RowOutcome::Forgotten,
+            "repeated" => RowOutcome::AppliedRepeatable,
+            "forgotten" => RowOutcome::Deleted,
             _ => RowOutcome::Failed,
         };
         Row { version, outcome, checksum, applied_at: None }

@@ -50,20 +50,20 @@ impl<'a> RunPlan<'a> {
         }
         let mut warnings = Vec::new();
         if !run.ignores_history {
-            others.leave_out_latecomers(&comparison);
-            warnings.extend(others.judge(baseline, is_first_run)?);
+            others.exclude_late_merged_files(&comparison);
+            warnings.extend(others.check_run(baseline, is_first_run)?);
             if let Some(baseline) = baseline.filter(|_| is_first_run) {
                 others.check_order(baseline)?;
             }
         }
 
-        let mut judged = Vec::new();
+        let mut checked = Vec::new();
         let mut pending = Vec::new();
         for (index, (file, entry)) in folder.all().zip(&comparison.files).enumerate() {
             let is_baseline = match (&file.number, &file.text) {
                 (None, Some(text)) => {
                     let is_taken_over = baseline.is_some() && entry.applied_at.is_none();
-                    let is_repeated = |text: &str| others.takeover.is_repeated(&file.name, text);
+                    let is_repeated = |text: &str| others.takeover.has_applied_repeatable(&file.name, text);
                     is_taken_over && (is_repeated(&folder.fill(file, text)) || is_repeated(text))
                 }
                 _ => Some(index) <= baseline && others.pending.binary_search(&index).is_ok(),
@@ -75,7 +75,7 @@ impl<'a> RunPlan<'a> {
                 continue;
             }
             if !is_baseline && !file.is_as_written {
-                judged.push(file);
+                checked.push(file);
                 if let Some(objection) = &file.objection {
                     return Err(Error::other(format!("{} {objection}", file.name.escape_debug())));
                 }
@@ -83,12 +83,12 @@ impl<'a> RunPlan<'a> {
             pending.push(PendingFile { file, is_baseline });
         }
 
-        order::check_shared_numbers(folder, &judged)?;
+        order::check_shared_numbers(folder, &checked)?;
         let is_done = |index: &usize| {
             comparison.files[*index].applied_at.is_some() || Some(*index) <= baseline
         };
         let done = (0..folder.files.len()).rfind(is_done).map(|index| &folder.files[index]);
-        departures::check(folder, &judged, done, others.takeover.has_history())?;
+        departures::check(folder, &checked, done, others.takeover.has_history())?;
 
         let lacks_history = is_first_run && has_content && baseline.is_none();
         if lacks_history && !run.ignores_history {
@@ -153,7 +153,7 @@ impl<'a> OtherTools<'a> {
 
     /// `--baseline` may stay in a deploy script. It must not cover a file that was merged later,
     /// with a lower or a used number, unless the other tool has applied that very file.
-    fn leave_out_latecomers(&mut self, comparison: &FolderComparison) {
+    fn exclude_late_merged_files(&mut self, comparison: &FolderComparison) {
         let files = &self.folder.files;
         self.pending.retain(|&index| {
             let is_number_used = files.iter().zip(&comparison.files).any(|(other, entry)| {
@@ -170,7 +170,7 @@ impl<'a> OtherTools<'a> {
     /// Refuses a baseline that covers other files by date than by number, unless a history shows
     /// which of them the database contains.
     fn check_order(&self, baseline: usize) -> Result<(), Error> {
-        let is_proven = self.takeover.fits_files() && self.takeover.has_same(baseline);
+        let is_proven = self.takeover.ends_with_known_file() && self.takeover.has_applied_same_file(baseline);
         if !self.folder.is_reordered || is_proven {
             return Ok(());
         }
@@ -187,8 +187,8 @@ impl<'a> OtherTools<'a> {
         )))
     }
 
-    /// See [`Takeover::judge`].
-    pub(super) fn judge(
+    /// See [`Takeover::check_run`].
+    pub(super) fn check_run(
         &self,
         baseline: Option<usize>,
         is_first_run: bool,
@@ -201,12 +201,12 @@ impl<'a> OtherTools<'a> {
         let as_written = self.pending.iter().copied().filter(is_as_written).collect();
         let start =
             PlannedRun { pending: self.pending.clone(), is_first_run, baseline, as_written };
-        let judged = self.takeover.judge(&self.files, &start, &advice);
+        let checked = self.takeover.check_run(&self.files, &start, &advice);
         let hint =
             "if the dates of different widths were applied as plain numbers, pass --numeric-order";
-        match judged {
+        match checked {
             Err(error) if self.folder.is_reordered => Err(Error::other(format!("{error}; {hint}"))),
-            judged => judged,
+            checked => checked,
         }
     }
 }

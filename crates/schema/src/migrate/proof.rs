@@ -65,7 +65,7 @@ impl Evidence {
     }
 
     /// True when the file has a changeset that Liquibase has not run.
-    pub(super) fn lacks_part(self, row: &Row, text: &str) -> bool {
+    pub(super) fn has_pending_changeset(self, row: &Row, text: &str) -> bool {
         let changeset = |line: &str| {
             let mut words = line.trim_start().strip_prefix("--")?.split_whitespace();
             words.next().filter(|word| word.eq_ignore_ascii_case("changeset"))?;

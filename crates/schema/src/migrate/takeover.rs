@@ -45,7 +45,7 @@ pub(crate) struct Takeover {
     /// Tool and table of each history that has rows.
     sources: Vec<String>,
     /// True unless each history ends before the first file.
-    pub(super) may_have_files: bool,
+    pub(super) may_cover_files: bool,
     /// Positions of the applied files.
     applied: BTreeSet<usize>,
     /// The same for each table by itself, with its name.
@@ -66,10 +66,10 @@ pub(crate) struct Takeover {
     /// The newest version of a history, if no file has it. Or else a version 0 that the files lack.
     unknown: Option<String>,
     /// Flyway's checksum of each applied repeatable file.
-    repeated: BTreeMap<String, String>,
+    repeatable_checksums: BTreeMap<String, String>,
     pub(crate) inherited: Inheritance,
     /// Positions of the files whose numbers another tool has recorded since Quire's first run.
-    pub(super) gained: BTreeSet<usize>,
+    pub(super) applied_since_takeover: BTreeSet<usize>,
 }
 
 impl Takeover {
@@ -104,8 +104,8 @@ impl Takeover {
         }
         self.tables.push(history.table.clone());
         // Other histories have names or checksums, so they cannot be mistaken for our files'.
-        if history.key == HistoryKey::Version && history.proof == Evidence::Nothing {
-            self.gained.extend(self.inherited.compare(history, &indexes, files));
+        if history.key == HistoryKey::Version && history.evidence == Evidence::Nothing {
+            self.applied_since_takeover.extend(self.inherited.compare(history, &indexes, files));
         }
         if !history.rows.is_empty() {
             let table = history.table.escape_debug();
@@ -114,8 +114,8 @@ impl Takeover {
 
         self.duplicates.extend(files.duplicates(history, &indexes));
         let is_earlier =
-            history.key == HistoryKey::Version && history.rows.iter().all(|row| files.follow(row));
-        self.may_have_files |=
+            history.key == HistoryKey::Version && history.rows.iter().all(|row| files.all_come_after(row));
+        self.may_cover_files |=
             !history.rows.is_empty() && !is_earlier || !self.duplicates.is_empty();
 
         let mut applied = BTreeSet::new();
@@ -124,14 +124,14 @@ impl Takeover {
         for (row, index) in history.rows.iter().zip(indexes) {
             match (row.outcome, index) {
                 (RowOutcome::Failed, _) => self.failed = Some((row.version.clone(), index)),
-                (_, Some(at)) if history.proof.lacks_part(row, files.texts[at].unwrap_or("")) => {
+                (_, Some(at)) if history.evidence.has_pending_changeset(row, files.texts[at].unwrap_or("")) => {
                     self.failed = Some((row.version.clone(), index));
                     self.identified.insert(at);
                     self.listed.insert(at);
                 }
-                (RowOutcome::Forgotten, _) => {}
-                (RowOutcome::Repeated, _) => {
-                    self.repeated.insert(row.version.clone(), row.checksum.clone());
+                (RowOutcome::Deleted, _) => {}
+                (RowOutcome::AppliedRepeatable, _) => {
+                    self.repeatable_checksums.insert(row.version.clone(), row.checksum.clone());
                 }
                 // Flyway's baseline, for example, need not be the version of a file.
                 (RowOutcome::AppliedUpTo, None) => match files.versions.below(&row.version) {
@@ -149,22 +149,22 @@ impl Takeover {
                     let text = files.texts[index].filter(|_| outcome == RowOutcome::Applied);
                     let Some(text) = text else { continue };
                     let path = files.versions.path(index);
-                    if history.proof.refutes(row, path, text) {
+                    if history.evidence.refutes(row, path, text) {
                         self.different.insert(index);
                         continue;
                     }
                     self.listed.insert(index);
-                    if history.proof.identifies(row, path, text) {
+                    if history.evidence.identifies(row, path, text) {
                         self.identified.insert(index);
                     }
-                    if history.proof.shows_edit(row, text) {
+                    if history.evidence.shows_edit(row, text) {
                         self.edited.insert(index);
                     }
                 }
             }
         }
 
-        self.unknown = self.unknown.take().or(unknown).or_else(|| files.lacking_zero(history));
+        self.unknown = self.unknown.take().or(unknown).or_else(|| files.unmatched_version_zero(history));
         if history.key == HistoryKey::Drizzle {
             // drizzle never applies a file outside its journal, so such a file is no gap.
             let earlier = 0..applied.last().copied().unwrap_or(0);
@@ -209,7 +209,7 @@ impl Takeover {
     }
 
     /// False when the history ends with a version that no file has.
-    pub(super) fn fits_files(&self) -> bool {
+    pub(super) fn ends_with_known_file(&self) -> bool {
         self.unknown.is_none()
     }
 
@@ -223,7 +223,7 @@ impl Takeover {
     }
 
     /// True when another tool has applied this file, as far as its history can tell.
-    pub(crate) fn has_same(&self, index: usize) -> bool {
+    pub(crate) fn has_applied_same_file(&self, index: usize) -> bool {
         self.is_applied(index) && !self.differs(index)
     }
 
@@ -242,8 +242,8 @@ impl Takeover {
     }
 
     /// True when Flyway has applied the repeatable file `name` with this text.
-    pub(super) fn is_repeated(&self, name: &str, text: &str) -> bool {
-        self.repeated.get(name) == Some(&flyway_checksum(text))
+    pub(super) fn has_applied_repeatable(&self, name: &str, text: &str) -> bool {
+        self.repeatable_checksums.get(name) == Some(&flyway_checksum(text))
     }
 
     /// Names the first file from the position `first` on that seems pending, but may have run.
@@ -271,7 +271,7 @@ impl Takeover {
         let hole = (first..last.unwrap_or(0)).find(|index| !self.is_applied(*index));
 
         let different = self.different.range(first..).next();
-        let twin = self.show_duplicate(files, first);
+        let duplicate = self.show_duplicate(files, first);
 
         let finding = match (&self.failed, &self.unknown, hole, last, different) {
             _ if self.is_ambiguous() => format!(
@@ -301,10 +301,10 @@ impl Takeover {
                 "which implies no baseline, because {version:?} has failed or is dirty: repair it \
                  with that tool"
             ),
-            _ if twin.is_some() => format!(
+            _ if duplicate.is_some() => format!(
                 "which implies no baseline, because {}: find out which of your files the database \
                  contains, and give the last as the baseline",
-                twin.unwrap_or_default()
+                duplicate.unwrap_or_default()
             ),
             (_, Some(version), ..) => format!(
                 "which implies no baseline, because no file has its version {version:?}: use the \
@@ -337,7 +337,7 @@ impl Takeover {
 
 impl OrderedFiles<'_> {
     /// True when all files come after this applied version. A version 0 may be our file 1.
-    fn follow(&self, row: &Row) -> bool {
+    fn all_come_after(&self, row: &Row) -> bool {
         matches!(row.outcome, RowOutcome::Applied | RowOutcome::AppliedUpTo)
             && self.versions.find("1") != Some(0)
             && self.versions.below(&row.version).is_some_and(|lower| lower.is_empty())
@@ -347,7 +347,7 @@ impl OrderedFiles<'_> {
     fn indexes(&self, history: &ToolHistory) -> Vec<Option<usize>> {
         let rows = history.rows.iter();
         match history.key {
-            HistoryKey::Version if history.proof == Evidence::Prisma => {
+            HistoryKey::Version if history.evidence == Evidence::Prisma => {
                 let by_hash = self.hashes();
                 rows.map(|row| self.prisma_index(row, &by_hash)).collect()
             }
@@ -364,20 +364,20 @@ impl OrderedFiles<'_> {
     fn duplicates(&self, history: &ToolHistory, indexes: &[Option<usize>]) -> Vec<(usize, String)> {
         let mut lost = BTreeMap::new();
         for (row, index) in history.rows.iter().zip(indexes) {
-            if let (RowOutcome::Forgotten, _) | (RowOutcome::Applied, None) = (row.outcome, index) {
+            if let (RowOutcome::Deleted, _) | (RowOutcome::Applied, None) = (row.outcome, index) {
                 lost.insert(&row.checksum, &row.version);
             }
         }
-        let twin = |(index, text): (usize, &Option<&str>)| {
-            let version = *lost.get(&history.proof.checksum((*text)?)?)?;
+        let duplicate = |(index, text): (usize, &Option<&str>)| {
+            let version = *lost.get(&history.evidence.checksum((*text)?)?)?;
             Some((index, version.clone()))
         };
-        self.texts.iter().enumerate().filter_map(twin).collect()
+        self.texts.iter().enumerate().filter_map(duplicate).collect()
     }
 
     /// Returns an applied version 0 if the files begin with 1, as those of a gate must. Each file
     /// may then have a higher number than it has in the history.
-    fn lacking_zero(&self, history: &ToolHistory) -> Option<String> {
+    fn unmatched_version_zero(&self, history: &ToolHistory) -> Option<String> {
         let is_zero =
             |row: &&Row| row.outcome == RowOutcome::Applied && row.version.parse() == Ok(0_u64);
         let zero =

@@ -116,7 +116,7 @@ impl<'a> VersionIndex<'a> {
 
     /// Returns the value of `--baseline` that means this file.
     pub(crate) fn baseline(&self, index: usize) -> String {
-        let spelled = number::spelled(self.path(index));
+        let spelled = number::short_version(self.path(index));
         let is_clear =
             self.find(&spelled) == Some(index) && self.other_match(&spelled, index).is_none();
         if is_clear { spelled } else { self.path(index).to_owned() }

@@ -85,7 +85,7 @@ impl Schema {
         };
         let as_written = pending.iter().copied().filter(|at| updates[*at].is_as_written).collect();
         let start = PlannedRun { pending, is_first_run, baseline, as_written };
-        if let Some(warning) = takeover.judge(&files, &start, &advice)? {
+        if let Some(warning) = takeover.check_run(&files, &start, &advice)? {
             tracing::warn!(module = module.name(), "{warning}");
         }
         if initial == 0 && baseline.is_none() && !takeover.has_history() {

@@ -46,12 +46,12 @@ impl AppliedUpdates {
     }
 
     /// True when each applied update that a build lacks is marked.
-    pub(crate) fn is_fitted_by(&self, build: &UpdateCounts) -> bool {
-        self.first_unfitted(build).is_none()
+    pub(crate) fn is_compatible_with(&self, build: &UpdateCounts) -> bool {
+        self.first_incompatible_module(build).is_none()
     }
 
     /// Returns a module with an applied update that a build lacks, and that has no mark.
-    pub(super) fn first_unfitted(&self, build: &UpdateCounts) -> Option<&str> {
+    pub(super) fn first_incompatible_module(&self, build: &UpdateCounts) -> Option<&str> {
         self.counts.keys().map(String::as_str).find(|module| {
             let mut lacked = count(build, module)..self.count(module);
             lacked.any(|before| !self.marks.contains(&((*module).to_owned(), before + 1)))
@@ -66,7 +66,7 @@ impl AppliedUpdates {
     /// Returns the updates that a build can use: its own, and if it fits, all applied ones.
     pub(crate) fn usable_by(&self, build: &UpdateCounts) -> UpdateCounts {
         let mut usable = build.clone();
-        if self.is_fitted_by(build) {
+        if self.is_compatible_with(build) {
             for (module, applied) in &self.counts {
                 usable.insert(module.clone(), count(build, module).max(*applied));
             }
@@ -89,7 +89,7 @@ impl AppliedUpdates {
 
     /// True when each update that a migration to `schema` would apply is compatible.
     pub(crate) fn lacks_only_compatible(&self, schema: &Schema) -> bool {
-        self.after(schema).is_fitted_by(&self.counts)
+        self.after(schema).is_compatible_with(&self.counts)
     }
 
     /// Returns the compatible updates of `module` that are not applied, with their numbers.
@@ -127,7 +127,7 @@ impl Schema {
     pub(crate) async fn check_usable(&self, tx: &mut dyn Tx) -> Result<(), Error> {
         let applied = self.applied(tx).await?;
         let build = self.versions();
-        if !applied.is_fitted_by(&build) {
+        if !applied.is_compatible_with(&build) {
             return Err(Error::NodeBehind);
         }
         if !applied.contains(&build) {

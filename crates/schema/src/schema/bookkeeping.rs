@@ -179,7 +179,7 @@ impl ModuleVersions {
             }
         }
         let build = modules.iter().map(|module| (module.name().to_owned(), module.len())).collect();
-        if let Some(module) = applied.first_unfitted(&build) {
+        if let Some(module) = applied.first_incompatible_module(&build) {
             return Err(Error::ModuleMoreRecent {
                 module: module.to_owned(),
                 current: applied.count(module),

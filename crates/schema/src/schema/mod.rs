@@ -120,7 +120,7 @@ pub struct Schema {
     patch: Option<PatchFile>,
     is_strict: bool,
     /// Set only in a rehearsal, a trial run on a copy of the database.
-    pub(crate) rehearsed: Option<Arc<Mutex<RehearsalReport>>>,
+    pub(crate) rehearsal_report: Option<Arc<Mutex<RehearsalReport>>>,
 }
 
 /// What a [rehearsal](crate::rehearse) has run without an error.
@@ -233,10 +233,10 @@ impl Schema {
         self.fresh = Some(text.into());
     }
 
-    /// Sets the patch file to `path` on `disk`. Error messages use `shown` as the file's name. The
+    /// Sets the patch file to `path` on `disk`. Error messages use `display_name` as the file's name. The
     /// file runs once, before everything else, and is then removed. A missing file is fine.
     pub fn file(&mut self, disk: Arc<dyn Disk>, path: &str, shown: impl Into<String>) {
-        self.patch = Some(PatchFile { disk, path: path.to_owned(), shown: shown.into() });
+        self.patch = Some(PatchFile { disk, path: path.to_owned(), display_name: shown.into() });
     }
 
     /// Also refuses a harmless part that has no effect, such as a PRAGMA that SQLite does not know,
@@ -387,7 +387,7 @@ impl Schema {
                     continue;
                 };
                 let is_applications = old_names::are_translated(tx)
-                    && old_names::taken(tx).await?.contains(&table.to_ascii_lowercase());
+                    && old_names::names_taken_by_app(tx).await?.contains(&table.to_ascii_lowercase());
                 if !is_applications && version > bookkeeping::applied(tx, module.name()).await? {
                     return Err(Error::other(format!(
                         "{}: the table {table} belongs to the schema gate: choose another name",
@@ -437,7 +437,7 @@ impl Schema {
 
     async fn run(&self, module: &str, update: &Update, tx: &mut dyn Tx) -> Result<(), Error> {
         let name = update.name();
-        let Some(rehearsed) = &self.rehearsed else {
+        let Some(rehearsal_report) = &self.rehearsal_report else {
             tracing::info!(module, update = name, "an update begins");
             return update.run(tx, self.is_strict).await;
         };
@@ -445,13 +445,13 @@ impl Schema {
             return update.run(tx, self.is_strict).await;
         }
         if update.is_function() {
-            rehearsed.lock().ended_before = Some(name.to_owned());
+            rehearsal_report.lock().ended_before = Some(name.to_owned());
             return Err(Error::Cancelled);
         }
 
         let began = Instant::now();
         update.run(tx, self.is_strict).await?;
-        rehearsed.lock().updates.push((name.to_owned(), began.elapsed()));
+        rehearsal_report.lock().updates.push((name.to_owned(), began.elapsed()));
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use super::script::Script;
 use super::{Change, Hook, bookkeeping, digest};
 use crate::database::Tx;
-use crate::database::query::{count_own, execute, has_table};
+use crate::database::query::{count_in_gate_tables, execute, has_table};
 use crate::error::{Context, Error};
 use quire_client::params;
 use quire_disk::{self, Disk};
@@ -23,7 +23,7 @@ use quire_disk::{self, Disk};
 pub(super) struct PatchFile {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) path: String,
-    pub(super) shown: String,
+    pub(super) display_name: String,
 }
 
 /// Patch file that exists.
@@ -38,7 +38,7 @@ pub(super) struct Patch {
 impl PatchFile {
     pub(super) fn read(&self) -> Result<Option<Patch>, Error> {
         let failed = |what: &str, cause: String| {
-            Error::File(format!("{what}: {cause}")).context(self.around())
+            Error::File(format!("{what}: {cause}")).context(self.error_context())
         };
         if self.path.is_empty() {
             return Ok(None);
@@ -62,21 +62,21 @@ impl PatchFile {
         Ok(Some(Patch { file: self.clone(), text, digest, tidy_digest }))
     }
 
-    fn around(&self) -> String {
-        format!("failed to execute queries from \"{}\"", self.shown)
+    fn error_context(&self) -> String {
+        format!("failed to execute queries from \"{}\"", self.display_name)
     }
 }
 
 impl Patch {
     /// Runs the patch, unless it ran before.
     pub(super) async fn run(&self, tx: &mut dyn Tx, hook: Option<&Hook>) -> Result<(), Error> {
-        self.run_once(tx, hook).await.within(self.file.around())
+        self.run_once(tx, hook).await.within(self.file.error_context())
     }
 
     async fn run_once(&self, tx: &mut dyn Tx, hook: Option<&Hook>) -> Result<(), Error> {
         if self.ran(tx).await? {
             tracing::info!(
-                path = self.file.shown,
+                path = self.file.display_name,
                 digest = self.digest,
                 "the patch file was run before: it is not run again"
             );
@@ -99,13 +99,13 @@ impl Patch {
             return Ok(false);
         }
         let sql = "SELECT count(*) FROM quire_schema_patches WHERE digest IN (?, ?)";
-        Ok(count_own(tx, sql, params![&self.digest, &self.tidy_digest]).await? > 0)
+        Ok(count_in_gate_tables(tx, sql, params![&self.digest, &self.tidy_digest]).await? > 0)
     }
 
     /// Removes the file. If the removal fails, the next start removes the file without running it
     /// again.
     pub(super) fn remove(&self) {
-        let PatchFile { disk, path, shown } = &self.file;
+        let PatchFile { disk, path, display_name } = &self.file;
         let removed = match quire_disk::read_all(&**disk, path) {
             // The operator has replaced the file since it was read. The new file must stay.
             Ok(bytes) if digest::of(&bytes) != self.digest => return,
@@ -114,9 +114,9 @@ impl Patch {
         };
         let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
         match removed.and_then(|()| disk.sync_dir(dir)) {
-            Ok(()) => tracing::info!(path = shown, "the patch file has run and is removed"),
+            Ok(()) => tracing::info!(path = display_name, "the patch file has run and is removed"),
             Err(error) => tracing::warn!(
-                path = shown,
+                path = display_name,
                 %error,
                 "failed to remove file: it was run and will not be again"
             ),

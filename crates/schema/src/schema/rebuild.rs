@@ -101,7 +101,7 @@ impl<'a> Rebuilds<'a> {
     }
 
     /// Returns the table that a statement drops as a step of a rebuild.
-    pub(super) fn dropped_by(&self, number: usize) -> Option<&'a str> {
+    pub(super) fn drops_for_rebuild(&self, number: usize) -> Option<&'a str> {
         let table = self.drops(number)?;
         let is_copied = self.has(..number, Use::Read, table);
         // The table was moved aside, and a new table has taken its first name.
@@ -136,7 +136,7 @@ impl<'a> Rebuilds<'a> {
     /// afterwards. Such a file may expect that the statement empties `child`.
     pub(super) fn may_refill(&self, number: usize, child: &str) -> bool {
         let is_used = |(text, copy): (&str, &str)| {
-            statement::takes_rows(text, child) && self.has(number.., Use::Read, copy)
+            statement::selects_rows_from(text, child) && self.has(number.., Use::Read, copy)
         };
         self.copies(number, child).into_iter().any(is_used)
             && self.has(number.., Use::Insert, child)

@@ -36,7 +36,7 @@ const HARMLESS: &str = "analysis_limit busy_timeout encoding journal_mode journa
                         wal_autocheckpoint wal_checkpoint";
 
 /// Boolean PRAGMAs that outlast a transaction. All are off on a new connection.
-const LASTING: &str = "case_sensitive_like ignore_check_constraints legacy_alter_table query_only \
+const PERSISTENT_PRAGMAS: &str = "case_sensitive_like ignore_check_constraints legacy_alter_table query_only \
                        recursive_triggers secure_delete";
 
 /// PRAGMAs that take an argument, and may answer with rows.
@@ -57,7 +57,7 @@ pub async fn script(tx: &mut dyn Tx, file: &str, text: &str) -> Result<(), Error
     let mut script = Script::new(tx, file, false);
     let done = script.run_up(&Sections::of(file, text, DownSection::ByComments)).await;
     // The caller owns the transaction, and may want its other settings to last.
-    script.lasting.clear();
+    script.pragmas_to_reset.clear();
     script.finish(done).await
 }
 
@@ -77,12 +77,12 @@ pub(crate) struct Script<'a> {
     refills: Vec<Refill>,
     /// Number of temporary copies made for `refills` so far.
     copies: usize,
-    spared: Vec<SparedChild>,
+    unemptied_children: Vec<SparedChild>,
     keys: ForeignKeys,
     /// True when the file cannot switch foreign keys on, as in another tool's transaction.
     keeps_foreign_keys_off: bool,
-    /// PRAGMAs to switch off at the end, such as the [`LASTING`] ones that are on.
-    lasting: Vec<String>,
+    /// PRAGMAs to switch off at the end, such as the [`PERSISTENT_PRAGMAS`] ones that are on.
+    pragmas_to_reset: Vec<String>,
 }
 
 /// What a file of `quire migrate` leaves to its caller.
@@ -104,10 +104,10 @@ impl<'a> Script<'a> {
             is_as_written: false,
             refills: Vec::new(),
             copies: 0,
-            spared: Vec::new(),
+            unemptied_children: Vec::new(),
             keys: ForeignKeys::default(),
             keeps_foreign_keys_off: false,
-            lasting: Vec::new(),
+            pragmas_to_reset: Vec::new(),
         }
     }
 
@@ -133,7 +133,7 @@ impl<'a> Script<'a> {
             tracing::info!(file = self.file, "the down section of this file does not run");
         }
         self.keys.limit_to(&sections.up);
-        self.keys.watch_deferral(self.tx, &sections.up).await.within(self.file)?;
+        self.keys.snapshot_if_deferral_ends(self.tx, &sections.up).await.within(self.file)?;
         self.run_text(&sections.up).await
     }
 
@@ -150,11 +150,11 @@ impl<'a> Script<'a> {
         // dry run lacks.
         let defers = sql::words(text).any(|word| is_listed(word, "DEFERRED defer_foreign_keys"));
         let deferred = "SELECT count(*) FROM sqlite_master WHERE sql LIKE '%DEFERRED%'";
-        if defers || self.number(deferred, params![]).await? > 0 {
-            self.keys.watch(self.tx).await?;
-            self.lasting.push("defer_foreign_keys".to_owned());
+        if defers || self.query_integer(deferred, params![]).await? > 0 {
+            self.keys.snapshot_violations(self.tx).await?;
+            self.pragmas_to_reset.push("defer_foreign_keys".to_owned());
         }
-        self.keys.watch_parents(self.tx, text).await?;
+        self.keys.record_altered_tables(self.tx, text).await?;
         if !has_foreign_keys {
             self.keeps_foreign_keys_off = true;
             self.keys.set(self.tx, false).await?;
@@ -182,7 +182,7 @@ impl<'a> Script<'a> {
 
     async fn restore(&mut self) -> Result<(), DatabaseError> {
         self.keys.restore(self.tx).await?;
-        for name in &self.lasting {
+        for name in &self.pragmas_to_reset {
             // `secure_delete` answers with a row.
             self.tx.query(&format!("PRAGMA {name} = OFF"), params![]).await?;
         }
@@ -191,7 +191,7 @@ impl<'a> Script<'a> {
 
     fn report_no_effect(&mut self, text: &str) -> Result<(), DatabaseError> {
         if self.is_strict {
-            return self.object(text.to_owned());
+            return self.raise_objection(text.to_owned());
         }
         tracing::warn!(file = self.file, cause = text, "a part of this file has no effect");
         Ok(())
@@ -247,7 +247,7 @@ impl<'a> Script<'a> {
                 file: self.file.to_owned(),
                 number,
                 line: piece.line,
-                statement: shown(piece.text),
+                statement: statement_excerpt(piece.text),
                 cause,
             })?;
         }
@@ -268,12 +268,12 @@ impl<'a> Script<'a> {
         let nulls = self.check_parameters(text)?;
 
         // A rebuild drops its table with foreign keys off, so that no child row is deleted.
-        if let Some(table) = rebuilds.dropped_by(number).filter(|_| !self.keys.wants_off()) {
+        if let Some(table) = rebuilds.drops_for_rebuild(number).filter(|_| !self.keys.wants_off()) {
             let children = foreign_keys::children(self.tx, Some(table)).await?;
             let is_refilled = children.iter().any(|child| rebuilds.may_refill(number, child));
             if !children.is_empty() && !is_refilled {
                 tracing::info!(file = self.file, table, "a table is rebuilt: its child rows stay");
-                self.record_spared(table, number, rebuilds).await?;
+                self.record_unemptied_children(table, number, rebuilds).await?;
                 self.keys.set(self.tx, false).await?;
                 self.run_statement(text, params![]).await?;
                 return self.keys.restore(self.tx).await;
@@ -344,7 +344,7 @@ impl<'a> Script<'a> {
         params: Vec<Value>,
     ) -> Result<u64, DatabaseError> {
         let Some(pragma) = Pragma::parse_exact(text) else {
-            self.keys.admit(self.tx, text).await?;
+            self.keys.refuse_if_cascading(self.tx, text).await?;
             if self.is_migration
                 && let Some(change) = ColumnAlteration::parse(text)
             {
@@ -352,7 +352,7 @@ impl<'a> Script<'a> {
             }
             return self.tx.execute(text, params).await;
         };
-        if self.switch(text).await? {
+        if self.intercept_pragma(text).await? {
             return Ok(0);
         }
 
@@ -367,7 +367,7 @@ impl<'a> Script<'a> {
         if pragma.is("auto_vacuum")
             && let Some(mode) = pragma.auto_vacuum_mode()
         {
-            let is_on = self.number("PRAGMA auto_vacuum", params![]).await? != 0;
+            let is_on = self.query_integer("PRAGMA auto_vacuum", params![]).await? != 0;
             let wants_on = mode != 0;
             if is_on != wants_on {
                 let cause = "PRAGMA auto_vacuum needs a VACUUM, which no migration can run: send \
@@ -386,7 +386,7 @@ impl<'a> Script<'a> {
         let changed = self.tx.execute(text, params).await?;
         // A node refuses an unknown PRAGMA, but plain SQLite ignores it.
         let known = "SELECT count(*) FROM pragma_pragma_list WHERE name = lower(?)";
-        match self.number(known, params![name]).await {
+        match self.query_integer(known, params![name]).await {
             Ok(0) => self.report_no_effect(&format!("SQLite has no PRAGMA {name}"))?,
             Err(error) if error.kind != DatabaseErrorKind::Refused => return Err(error),
             // An old SQLite does not have the list.
@@ -397,20 +397,20 @@ impl<'a> Script<'a> {
 
     /// Runs a statement that sets foreign keys, and returns true. Otherwise only records a setting
     /// that must be restored, and returns false.
-    async fn switch(&mut self, text: &str) -> Result<bool, DatabaseError> {
+    async fn intercept_pragma(&mut self, text: &str) -> Result<bool, DatabaseError> {
         let Some(pragma) = Pragma::parse_exact(text) else { return Ok(false) };
         let Some(on) = pragma.boolean() else { return Ok(false) };
         if is_listed(pragma.name, "foreign_keys") || foreign_keys_switch(text).is_some() {
             return self.keys.set(self.tx, on && !self.keeps_foreign_keys_off).await.map(|()| true);
         }
-        if is_listed(pragma.name, LASTING) {
-            self.lasting.retain(|name| !name.eq_ignore_ascii_case(pragma.name));
-            self.lasting.extend(on.then(|| pragma.name.to_owned()));
+        if is_listed(pragma.name, PERSISTENT_PRAGMAS) {
+            self.pragmas_to_reset.retain(|name| !name.eq_ignore_ascii_case(pragma.name));
+            self.pragmas_to_reset.extend(on.then(|| pragma.name.to_owned()));
         }
         Ok(false)
     }
 
-    async fn number(&mut self, query: &str, params: Vec<Value>) -> Result<i64, DatabaseError> {
+    async fn query_integer(&mut self, query: &str, params: Vec<Value>) -> Result<i64, DatabaseError> {
         let mut numbers: Vec<i64> = self.tx.query(query, params).await?.to()?;
         Ok(numbers.pop().unwrap_or_default())
     }
@@ -423,10 +423,10 @@ impl Tx for Script<'_> {
 
     fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
         Box::pin(async move {
-            if self.switch(sql).await? {
+            if self.intercept_pragma(sql).await? {
                 return Ok(Rows::new(Vec::new(), Vec::new()));
             }
-            self.keys.admit(self.tx, sql).await?;
+            self.keys.refuse_if_cascading(self.tx, sql).await?;
             self.tx.query(sql, params).await
         })
     }
@@ -452,7 +452,7 @@ impl Tx for Script<'_> {
     }
 }
 
-fn shown(statement: &str) -> String {
+fn statement_excerpt(statement: &str) -> String {
     let line = statement.lines().next().unwrap_or_default().trim_end();
     match line.char_indices().nth(SHOWN_MAX) {
         Some((end, _)) => format!("{}...", line.get(..end).unwrap_or_default()),

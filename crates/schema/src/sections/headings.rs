@@ -14,7 +14,7 @@ const DOWN: &str = "down downs";
 const OTHER_DOWN: &str = "downgrade rollback undo revert reverse backward backwards";
 
 /// Words that make a file without an up heading ambiguous.
-const STRAY_DOWN: &str = "down downs rollback undo revert";
+const AMBIGUOUS_DOWN: &str = "down downs rollback undo revert";
 
 /// Comment outside of the statements.
 struct Heading<'a> {
@@ -30,7 +30,7 @@ struct Heading<'a> {
 
 impl Heading<'_> {
     /// True when the comment is only one of the words in `list`.
-    fn says(&self, list: &str) -> bool {
+    fn is_only(&self, list: &str) -> bool {
         match self.words.as_slice() {
             [word] => is_listed(word, list),
             [tool, word] => is_listed(tool, "goose migrate") && is_listed(word, list),
@@ -39,7 +39,7 @@ impl Heading<'_> {
     }
 
     fn is(&self, list: &str) -> bool {
-        self.stands_alone && self.says(list)
+        self.stands_alone && self.is_only(list)
     }
 
     fn begins_with(&self, word: &str) -> bool {
@@ -56,10 +56,10 @@ impl Heading<'_> {
     }
 
     /// True for `schema down` after `schema up`, and for `backward` after `forward`.
-    fn answers(&self, first: &Heading<'_>) -> bool {
+    fn is_counterpart_of(&self, first: &Heading<'_>) -> bool {
         match (first.words.as_slice(), self.words.as_slice()) {
             ([name, up], [same, down]) => name == same && up == "up" && down == "down",
-            _ => first.says("forward forwards") && self.says("backward backwards"),
+            _ => first.is_only("forward forwards") && self.is_only("backward backwards"),
         }
     }
 
@@ -137,7 +137,7 @@ impl<'a> Headings<'a> {
         let is_up = |heading: &Heading<'_>| {
             let repeats_opening = opening.is_some_and(|first| first.words == heading.words);
             let is_commented_out = heading.text.starts_with("-- -- ");
-            (heading.says("up ups") || heading.has_label("up") || repeats_opening)
+            (heading.is_only("up ups") || heading.has_label("up") || repeats_opening)
                 && !is_commented_out
         };
         Some(self.above_sql(|heading| heading.start > start && is_up(heading))?.start)
@@ -145,34 +145,34 @@ impl<'a> Headings<'a> {
 
     /// Returns a comment that is only `Up`, or a marker that does not begin its line.
     pub(super) fn bare_up(&self) -> Option<usize> {
-        Some(self.above_sql(|heading| heading.says("up"))?.start)
+        Some(self.above_sql(|heading| heading.is_only("up"))?.start)
     }
 
     /// Returns a comment between statements that is only a word such as `Down`.
     pub(super) fn bare_down(&self) -> Option<usize> {
-        Some(self.above_sql(|heading| !heading.is_leading && heading.is(STRAY_DOWN))?.start)
+        Some(self.above_sql(|heading| !heading.is_leading && heading.is(AMBIGUOUS_DOWN))?.start)
     }
 
     /// Returns a comment that may begin a down section, in a file that has neither a tool's marker
     /// nor a down section.
-    pub(super) fn stray(&self) -> Option<usize> {
+    pub(super) fn ambiguous_down(&self) -> Option<usize> {
         let has_opening = self.opening().is_some();
         // Packages for Node allow more words, as in `-- Up migration adds orders`.
         let mentions_up = self.leading().any(|first| first.begins_with("up"));
         let heading = self.above_sql(|heading| {
-            let is_undone = || !heading.is_leading && undoing::follows(self.text, heading.start);
+            let is_undone = || !heading.is_leading && undoing::undoes_after(self.text, heading.start);
             if !heading.stands_alone {
                 // Tools that read line by line obey `-- down` even below another comment.
-                let is_down = heading.says(DOWN) || heading.says(OTHER_DOWN);
+                let is_down = heading.is_only(DOWN) || heading.is_only(OTHER_DOWN);
                 return has_opening && is_down && is_undone();
             }
 
             // A first comment such as `Revert` describes a file that undoes an earlier one.
-            let ends_up_sql = heading.says(STRAY_DOWN)
+            let ends_up_sql = heading.is_only(AMBIGUOUS_DOWN)
                 || heading.has_label("down")
-                || self.leading().any(|first| heading.answers(first));
+                || self.leading().any(|first| heading.is_counterpart_of(first));
             ends_up_sql && !heading.is_leading
-                || heading.says(DOWN)
+                || heading.is_only(DOWN)
                 || heading.has_form_of_marker()
                 || is_listed(heading.words.concat().trim_end_matches("sql"), OTHER_DOWN)
                     && is_undone()

@@ -93,7 +93,7 @@ pub(super) struct MarkerScan {
     /// The first block comment with a down marker in it. Tools that read by lines obey that marker.
     enclosed_down: Option<usize>,
     /// The first `--> statement-breakpoint` followed by text, which drizzle runs and SQLite skips.
-    crowded_breakpoint: Option<usize>,
+    breakpoint_with_text: Option<usize>,
 }
 
 impl MarkerScan {
@@ -102,14 +102,14 @@ impl MarkerScan {
     }
 
     /// Returns a marker that makes its tool run other SQL than SQLite would.
-    pub(super) fn hidden(&self, text: &str) -> Option<usize> {
+    pub(super) fn hidden_marker(&self, text: &str) -> Option<usize> {
         let lacks_down = self.first_up.is_some() && self.down.is_empty();
         let down = self.enclosed_down.filter(|start| lacks_down && !sql::is_blank(&text[*start..]));
-        down.or(self.crowded_breakpoint)
+        down.or(self.breakpoint_with_text)
     }
 
     /// Returns a statement above sql-migrate's first marker, unless it is only a setting.
-    pub(super) fn ignored(&self, text: &str) -> Option<usize> {
+    pub(super) fn ignored_statement(&self, text: &str) -> Option<usize> {
         let up =
             self.first_up.filter(|up| self.down.first().is_none_or(|down| down.start > *up))?;
         let is_of_sql_migrate = text[up..].lines().next()?.contains("+migrate");
@@ -156,7 +156,7 @@ fn read_up_section(text: &str, rest: &str, marked: &mut MarkerScan) -> Option<us
             marked.enclosed_down = marked.enclosed_down.or(Some(start));
         }
         if token.strip_prefix("--> statement-breakpoint").is_some_and(|it| !sql::is_blank(it)) {
-            marked.crowded_breakpoint = marked.crowded_breakpoint.or(Some(start));
+            marked.breakpoint_with_text = marked.breakpoint_with_text.or(Some(start));
         }
         let Some(marker) = Marker::of(token) else { continue };
 

@@ -103,7 +103,7 @@ impl Sections {
         let marked = markers::find(text);
         let headings = Headings::of(text);
         let mut sections = Sections::without(text, &marked.down);
-        let stray = |start| SectionAmbiguity::of_stray(name, text, start);
+        let stray = |start| SectionAmbiguity::of_possible_down(name, text, start);
 
         // In a file with a tool's markers, the tool decides. Other comments skip nothing.
         if let Some(up) = marked.up_in_down_section(text) {
@@ -118,12 +118,12 @@ impl Sections {
                 sections = Sections::until(text, down);
             }
         } else {
-            sections.ambiguity = marked.misspelled.or_else(|| headings.stray()).map(stray);
+            sections.ambiguity = marked.misspelled.or_else(|| headings.ambiguous_down()).map(stray);
         }
-        if let Some(start) = marked.ignored(text) {
+        if let Some(start) = marked.ignored_statement(text) {
             sections.ambiguity = Some(SectionAmbiguity::of_ignored_sql(name, text, start));
         }
-        if let Some(start) = marked.hidden(text) {
+        if let Some(start) = marked.hidden_marker(text) {
             sections.ambiguity = Some(SectionAmbiguity::of_hidden_marker(name, text, start));
         }
 
@@ -159,7 +159,7 @@ impl Sections {
 }
 
 impl SectionAmbiguity {
-    fn of_stray(name: &str, file: &str, start: usize) -> SectionAmbiguity {
+    fn of_possible_down(name: &str, file: &str, start: usize) -> SectionAmbiguity {
         let line = line_at(file, start);
         let text = format!(
             "line {line} may begin a down section: write `-- migrate:down` if it does, and \

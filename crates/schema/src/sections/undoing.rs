@@ -21,7 +21,7 @@ pub(super) fn is_possible(text: &str) -> bool {
 
 /// True when a statement after `start` drops what the file has created, or drops or empties a table
 /// that the file has filled.
-pub(super) fn follows(text: &str, start: usize) -> bool {
+pub(super) fn undoes_after(text: &str, start: usize) -> bool {
     let mut created = BTreeSet::new();
     let mut filled = BTreeSet::new();
     let mut helpers = BTreeSet::new();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::entry::{Entry, LogCallback, LogId, LogState, Vote, index_of};
 use super::index::{Index, RecordLocation};
-use super::record::{COUNT_END, PAYLOAD_BYTES_MAX, Record, record_bytes};
+use super::record::{INDEX_LIMIT, PAYLOAD_BYTES_MAX, Record, record_bytes};
 use quire_disk::DiskFile;
 
 /// Memory of a cached entry in addition to its payload.
@@ -156,7 +156,7 @@ impl Front {
             LogRequest::Append(entries) => {
                 let mut next = self.state.next_index();
                 for entry in entries {
-                    if entry.id.index >= COUNT_END {
+                    if entry.id.index >= INDEX_LIMIT {
                         return Err(format!("entry {}: the index is too large", entry.id.index));
                     }
                     if let Some(next) = next.filter(|next| *next != entry.id.index) {
@@ -194,7 +194,7 @@ impl Front {
                 self.purge_limit
                     .map_or("no entry".to_owned(), |max| format!("entries up to {max}"))
             )),
-            LogRequest::Purge(upto) if upto.index >= COUNT_END => {
+            LogRequest::Purge(upto) if upto.index >= INDEX_LIMIT => {
                 Err(format!("cannot purge up to entry {}: the index is too large", upto.index))
             }
             LogRequest::Purge(_) => Ok(()),
@@ -213,7 +213,7 @@ impl Front {
     }
 
     /// Called when the lane has written and synced all calls up to `call`.
-    pub(super) fn written(&mut self, call: u64) {
+    pub(super) fn mark_written(&mut self, call: u64) {
         self.calls_written = self.calls_written.max(call);
         while self.cache_bytes > self.cache_bytes_max
             && let Some(oldest) = self.cache.pop_front_if(|it| it.call <= self.calls_written)
@@ -257,12 +257,12 @@ impl Front {
     /// Bytes of the records from entry `index` on.
     pub(super) fn bytes_since(&self, index: u64) -> u64 {
         // Adds the entries that are not written yet. They are few, so the scan is cheap.
-        let on_their_way = self.cache.iter().rev();
-        let on_their_way = on_their_way
+        let unwritten = self.cache.iter().rev();
+        let unwritten = unwritten
             .take_while(|cached| cached.call > self.calls_written && cached.entry.id.index >= index)
             .filter(|cached| self.index.get(cached.entry.id.index).is_none())
             .map(|cached| record_bytes(cached.entry.payload.len()) as u64);
-        self.index.bytes_since(index) + on_their_way.sum::<u64>()
+        self.index.bytes_since(index) + unwritten.sum::<u64>()
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 
 /// Indices and group numbers must be below this limit, so that adding 1 never overflows. No real
 /// log reaches the limit.
-pub(super) const COUNT_END: u64 = 1 << 63;
+pub(super) const INDEX_LIMIT: u64 = 1 << 63;
 
 const FORMAT: u32 = 1;
 const SEGMENT_MAGIC: [u8; 8] = *b"QUIRELOG";
@@ -231,7 +231,7 @@ pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<DecodedR
     let payload = &record[RECORD_HEADER_BYTES..RECORD_HEADER_BYTES + payload_bytes];
     Some(DecodedRecord {
         record: decode_checked(header, payload)?,
-        group: Some(get_u64(header, 8)).filter(|group| *group < COUNT_END)?,
+        group: Some(get_u64(header, 8)).filter(|group| *group < INDEX_LIMIT)?,
         chain: get_u64(header, 16),
         last_of_group: header[26] & LAST_OF_GROUP != 0,
         bytes: record.len(),
@@ -265,7 +265,7 @@ pub(super) fn may_be_torn(segment: &[u8], at: usize) -> bool {
 
 /// Lists changes (position, XOR mask) that may restore the bad record at the start of `bytes`, if
 /// only one of its bytes was changed. In the length field, only single bits are tried.
-pub(super) fn single_changes(bytes: &[u8], segment: u64, offset: u64) -> Vec<(usize, u8)> {
+pub(super) fn single_byte_fixes(bytes: &[u8], segment: u64, offset: u64) -> Vec<(usize, u8)> {
     const CRC32C_POLYNOMIAL: u32 = 0x82F6_3B78;
     if bytes.get(..RECORD_HEADER_BYTES).is_none_or(|header| header.iter().all(|byte| *byte == 0)) {
         return Vec::new();
@@ -295,7 +295,7 @@ pub(super) fn single_changes(bytes: &[u8], segment: u64, offset: u64) -> Vec<(us
 fn decode_checked<'a>(header: &[u8], payload: &'a [u8]) -> Option<Record<'a>> {
     let (detail, term, index) = (header[29], get_u64(header, 32), get_u64(header, 40));
     let id = LogId { term, index };
-    if header[28] != KIND_VOTE && index >= COUNT_END {
+    if header[28] != KIND_VOTE && index >= INDEX_LIMIT {
         return None;
     }
     let record = match (header[28], detail) {
@@ -399,7 +399,7 @@ impl SegmentHeader {
             (flags & flag != 0).then_some(id)
         };
         // Offsets of `group`, `first_group`, and the indices of `committed`, `purged` and `last`.
-        if [40, 48, 96, 112, 128].iter().any(|at| get_u64(bytes, *at) >= COUNT_END) {
+        if [40, 48, 96, 112, 128].iter().any(|at| get_u64(bytes, *at) >= INDEX_LIMIT) {
             return Err(BadHeader::Invalid);
         }
         let vote = Vote {

@@ -33,7 +33,7 @@ use super::entry::{LogError, LogId, LogState, index_of};
 use super::index::{Index, IndexChange, RecordLocation};
 use super::record::{
     BadHeader, DecodedRecord, Record, SEGMENT_HEADER_BYTES, SegmentHeader, chain_after, decode,
-    find_later, may_be_torn, seal, single_changes,
+    find_later, may_be_torn, seal, single_byte_fixes,
 };
 use quire_base::planted::{Bug, planted};
 use quire_disk::{Disk, DiskFile};
@@ -82,13 +82,13 @@ pub(super) struct RecoveredLog {
     /// Segments that are not needed after the new segment's header is durable.
     pub superseded: Vec<u64>,
     /// Files of the valid segments, each with the length to which the caller may truncate it.
-    pub needed: Vec<(Arc<dyn DiskFile>, u64)>,
+    pub truncatable: Vec<(Arc<dyn DiskFile>, u64)>,
     /// Segment number and file length of the head.
     pub newest: Option<(u64, u64)>,
     /// Offset of the damaged tail in the head, if there is one.
     pub damaged_tail: Option<u64>,
     /// File of the head, and the offset at which its valid records end.
-    pub filled: Option<(Arc<dyn DiskFile>, u64)>,
+    pub head_end: Option<(Arc<dyn DiskFile>, u64)>,
 }
 
 struct HeadSegment {
@@ -121,7 +121,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
         recovered.unused.push(*number);
     }
     let Some(head) = head else {
-        no_later_group(disk, &recovered.unused, 0, LogState::default(), None)?;
+        check_no_later_group(disk, &recovered.unused, 0, LogState::default(), None)?;
         recovered.from_the_start = true;
         return Ok(recovered);
     };
@@ -136,18 +136,18 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
     for (i, (header, file, end)) in before.iter().enumerate() {
         let next = before.get(i + 1).map_or(&head.header, |(next, ..)| next);
         let bytes = read(&**file, Some(*end))?;
-        let whole = recovered.replay.whole_segment(header, &bytes, *end, next);
+        let whole = recovered.replay.apply_closed_segment(header, &bytes, *end, next);
         if whole.is_err() && is_covered(next, covered) {
             // The checkpoint has all entries up to here, so the log may begin after the damage.
             recovered.replay = LogReplay::before(next);
             recovered.from_the_start = false;
             recovered.segments.clear();
-            recovered.needed.clear();
+            recovered.truncatable.clear();
             continue;
         }
         whole?;
         recovered.segments.insert(header.segment, file.clone());
-        recovered.needed.push((file.clone(), *end));
+        recovered.truncatable.push((file.clone(), *end));
     }
 
     read_head(disk, head, &mut recovered)?;
@@ -263,12 +263,12 @@ fn read_head(
         return Err(damage);
     }
     let at = Some((header.segment, tail.end as u64));
-    no_later_group(disk, &recovered.unused, tail.group, tail.state, at)?;
+    check_no_later_group(disk, &recovered.unused, tail.group, tail.state, at)?;
 
     recovered.damaged_tail = (!may_be_torn(&bytes, tail.end)).then_some(tail.end as u64);
     recovered.last_group = bytes[kept_end..tail.end].to_vec();
     recovered.group = tail.group;
-    recovered.filled = Some((file.clone(), tail.end as u64));
+    recovered.head_end = Some((file.clone(), tail.end as u64));
     if kept_end == SEGMENT_HEADER_BYTES {
         // The head has no records before the last group, so the head's header may never have been
         // synced. Therefore the new segment replaces the head: the new header names the segment
@@ -280,7 +280,7 @@ fn read_head(
         recovered.previous_end = kept_end as u64;
         // The caller may shorten the head's file, but must keep the last group in it. If the new
         // segment is lost later, the head has the only copy of that group.
-        recovered.needed.push((file.clone(), tail.end as u64));
+        recovered.truncatable.push((file.clone(), tail.end as u64));
         recovered.segments.insert(header.segment, file);
     }
     Ok(())
@@ -291,7 +291,7 @@ fn read_head(
 /// the record then continues the hash chain.
 fn restore_byte(bytes: &mut [u8], segment: u64, tail: &Tail) -> bool {
     let (Some(rest), offset) = (bytes.get_mut(tail.end..), tail.end as u64) else { return false };
-    single_changes(rest, segment, offset).into_iter().any(|(at, mask)| {
+    single_byte_fixes(rest, segment, offset).into_iter().any(|(at, mask)| {
         rest[at] ^= mask;
         let is_original = decode(rest, segment, offset).is_some_and(|decoded| {
             decoded.group == tail.group && decoded.chain == chain_after(rest, tail.chain)
@@ -305,7 +305,7 @@ fn restore_byte(bytes: &mut [u8], segment: u64, tail: &Tail) -> bool {
 
 /// Fails if one of `segments`, which have no valid header, contains a record of a group after
 /// `group`. `state` and `bad` (segment and offset of the bad record) go into the error.
-fn no_later_group(
+fn check_no_later_group(
     disk: &dyn Disk,
     segments: &[u64],
     group: u64,
@@ -481,7 +481,7 @@ impl LogReplay {
 
     /// Reads a segment before the head. Its records must be valid up to byte `end`. `next` is the
     /// header of the following segment, and `end` comes from that header.
-    fn whole_segment(
+    fn apply_closed_segment(
         &mut self,
         header: &SegmentHeader,
         bytes: &[u8],

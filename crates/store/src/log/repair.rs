@@ -106,12 +106,12 @@ pub fn examine(disk: &dyn Disk, segment: u64, offset: u64) -> Result<RepairVerdi
             return Ok(RepairVerdict::Done(repaired));
         }
     }
-    if let Some(bytes) = copied_again(disk, segment)? {
+    if let Some(bytes) = recopy_first_group(disk, segment)? {
         let repaired =
             replace(disk, segment, &bytes, "the first group, from the previous segment")?;
         return Ok(RepairVerdict::Done(repaired));
     }
-    match gap.filter(|gap| !gap.needs().is_empty()) {
+    match gap.filter(|gap| !gap.missing_indices().is_empty()) {
         Some(gap) => Ok(RepairVerdict::Needs(Box::new(gap))),
         None => Ok(RepairVerdict::Unprovable),
     }
@@ -133,7 +133,7 @@ pub fn newest_membership(disk: &dyn Disk) -> Result<Option<Entry>, LogError> {
 /// Reads consecutive entries from a damaged log, starting at `wanted.start`. Returns about
 /// `bytes_max` bytes. The entries are sent to a peer that repairs its own log. They may include
 /// entries that were truncated later, so the peer must check them against its hash chain.
-pub fn readable(
+pub fn read_intact_entries(
     disk: &dyn Disk,
     mut wanted: Range<u64>,
     bytes_max: usize,
@@ -191,7 +191,7 @@ fn repair_header(disk: &dyn Disk) -> Result<Option<RepairReport>, LogError> {
 fn patched_header(bytes: &[u8], number: u64) -> Option<[u8; SEGMENT_HEADER_BYTES]> {
     let first = bytes.get(SEGMENT_HEADER_BYTES..)?;
     let decoded = decode(first, number, SEGMENT_HEADER_BYTES as u64)?;
-    let header = only_patch(&bytes[..SEGMENT_HEADER_BYTES], |patched| {
+    let header = unique_byte_fix(&bytes[..SEGMENT_HEADER_BYTES], |patched| {
         SegmentHeader::decode(patched).is_ok_and(|header| {
             header.segment == number
                 && header.first_group == decoded.group
@@ -203,7 +203,7 @@ fn patched_header(bytes: &[u8], number: u64) -> Option<[u8; SEGMENT_HEADER_BYTES
 
 /// Tries every change of one byte in `bytes`. Returns the result that `good` accepts, if there is
 /// exactly one.
-fn only_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Option<Vec<u8>> {
+fn unique_byte_fix(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Option<Vec<u8>> {
     let mut work = bytes.to_vec();
     let mut found = Vec::new();
     for at in 0..work.len() {
@@ -221,7 +221,7 @@ fn only_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Option<Vec<u8>> {
 /// Restores the first group of `segment` from the end of the previous segment. This is possible
 /// because `Log::open` copies the last group (the records of the last sync) into a new segment.
 /// Returns the repaired bytes of `segment`, but only if it contains nothing after that group.
-fn copied_again(disk: &dyn Disk, segment: u64) -> Result<Option<Vec<u8>>, LogError> {
+fn recopy_first_group(disk: &dyn Disk, segment: u64) -> Result<Option<Vec<u8>>, LogError> {
     if !disk.exists(&segment_path(segment))? {
         return Ok(None);
     }
@@ -338,7 +338,7 @@ fn scan_after_gap(
 
 impl Gap {
     /// Indices of the entries that may be lost.
-    pub fn needs(&self) -> Range<u64> {
+    pub fn missing_indices(&self) -> Range<u64> {
         let first = self.before.state.next_index().unwrap_or(0);
         let most = first + (self.lost.len() / RECORD_HEADER_BYTES) as u64;
         first..self.next_entry.unwrap_or(u64::MAX).min(most)
@@ -350,7 +350,7 @@ impl Gap {
     }
 
     /// Repairs the log if `entries`, perhaps with guessed votes and committed indices, fill the
-    /// gap. `entries` must begin at the start of [`Gap::needs`].
+    /// gap. `entries` must begin at the start of [`Gap::missing_indices`].
     pub fn repair(&self, disk: &dyn Disk, entries: &[Entry]) -> io::Result<Option<RepairReport>> {
         let Some(records) = self.search(entries) else { return Ok(None) };
         let count = records.iter().filter(|record| matches!(record, Record::Entry { .. })).count();
@@ -364,20 +364,20 @@ impl Gap {
         if self.lost.len() > PATCH_BYTES_MAX {
             return None;
         }
-        let record = only_patch(&self.bytes[start..end], |patched| {
+        let record = unique_byte_fix(&self.bytes[start..end], |patched| {
             let Some(decoded) = decode(patched, self.segment, start as u64) else { return false };
             let mut state = self.before.state;
             state.apply(&decoded.record);
             decoded.bytes == patched.len()
                 && chain_after(patched, self.before.chain) == decoded.chain
-                && self.leads_on(decoded.chain, state)
+                && self.continues_chain(decoded.chain, state)
         })?;
         Some([&self.bytes[..start], &record, &self.bytes[end..]].concat())
     }
 
     /// True when the record or segment header after the gap follows from `chain`, the hash chain at
     /// the gap's end. A segment header must also contain `state`.
-    fn leads_on(&self, chain: u64, state: LogState) -> bool {
+    fn continues_chain(&self, chain: u64, state: LogState) -> bool {
         match &self.after_gap {
             AfterGap::Record { chain: after, .. } => {
                 chain_after(&self.bytes[self.lost.end..], chain) == *after
@@ -389,7 +389,7 @@ impl Gap {
     /// Finds the records that fill the gap: the first few of `entries`, and guessed records without
     /// payload.
     fn search<'a>(&'a self, entries: &'a [Entry]) -> Option<Vec<Record<'a>>> {
-        let first = self.needs().start;
+        let first = self.missing_indices().start;
         if entries.iter().zip(first..).any(|(entry, index)| entry.id.index != index) {
             return None;
         }
@@ -489,7 +489,7 @@ impl<'a> GapSearch<'a> {
             self.path.push(record);
             next += 1;
         }
-        if short == 0 && self.gap.leads_on(chain, state) {
+        if short == 0 && self.gap.continues_chain(chain, state) {
             return true;
         }
         self.path.truncate(start);
@@ -522,7 +522,7 @@ impl<'a> GapSearch<'a> {
 /// Keeps a copy of the segment, then replaces its content with `bytes`.
 fn replace(disk: &dyn Disk, segment: u64, bytes: &[u8], what: &str) -> io::Result<RepairReport> {
     let path = segment_path(segment);
-    let kept = keep_aside(disk, segment, &quire_disk::read_all(disk, &path)?)?;
+    let kept = save_damaged_copy(disk, segment, &quire_disk::read_all(disk, &path)?)?;
     quire_disk::replace(disk, &path, bytes)?;
     Ok(RepairReport { what: what.to_owned(), kept })
 }
@@ -539,7 +539,7 @@ pub fn set_aside(disk: &dyn Disk) -> io::Result<()> {
     super::end::forget_end(disk)
 }
 
-fn keep_aside(disk: &dyn Disk, segment: u64, bytes: &[u8]) -> io::Result<String> {
+fn save_damaged_copy(disk: &dyn Disk, segment: u64, bytes: &[u8]) -> io::Result<String> {
     disk.create_dir(KEPT_DIR)?;
     disk.sync_dir(DIR)?;
     let names = disk.list(KEPT_DIR)?;

@@ -129,7 +129,7 @@ pub(super) fn start(
     for number in &recovered.superseded {
         disk.remove(&segment_path(*number))?;
     }
-    for (file, bytes) in &recovered.needed {
+    for (file, bytes) in &recovered.truncatable {
         // Frees the unused space of old segments. Otherwise each restart would waste a segment.
         if file.len()? > *bytes {
             file.set_len(*bytes)?;
@@ -198,7 +198,7 @@ fn begin_fresh(
     let segment =
         create_segment(disk, number, options.segment_bytes.max(end)).or_else(|error| {
             let full = error.kind() == io::ErrorKind::StorageFull;
-            let (file, filled) = recovered.filled.as_ref().filter(|_| full).ok_or(error)?;
+            let (file, filled) = recovered.head_end.as_ref().filter(|_| full).ok_or(error)?;
             // Frees the unused end of the newest segment, to make space for a small new segment.
             end::forget_end(disk)?;
             file.set_len(*filled)?;
@@ -395,7 +395,7 @@ impl Writer {
             }
             front.index.change(change);
         }
-        front.written(self.building.call);
+        front.mark_written(self.building.call);
         self.offset += bytes;
         Ok(())
     }

@@ -44,22 +44,22 @@ struct BaseState {
     paths: [String; 2],
     open: Option<Arc<BaseFile>>,
     /// True when the files were created. A missing file is then an error.
-    is_made: bool,
+    is_created: bool,
     /// True when another copy of the database has replaced the files.
     is_replaced: bool,
 }
 
 impl Base {
-    /// Creates a closed base. If `is_made` is false, the first open creates missing files, and
+    /// Creates a closed base. If `is_created` is false, the first open creates missing files, and
     /// syncs their directory `dir`. Without `dir`, that is left to the caller.
     pub(super) fn new(
         node: &Arc<NodeResources>,
         dir: Option<&'static str>,
         paths: [String; 2],
         page_size: usize,
-        is_made: bool,
+        is_created: bool,
     ) -> Base {
-        let state = RwLock::new(BaseState { paths, open: None, is_made, is_replaced: false });
+        let state = RwLock::new(BaseState { paths, open: None, is_created, is_replaced: false });
         let slot = BaseSlot { dir, page_size, state, used: AtomicBool::new(false) };
         Base { slot: Arc::new(slot), node: node.clone() }
     }
@@ -81,7 +81,7 @@ impl Base {
             return Err(PagesError::SnapshotTooOld);
         }
         let file = self.open_files(&state)?;
-        state.is_made = true;
+        state.is_created = true;
         state.open = Some(file.clone());
         drop(state);
         self.node.open_bases.lock().push_back(Arc::downgrade(slot));
@@ -89,10 +89,10 @@ impl Base {
     }
 
     fn open_files(&self, state: &BaseState) -> io::Result<Arc<BaseFile>> {
-        let (BaseSlot { dir, page_size, .. }, BaseState { paths, is_made, .. }) =
+        let (BaseSlot { dir, page_size, .. }, BaseState { paths, is_created, .. }) =
             (&*self.slot, state);
         let disk = &*self.node.disk;
-        let open = || BaseFile::open_at(disk, *dir, paths, *page_size, !is_made);
+        let open = || BaseFile::open_at(disk, *dir, paths, *page_size, !is_created);
         let file = match open() {
             // Retries only this error. Retrying any other could hide a failed sync.
             Err(error) if error.lacks_descriptor() => {
@@ -107,7 +107,7 @@ impl Base {
 
     /// Records that another copy of the database replaces the files. Open files can still be read,
     /// but closed files are never opened again.
-    pub(super) fn replace(&self) {
+    pub(super) fn mark_replaced(&self) {
         self.slot.state.write().is_replaced = true;
     }
 
@@ -136,8 +136,8 @@ impl Base {
     }
 
     /// Closes the files permanently after the running reads have ended. Blocks.
-    pub(super) fn end(&self) {
-        self.replace();
+    pub(super) fn close_permanently(&self) {
+        self.mark_replaced();
         let open = self.slot.state.write().open.take();
         while open.as_ref().is_some_and(|file| Arc::strong_count(file) > 1) {
             std::thread::sleep(READ_PAUSE);

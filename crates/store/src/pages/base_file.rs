@@ -18,7 +18,7 @@ pub(crate) const HASH_BYTES: u64 = 16;
 const VERSIONS_AT: usize = 18;
 
 /// Invalid values for the two bytes at `VERSIONS_AT`. They make SQLite refuse the file.
-const UNKNOWN: [u8; 2] = [0xFF; 2];
+const INVALID_VERSIONS: [u8; 2] = [0xFF; 2];
 
 /// Most bytes of neighbouring pages that a checkpoint writes with one call.
 const RUN_BYTES_MAX: usize = 1 << 20;
@@ -158,7 +158,7 @@ impl BaseFile {
 
     /// Computes the hashes again from the pages. Writes the new hashes to `NAME.sum` if their XOR
     /// is `digest` and they differ from the stored hashes. Returns true if they were written.
-    pub(crate) fn remake_hashes(&self, page_count: u32, digest: u128) -> io::Result<bool> {
+    pub(crate) fn rebuild_hashes(&self, page_count: u32, digest: u128) -> io::Result<bool> {
         let (mut found, mut differs) = (0, false);
         let mut hashes = Vec::new();
         let mut content = vec![0; self.page_size];
@@ -203,7 +203,7 @@ impl BaseFile {
         self.sums.write_at(hashes, (u64::from(first) - 1) * HASH_BYTES)
     }
 
-    pub(crate) fn copying(&self) -> BaseWriter<'_> {
+    pub(crate) fn writer(&self) -> BaseWriter<'_> {
         BaseWriter { base: self, versions: None, run: PageRun::default() }
     }
 
@@ -229,12 +229,12 @@ impl BaseWriter<'_> {
             return self.add_to_run(page, bytes, hash);
         }
         let file = &self.base.pages;
-        file.write_at(&UNKNOWN, VERSIONS_AT as u64)?;
+        file.write_at(&INVALID_VERSIONS, VERSIONS_AT as u64)?;
         file.sync()?;
         let mut refused = bytes.to_vec();
         let versions = &mut refused[VERSIONS_AT..][..2];
         self.versions = Some([versions[0], versions[1]]);
-        versions.copy_from_slice(&UNKNOWN);
+        versions.copy_from_slice(&INVALID_VERSIONS);
         self.base.write(page, &refused, hash)
     }
 

@@ -27,7 +27,7 @@ use quire_disk::{Disk, DiskRoom};
 
 use super::checkpoint::database::{DatabaseCheckpoint, redo};
 use super::checkpoint::moves::{self, StoreMove};
-use super::checkpoint::record::{CheckpointRecord, read_record, settle_record, write_record};
+use super::checkpoint::record::{CheckpointRecord, read_record, make_record_durable, write_record};
 use super::error::{EndOnPanic, PagesError};
 use super::node_wide::NodeResources;
 use super::overlap::overlap;
@@ -45,13 +45,13 @@ pub struct Catalog {
     pub(super) node: Arc<NodeResources>,
     pub(super) databases: RwLock<DatabaseMap>,
     applied: Mutex<AppliedState>,
-    pub(super) recorded: Mutex<AppliedState>,
+    pub(super) checkpointed: Mutex<AppliedState>,
     pub(super) checkpointing: Arc<Mutex<()>>,
     pub(super) claims: Arc<TransferClaims>,
     /// Plan of a snapshot or repair install that stopped at a disk error (see `install.rs`).
-    pub(super) unfinished: Mutex<Option<Arc<install::InstallPlan>>>,
+    pub(super) unfinished_install: Mutex<Option<Arc<install::InstallPlan>>>,
     /// File renames and removals in the durable checkpoint record that are not durable yet.
-    moving: Mutex<Vec<StoreMove>>,
+    pending_moves: Mutex<Vec<StoreMove>>,
     /// Set if opening the catalog completed the install of a snapshot of all databases. The value
     /// is the last log entry that the snapshot covers.
     pub(super) installed_at_start: Mutex<Option<LogId>>,
@@ -85,7 +85,7 @@ impl CatalogListing {
         let mut record = CheckpointRecord {
             applied,
             last_change: self.last_change,
-            moves: moves.iter().map(StoreMove::recorded).collect(),
+            moves: moves.iter().map(StoreMove::to_file_move).collect(),
             ..CheckpointRecord::default()
         };
         for (store, name) in &self.listed {
@@ -111,7 +111,7 @@ impl DatabaseMap {
     /// not used: the old one, or `repaired` itself if the database was removed during the repair.
     pub(super) fn exchange(&mut self, repaired: Arc<Store>) -> Arc<Store> {
         let Some(old) = self.by_id.get_mut(&repaired.id()) else {
-            repaired.base.replace();
+            repaired.base.mark_replaced();
             return repaired;
         };
         // The database may have been renamed during the repair.
@@ -143,7 +143,7 @@ impl Catalog {
         let record = read_record(&*disk)?;
         if !record.moves.is_empty() {
             // Repeats the file renames and removals that follow a renamed or dropped database.
-            settle_record(&*disk, &record)?;
+            make_record_durable(&*disk, &record)?;
             record.moves.iter().try_for_each(|unfinished| unfinished.make(&*disk))?;
             disk.sync_dir("databases")?;
         }
@@ -172,18 +172,18 @@ impl Catalog {
             node,
             databases: RwLock::new(databases),
             applied: Mutex::new(record.applied.clone()),
-            recorded: Mutex::new(record.applied),
+            checkpointed: Mutex::new(record.applied),
             checkpointing: Arc::default(),
             claims: Arc::default(),
-            unfinished: Mutex::new(None),
-            moving: Mutex::default(),
+            unfinished_install: Mutex::new(None),
+            pending_moves: Mutex::default(),
             installed_at_start: Mutex::new(installed),
         })
     }
     // ANCHOR_END: open
 
     /// Reads the checkpoint record of a data directory without opening the databases.
-    pub fn recorded_on(
+    pub fn read_checkpoint(
         disk: &dyn Disk,
     ) -> Result<(AppliedState, Vec<DatabaseDescription>), PagesError> {
         let CheckpointRecord { applied, databases, .. } = read_record(disk)?;
@@ -195,8 +195,8 @@ impl Catalog {
     }
 
     /// Returns the entry and the membership that the durable checkpoint record covers.
-    pub fn recorded(&self) -> AppliedState {
-        self.recorded.lock().clone()
+    pub fn checkpointed(&self) -> AppliedState {
+        self.checkpointed.lock().clone()
     }
 
     /// Locks and returns the applied state. While it is locked, no entry is half applied.
@@ -290,7 +290,7 @@ impl Catalog {
     }
 
     /// Returns the bytes of page images of all databases: in memory, and in files.
-    pub fn overlay_held(&self) -> (u64, u64) {
+    pub fn overlay_usage(&self) -> (u64, u64) {
         let of_each = self.changed().into_iter().map(|store| store.overlay_held());
         of_each.fold((0, 0), |sum, store| (sum.0 + store.0, sum.1 + store.1))
     }
@@ -334,7 +334,7 @@ impl Catalog {
 
     /// Returns the most disk space that a checkpoint needs now: its files and the bases' growth.
     fn checkpoint_bytes(&self) -> u64 {
-        let (heap, _) = self.overlay_held();
+        let (heap, _) = self.overlay_usage();
         let growth: u64 = self.changed().iter().map(|store| store.growth_bytes()).sum();
         heap + self.node.spill.used_bytes() + growth
     }
@@ -344,7 +344,7 @@ impl Catalog {
     /// arrive. A repaired database that is catching up keeps its stage, because it applies the log
     /// separately and may not have reached that entry.
     pub fn discard_stages_before(&self, term: u64) {
-        for store in self.all().iter().filter(|store| !store.awaits_catching_up()) {
+        for store in self.all().iter().filter(|store| !store.is_catching_up()) {
             store.discard_stage_before(term);
         }
     }
@@ -384,11 +384,11 @@ impl Catalog {
         self.finish_install()?;
         if self.claims.keeps_files() {
             // A snapshot is about to be installed, and relies on the files as they are.
-            return Ok(self.recorded());
+            return Ok(self.checkpointed());
         }
 
-        // Pins all changed databases at one log entry. `cut` is where a replay would begin.
-        let (cut, mut listing, targets, mut behind) = {
+        // Pins all changed databases at one log entry. `replay_from` is where a replay would begin.
+        let (replay_from, mut listing, targets, mut behind) = {
             let applied = self.applied.lock();
             let stores = self.all();
             let dirty = stores.iter().filter(|store| store.is_dirty());
@@ -398,15 +398,15 @@ impl Catalog {
             (self.replay_floor(&applied), self.listing(), targets, behind)
         };
         let mut moves = moves::choose(&listing.listed, &listing.removed);
-        if targets.is_empty() && moves.is_empty() && cut == *self.recorded.lock() {
-            return Ok(cut);
+        if targets.is_empty() && moves.is_empty() && replay_from == *self.checkpointed.lock() {
+            return Ok(replay_from);
         }
 
         if !planted(Bug::RecordAheadOfLog) {
             log_durable()?;
         }
-        if planted(Bug::RecordBeforeFolds) && targets.len() > 1 {
-            write_record(&**self.disk(), &listing.record(cut.clone(), &[]))?;
+        if planted(Bug::RecordBeforeBases) && targets.len() > 1 {
+            write_record(&**self.disk(), &listing.record(replay_from.clone(), &[]))?;
         }
 
         let results = overlap(&**self.disk(), &targets, DatabaseCheckpoint::run);
@@ -429,13 +429,13 @@ impl Catalog {
             return Err(error);
         }
 
-        // The new record covers `cut` only if every base has reached it.
-        let covered = if behind || failed.is_some() { self.recorded() } else { cut };
+        // The new record covers `replay_from` only if every base has reached it.
+        let covered = if behind || failed.is_some() { self.checkpointed() } else { replay_from };
         loop {
             // A move may free the file name that another one waits for, so there can be several
             // rounds.
             write_record(&**self.disk(), &listing.record(covered.clone(), &moves))?;
-            *self.moving.lock() = moves;
+            *self.pending_moves.lock() = moves;
             self.finish_moves()?;
             listing.removed.clear();
             moves = moves::choose(&listing.listed, &[]);
@@ -445,12 +445,12 @@ impl Catalog {
         }
 
         let covered = if planted(Bug::PurgePastRecord) { self.applied().clone() } else { covered };
-        *self.recorded.lock() = covered.clone();
+        *self.checkpointed.lock() = covered.clone();
         drop(targets);
 
         // The durable record names the new bases, so no start needs their `NAME.ckpt` again.
         for (store, _) in &listing.listed {
-            store.forget_ckpt()?;
+            store.remove_ckpt()?;
         }
         self.changed().iter().for_each(|store| store.unmark_if_idle());
         failed.map_or(Ok(covered), Err)
@@ -470,16 +470,16 @@ impl Catalog {
     /// Renames and removes the files that the durable checkpoint record lists, if any are left.
     /// Must succeed before the next record is written. The caller holds the `checkpointing` lock.
     pub(super) fn finish_moves(&self) -> io::Result<()> {
-        let mut moving = self.moving.lock();
-        if moving.is_empty() {
+        let mut pending_moves = self.pending_moves.lock();
+        if pending_moves.is_empty() {
             return Ok(());
         }
-        moving.iter().try_for_each(|it| it.make(&**self.disk()))?;
+        pending_moves.iter().try_for_each(|it| it.make(&**self.disk()))?;
         self.disk().sync_dir("databases")?;
-        for removed in moving.iter().filter(|it| it.to.is_none()) {
+        for removed in pending_moves.iter().filter(|it| it.to.is_none()) {
             remove_received(&**self.disk(), removed.store.id())?;
         }
-        for StoreMove { store, .. } in moving.drain(..).filter(|it| it.to.is_none()) {
+        for StoreMove { store, .. } in pending_moves.drain(..).filter(|it| it.to.is_none()) {
             self.databases.write().removed.retain(|other| other.id() != store.id());
             self.node.changed.lock().remove(&store.id());
         }

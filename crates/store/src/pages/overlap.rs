@@ -18,7 +18,7 @@ pub(super) fn overlap<T: Sync, R: Send>(
     work: impl Fn(&T) -> R + Sync,
 ) -> Vec<R> {
     let next = AtomicUsize::new(0);
-    let take_turns = || {
+    let work_loop = || {
         let mut results = Vec::new();
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
@@ -31,10 +31,10 @@ pub(super) fn overlap<T: Sync, R: Send>(
         // This thread works too, so the work gets done even if no further thread can be started.
         let start = |_| {
             let builder = thread::Builder::new().name("quire-sync".to_owned());
-            builder.spawn_scoped(scope, take_turns).ok()
+            builder.spawn_scoped(scope, work_loop).ok()
         };
         let helpers: Vec<_> = (1..disk.syncs_max().min(items.len())).map_while(start).collect();
-        let mut results = take_turns();
+        let mut results = work_loop();
         for helper in helpers {
             results.extend(helper.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         }

@@ -48,7 +48,7 @@ pub(crate) struct Overlay {
     held: ImageCount,
     /// Number of images at or below the base's version, counted at the last checkpoint.
     below_base: ImageCount,
-    stamps: PageVersions,
+    page_versions: PageVersions,
 }
 
 /// Number of images in memory and in files.
@@ -91,7 +91,7 @@ impl ImageCount {
 impl Overlay {
     /// Creates an empty overlay above a base at `base_version`.
     pub(crate) fn new(base_version: u64) -> Overlay {
-        Overlay { base_version, stamps: PageVersions::new(base_version), ..Overlay::default() }
+        Overlay { base_version, page_versions: PageVersions::new(base_version), ..Overlay::default() }
     }
 
     pub(crate) fn held(&self) -> ImageCount {
@@ -194,7 +194,7 @@ impl Overlay {
         self.chains.retain(|page, chain| {
             let mut prefix = chain.partition_point(|(at, _)| *at <= version);
             let written = prefix.checked_sub(1).filter(|last| chain[*last].0 > before);
-            written.inspect(|last| self.stamps.record(*page, chain[*last].0));
+            written.inspect(|last| self.page_versions.record(*page, chain[*last].0));
             if written.is_some() || *page > page_count {
                 // The checkpoint has overwritten or cut off this page, so an old mark is wrong now.
                 // Readers that need the former content have already got an image from `preserve`.
@@ -216,13 +216,13 @@ impl Overlay {
             self.chains.shrink_to_fit();
         }
         (self.held, self.below_base) = (held, below);
-        self.stamps.make_room(version);
+        self.page_versions.make_room(version);
     }
 
     /// True if it is known that `page` has not changed after `version`.
     pub(crate) fn is_unchanged(&self, page: PageNo, version: u64) -> bool {
         let last = self.chains.get(&page).and_then(|chain| chain.last());
-        last.is_none_or(|(at, _)| *at <= version) && self.stamps.is_unchanged(page, version)
+        last.is_none_or(|(at, _)| *at <= version) && self.page_versions.is_unchanged(page, version)
     }
 
     /// Returns the pages that changed after `version`, in no order and maybe twice. `None` if that
@@ -230,7 +230,7 @@ impl Overlay {
     pub(crate) fn changed_since(&self, version: u64) -> Option<Vec<PageNo>> {
         let is_later = |chain: &Chain| chain.last().is_some_and(|(at, _)| *at > version);
         let above = self.chains.iter().filter(|(_, chain)| is_later(chain));
-        Some(self.stamps.after(version)?.chain(above.map(|(page, _)| *page)).collect())
+        Some(self.page_versions.after(version)?.chain(above.map(|(page, _)| *page)).collect())
     }
 }
 

@@ -44,7 +44,7 @@ pub struct SpillSpace {
     heap_bytes: AtomicUsize,
     heap_bytes_max: AtomicUsize,
     /// Bytes of pending deltas, over all databases.
-    ahead_bytes: AtomicUsize,
+    pending_bytes: AtomicUsize,
     /// Files for overlay images that no checkpoint has written to the base yet.
     waiting: SharedSpill,
     /// Files for pages that a checkpoint has overwritten and that older snapshots still read. They
@@ -111,7 +111,7 @@ impl Drop for HeapLoan {
     }
 }
 
-/// Counts the size of a pending delta in `ahead_bytes`, until the delta is applied or dropped.
+/// Counts the size of a pending delta in `pending_bytes`, until the delta is applied or dropped.
 pub(crate) struct PendingBytes {
     bytes: usize,
     space: Arc<SpillSpace>,
@@ -119,14 +119,14 @@ pub(crate) struct PendingBytes {
 
 impl PendingBytes {
     pub(crate) fn new(space: &Arc<SpillSpace>, bytes: usize) -> PendingBytes {
-        space.ahead_bytes.fetch_add(bytes, Ordering::Relaxed);
+        space.pending_bytes.fetch_add(bytes, Ordering::Relaxed);
         PendingBytes { bytes, space: space.clone() }
     }
 }
 
 impl Drop for PendingBytes {
     fn drop(&mut self) {
-        self.space.ahead_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.space.pending_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -142,7 +142,7 @@ impl SpillSpace {
             delta_bytes_max: AtomicUsize::new(limits::ENTRY_BYTES_MAX),
             heap_bytes: AtomicUsize::new(0),
             heap_bytes_max: AtomicUsize::new(limits::PAGES_HEAP_BYTES_MAX),
-            ahead_bytes: AtomicUsize::new(0),
+            pending_bytes: AtomicUsize::new(0),
             waiting: SharedSpill::default(),
             preserved: SharedSpill::default(),
         })
@@ -190,17 +190,17 @@ impl SpillSpace {
         self.heap_bytes().saturating_add(bytes) <= self.heap_bytes_max.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn ahead_bytes(&self) -> usize {
-        self.ahead_bytes.load(Ordering::Relaxed)
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.pending_bytes.load(Ordering::Relaxed)
     }
 
     /// Spills an image until its checkpoint. Ignores the space limit, and cannot fail.
-    pub(crate) fn keep_waiting(self: &Arc<Self>, content: &[u8]) -> PageBody {
+    pub(crate) fn spill_until_checkpoint(self: &Arc<Self>, content: &[u8]) -> PageBody {
         self.waiting.keep(self, content)
     }
 
     /// Stores the former content of a page for older snapshots.
-    pub(crate) fn keep_preserved(self: &Arc<Self>, content: &[u8]) -> PageBody {
+    pub(crate) fn spill_preserved(self: &Arc<Self>, content: &[u8]) -> PageBody {
         self.preserved.keep(self, content)
     }
 
@@ -307,7 +307,7 @@ impl Spill {
     }
 
     /// Stores a page of an uncommitted transaction.
-    pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<PageBody> {
+    pub(crate) fn store_uncommitted(&mut self, content: &[u8]) -> io::Result<PageBody> {
         let is_first = self.count_as_first(content);
         if is_first && let Some(body) = self.keep_in_memory(content) {
             return Ok(body);
@@ -322,13 +322,13 @@ impl Spill {
     }
 
     /// Stores a page of a committed delta. That must not fail, so no limit applies.
-    pub(crate) fn keep_committed(&mut self, content: &[u8]) -> PageBody {
+    pub(crate) fn store_committed(&mut self, content: &[u8]) -> PageBody {
         if self.count_as_first(content)
             && let Some(body) = self.keep_in_memory(content)
         {
             return body;
         }
-        self.space.keep_waiting(content)
+        self.space.spill_until_checkpoint(content)
     }
 
     /// Returns true if `content` still fits into the first pages, and counts it.

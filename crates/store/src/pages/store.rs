@@ -217,7 +217,7 @@ impl State {
     pub(super) fn take_resolved(&mut self) -> Waiters {
         // Runs whenever applied advances, so it also checks the order of the three versions.
         let is_base_applied = self.base.version <= self.applied.version;
-        assert!(is_base_applied || planted(Bug::FoldOfHead), "base <= applied");
+        assert!(is_base_applied || planted(Bug::CheckpointOfHead), "base <= applied");
         assert!(self.applied.version <= self.head.version, "applied <= head");
 
         let later = self.waiters.split_off(&(self.applied.version + 1, 0));
@@ -229,7 +229,7 @@ impl State {
 pub(super) type Waiters = BTreeMap<(u64, u64), oneshot::Sender<Resolution>>;
 
 /// Adds the images of a new version. Returns their page numbers.
-fn link(
+fn add_images(
     overlay: &mut Overlay,
     version: u64,
     images: Vec<(PageNo, Image)>,
@@ -247,7 +247,7 @@ pub struct Store {
     id: DatabaseId,
     name: RwLock<DatabaseName>,
     pub(super) stem: Mutex<DatabaseName>,
-    names_lost: AtomicU64,
+    name_changes: AtomicU64,
     removal: OnceLock<Removal>,
     page_size: usize,
     pub(super) node: Arc<NodeResources>,
@@ -260,7 +260,7 @@ pub struct Store {
     /// values to find out if a checkpoint ran during its read.
     pub(super) write_back_count: AtomicU64,
     /// Key of the base's hashes in the node's cache (`hash_cache.rs`).
-    pub(super) hash_edition: AtomicU64,
+    pub(super) hash_cache_key: AtomicU64,
     /// True while only some pages of a checkpoint are in the base.
     pub(super) half_copied: AtomicBool,
     /// True when the checkpoint file `NAME.ckpt` may exist. True at first, because an earlier
@@ -318,7 +318,7 @@ impl Store {
             id,
             name: RwLock::new(name),
             stem: Mutex::new(stem),
-            names_lost: AtomicU64::new(0),
+            name_changes: AtomicU64::new(0),
             removal: OnceLock::new(),
             page_size,
             node: node.clone(),
@@ -334,7 +334,7 @@ impl Store {
             }),
             epoch: AtomicU64::new(0),
             write_back_count: AtomicU64::new(0),
-            hash_edition: AtomicU64::new(node.hashes.new_edition()),
+            hash_cache_key: AtomicU64::new(node.hashes.new_cache_key()),
             half_copied: AtomicBool::new(false),
             has_ckpt: AtomicBool::new(true),
             blocked_checkpoints: AtomicU32::new(0),
@@ -403,7 +403,7 @@ impl Store {
 
     /// Returns the bytes of pending deltas over all databases of the node.
     pub fn node_run_ahead_bytes(&self) -> usize {
-        self.node.spill.ahead_bytes()
+        self.node.spill.pending_bytes()
     }
 
     pub fn overlay_bytes(&self) -> u64 {
@@ -524,7 +524,7 @@ impl Store {
     /// Opens the write slot of a new database, but only in epoch 0. In that epoch the store has
     /// never published a delta, so Raft holds no uncommitted delta from it. Returns true if the
     /// slot is now open in `term`.
-    pub fn open_new(&self, term: u64) -> bool {
+    pub fn open_slot_if_new(&self, term: u64) -> bool {
         if self.open_term() == Some(term) {
             return true;
         }
@@ -565,7 +565,7 @@ impl Store {
         // Removes the page images of the dropped versions. No reader needs them any more, because
         // snapshots above `floor` are invalid now.
         let pages = dropped.iter().flat_map(|pending| &pending.pages);
-        for page in pages.filter(|_| !planted(Bug::SpeculationKept)) {
+        for page in pages.filter(|_| !planted(Bug::RewoundPagesKept)) {
             overlay.rewind(*page, floor);
         }
         epoch
@@ -599,7 +599,7 @@ impl Store {
         let FrozenDelta { permit, point, images, encoded } = frozen;
         let mut overlay = self.overlay.write();
         let keep = self.state.lock().versions_in_use();
-        let pages = link(&mut overlay, point.version, images, &keep);
+        let pages = add_images(&mut overlay, point.version, images, &keep);
         let mut state = self.state.lock();
         assert_eq!(state.head.version + 1, point.version, "the permit protects the head");
         state.head = point;
@@ -616,7 +616,7 @@ impl Store {
         drop(permit);
         self.mark_changed();
         self.mark_outgoing();
-        let snapshot = Snapshot { store: self.clone(), point, epoch, of_applied: false };
+        let snapshot = Snapshot { store: self.clone(), point, epoch, was_applied: false };
         (snapshot, waiting)
     }
 
@@ -692,7 +692,7 @@ impl Store {
 
     fn is_idle(&self) -> bool {
         self.damage().is_none()
-            && !self.is_partial()
+            && !self.serves_undamaged_pages()
             && !self.maybe_diverged.load(Ordering::Acquire)
             && self.overlay.write().free_unused()
             && self.state.lock().free_unused()
@@ -729,7 +729,7 @@ impl Store {
 
     /// Applies a delta that was not pending on this node: adds `images` to the overlay, and moves
     /// applied and head to `point`. The caller has computed `images` from the bytes of the delta.
-    pub(super) fn link_applied(
+    pub(super) fn install_applied(
         &self,
         point: Point,
         images: Vec<(PageNo, Image)>,
@@ -737,7 +737,7 @@ impl Store {
     ) {
         let mut overlay = self.overlay.write();
         let keep = self.state.lock().versions_in_use();
-        link(&mut overlay, point.version, images, &keep);
+        add_images(&mut overlay, point.version, images, &keep);
         let mut state = self.state.lock();
         let left = std::mem::replace(&mut state.applied, point);
         state.digests.push(&left);

@@ -30,10 +30,10 @@ const HEADER_SPINS: u32 = 100;
 
 pub(crate) struct WalFile {
     /// Its shared lock keeps the file in WAL mode, and keeps the WAL when the program closes it.
-    keeper: Mutex<Option<Connection>>,
+    lock_connection: Mutex<Option<Connection>>,
     pub page_size: usize,
     pub(super) database: PinnedFile,
-    pub(super) log: PinnedFile,
+    pub(super) wal_file: PinnedFile,
     index: PinnedFile,
     /// The checkpoints' progress and the database's mtime at the last check, unless a checkpoint
     /// was running then.
@@ -69,24 +69,24 @@ fn read(connection: &Connection) -> rusqlite::Result<()> {
 impl WalFile {
     /// Puts the file into WAL mode. Fails unless the cluster can hold its pages.
     pub(crate) fn open(path: &Path, page_size: usize) -> Result<WalFile> {
-        let keeper = connect(path)?;
-        keeper.pragma_update(None, "page_size", page_size as u32)?;
+        let lock_connection = connect(path)?;
+        lock_connection.pragma_update(None, "page_size", page_size as u32)?;
         let mode: String =
-            keeper.pragma_update_and_check(None, "journal_mode", "wal", |row| row.get(0))?;
+            lock_connection.pragma_update_and_check(None, "journal_mode", "wal", |row| row.get(0))?;
         ensure!(mode == "wal", "SQLite cannot use a WAL on this file system");
-        read(&keeper)?;
+        read(&lock_connection)?;
 
-        let found: u32 = keeper.pragma_query_value(None, "page_size", |row| row.get(0))?;
+        let found: u32 = lock_connection.pragma_query_value(None, "page_size", |row| row.get(0))?;
         ensure!(
             found as usize == page_size,
             "it has pages of {found} bytes, and the cluster's have {page_size}: use `quire import \
              --replace` to change the size"
         );
         Ok(WalFile {
-            keeper: Mutex::new(Some(keeper)),
+            lock_connection: Mutex::new(Some(lock_connection)),
             page_size,
             database: PinnedFile::at(path.to_owned())?,
-            log: PinnedFile::at(beside(path, "-wal"))?,
+            wal_file: PinnedFile::at(beside(path, "-wal"))?,
             index: PinnedFile::at(beside(path, "-shm"))?,
             modified: Mutex::default(),
         })
@@ -98,8 +98,8 @@ impl WalFile {
 
     /// Fails if one of the three files was removed or replaced. The program could then commit to
     /// files that are not read here.
-    pub(crate) fn check_in_place(&self) -> Result<()> {
-        for PinnedFile { path, inode, .. } in [&self.database, &self.log, &self.index] {
+    pub(crate) fn check_not_replaced(&self) -> Result<()> {
+        for PinnedFile { path, inode, .. } in [&self.database, &self.wal_file, &self.index] {
             let is_there = path.metadata().is_ok_and(|it| (it.dev(), it.ino()) == *inode);
             ensure!(is_there, "{} was removed or replaced", path.display());
         }
@@ -128,7 +128,7 @@ impl WalFile {
 
     /// Returns a connection with an open read transaction.
     pub(super) fn begin_reading(&self) -> Result<Connection> {
-        self.check_in_place()?;
+        self.check_not_replaced()?;
         let connection = connect(self.path())?;
         connection.execute_batch("BEGIN")?;
         read(&connection)?;
@@ -173,7 +173,7 @@ impl WalFile {
         let mut chunk = Vec::new();
         for first in frames.clone().step_by(per_chunk) {
             chunk.resize(per_chunk.min((frames.end - first) as usize) * frame_bytes, 0);
-            match self.log.file.read_exact_at(&mut chunk, wal::frame_offset(first, self.page_size))
+            match self.wal_file.file.read_exact_at(&mut chunk, wal::frame_offset(first, self.page_size))
             {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
                 read => read?,
@@ -191,11 +191,11 @@ impl WalFile {
     /// Lets SQLite move the WAL into the database, and remove it. Returns false if another process
     /// has the file open, so that the WAL stays.
     pub(crate) fn close(&self) -> Result<bool> {
-        if let Some(keeper) = self.keeper.lock().take() {
-            keeper.set_db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false)?;
-            keeper.close().map_err(|(_, error)| error)?;
+        if let Some(lock_connection) = self.lock_connection.lock().take() {
+            lock_connection.set_db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false)?;
+            lock_connection.close().map_err(|(_, error)| error)?;
         }
         self.database.file.sync_all()?;
-        Ok(!self.log.path.exists())
+        Ok(!self.wal_file.path.exists())
     }
 }

@@ -162,7 +162,7 @@ impl Capture {
 
     /// Remembers `header` as captured. Fails if the database, WAL or index file was replaced.
     fn finish(&mut self, file: &WalFile, header: WalIndexHeader) -> Result<WalIndexHeader> {
-        file.check_in_place()?;
+        file.check_not_replaced()?;
         Ok(*self.header.insert(header))
     }
 

@@ -55,7 +55,7 @@ impl<'a> WalSnapshot<'a> {
         &self,
         mut each: impl FnMut(PageNo, &mut [u8]) -> io::Result<()>,
     ) -> Result<()> {
-        let WalFile { database, log, page_size, .. } = self.file;
+        let WalFile { database, wal_file: log, page_size, .. } = self.file;
         let mut newest = HashMap::new();
         let mut next = self.backfilled;
         let frames = self.backfilled..self.header.frames();

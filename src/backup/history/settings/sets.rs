@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use super::{ArchiveRequest, CheckedRequest, exists, finish_ending, unchanged, warn_of_members};
-use crate::backup::history::waiting::{flush_all, listed, refuse};
+use crate::backup::history::waiting::{flush_all, list_archives, refuse};
 use crate::member::archives::{
     self, Archive, ArchiveEdit, ArchiveRules, ArchiveSettings, ArchiveTarget,
 };
@@ -28,13 +28,13 @@ fn is_in(set: &DatabaseSet, archive: &Archive) -> bool {
 pub(crate) async fn turn_on(
     member: &Arc<Member>,
     set: &DatabaseSet,
-    wish: &ArchiveRequest,
+    request: &ArchiveRequest,
     except: &[String],
 ) -> Result<ArchiveChange, Failure> {
-    let all = listed(member).await?;
-    let setting = CheckedRequest::check(wish, &all).await?;
+    let all = list_archives(member).await?;
+    let setting = CheckedRequest::check(request, &all).await?;
     let rules = archives::rules(member).await?;
-    let kept_ms = kept_for(set, &rules, &setting.destination)?;
+    let kept_ms = rule_retention_ms(set, &rules, &setting.destination)?;
     let wider =
         rules.target_of(&set.to_string()).filter(|it| it.destination == setting.destination);
     let mut target = setting.target(kept_ms.or(wider.map(|it| it.keep_ms)));
@@ -59,7 +59,7 @@ pub(crate) async fn turn_on(
 
     let own = all.iter().filter(|it| is_in(set, it) || (set.is_all() && it.is_system()));
     let shortened_ms = setting.shortened_ms(own.chain(&resumed));
-    if wish.keeps_history
+    if request.keeps_history
         && let Some(kept_ms) = shortened_ms
     {
         return Ok(unchanged(kept_ms));
@@ -70,14 +70,14 @@ pub(crate) async fn turn_on(
 
     // The retention of `_quire` is as long as that of any other archive at its destination.
     let system = member.catalog().by_name(&DatabaseName::system());
-    let earlier = setting.earlier_times(member).await?;
+    let earlier = setting.earlier_retentions(member).await?;
     let is_unused = all.iter().all(|it| it.destination != setting.destination);
     if let Some(earlier_ms) = system.as_ref().and_then(|it| earlier.get(&it.id()))
         && is_unused
     {
         target.keep_ms = target.keep_ms.max(*earlier_ms);
     }
-    if wish.keeps_history
+    if request.keeps_history
         && is_unused
         && let Some(system) = &system
         && let Some(age_ms) = setting.age_of_old_files(member, system.id(), target.keep_ms).await?
@@ -87,12 +87,12 @@ pub(crate) async fn turn_on(
 
     let mut edits = Vec::from_iter(restart);
     if is_unused {
-        edits.extend(setting.keep_system_for_others(member, |it| set.contains(it.as_str())).await);
+        edits.extend(setting.extend_system_retention(member, |it| set.contains(it.as_str())).await);
     }
 
     let mut settings = ArchiveSettings::lock(member).await?;
     // Another request may have come first.
-    kept_for(set, &settings.rules, &setting.destination)?;
+    rule_retention_ms(set, &settings.rules, &setting.destination)?;
     let ended = warn_of_ended_exceptions(set, &settings.rules, except);
     // The exceptions are stored before the rule, which would else cover their databases.
     edits.extend(replace_exceptions(set, &settings.rules, except));
@@ -120,8 +120,8 @@ pub(crate) async fn turn_on(
     }
     let own =
         settings.archives.iter().filter(|it| is_in(set, it) || (set.is_all() && it.is_system()));
-    edits.extend(setting.change_times(own));
-    edits.extend(wish.interval_for(set.to_string()));
+    edits.extend(setting.change_retentions(own));
+    edits.extend(request.interval_for(set.to_string()));
     settings.edit(edits).await?;
 
     let elsewhere = warn_of_other_destinations(member, set, &settings, &setting.destination);
@@ -195,7 +195,7 @@ fn change_narrower_rules(
 }
 
 /// Returns the retention period of the rule of `set`. Fails if it has another destination.
-fn kept_for(
+fn rule_retention_ms(
     set: &DatabaseSet,
     rules: &ArchiveRules,
     destination: &str,
@@ -238,7 +238,7 @@ pub(crate) async fn turn_off(
     member: &Arc<Member>,
     set: &DatabaseSet,
 ) -> Result<Option<String>, Failure> {
-    let mut all = listed(member).await?;
+    let mut all = list_archives(member).await?;
     all.retain(|it| is_in(set, it) || it.is_system());
     let flushed = flush_all(member, &all).await;
 

@@ -12,7 +12,7 @@ use crate::sqlite::BatchStatement;
 use quire_base::{DatabaseId, DatabaseSet};
 
 /// The default, and the shortest interval.
-pub(crate) const EVERY_MIN: Duration = Duration::from_secs(1);
+pub(crate) const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 const READ: &str = "SELECT * FROM archive_intervals";
 
@@ -31,7 +31,7 @@ impl Intervals {
     /// users and settings, always has the shortest interval.
     pub(crate) fn of(&self, name: &str) -> Duration {
         let chosen = DatabaseSet::patterns_of(name).find_map(|pattern| self.0.get(&pattern));
-        chosen.copied().filter(|_| !name.starts_with('_')).map_or(EVERY_MIN, Duration::from_millis)
+        chosen.copied().filter(|_| !name.starts_with('_')).map_or(INTERVAL_MIN, Duration::from_millis)
     }
 }
 

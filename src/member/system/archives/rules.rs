@@ -47,7 +47,7 @@ impl ArchiveRules {
     }
 
     /// Returns the names whose rules wait.
-    pub(crate) fn waiting(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn single_names(&self) -> impl Iterator<Item = &str> {
         let names = self.0.iter().filter(|(it, target)| !it.ends_with('*') && target.is_some());
         names.map(|(name, _)| name.as_str())
     }

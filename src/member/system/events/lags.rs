@@ -16,8 +16,8 @@ use quire_base::{DatabaseId, DatabaseName};
 use quire_store::pages::Store;
 
 /// Limits of one pass. A scrape has one for databases with checkpoints, and one for the rest.
-const TURN_DATABASES_MAX: usize = 200;
-const TURN_TIME_MAX: Duration = Duration::from_millis(100);
+const BATCH_DATABASES_MAX: usize = 200;
+const BATCH_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// Time limit for one database.
 const MEASURE_TIME_MAX: Duration = Duration::from_secs(1);
@@ -97,14 +97,14 @@ impl Lags {
         for store in &stores {
             let last = self.databases.entry(store.id()).or_default();
             if last.version != store.applied().version {
-                let turn = if last.summary.is_some() { &mut with_checkpoints } else { &mut others };
-                turn.push((last.scrape, store.clone()));
+                let batch = if last.summary.is_some() { &mut with_checkpoints } else { &mut others };
+                batch.push((last.scrape, store.clone()));
             }
         }
 
         let mut report = LagReport::default();
         for changed in [with_checkpoints, others] {
-            report.unmeasured += self.take_turn(member, changed).await;
+            report.unmeasured += self.measure_batch(member, changed).await;
         }
         for store in stores {
             let summary = self.databases.get(&store.id()).and_then(|it| it.summary.clone());
@@ -114,7 +114,7 @@ impl Lags {
     }
 
     /// Measures the least recently measured databases. Returns how many are left.
-    async fn take_turn(
+    async fn measure_batch(
         &mut self,
         member: &Arc<Member>,
         mut changed: Vec<(u64, Arc<Store>)>,
@@ -122,7 +122,7 @@ impl Lags {
         changed.sort_by_key(|(scrape, _)| *scrape);
         let mut left = changed.len();
         let began = Instant::now();
-        for (_, store) in changed.into_iter().take(TURN_DATABASES_MAX) {
+        for (_, store) in changed.into_iter().take(BATCH_DATABASES_MAX) {
             let version = store.applied().version;
             let mut measured = LagMeasurement { scrape: self.scrapes, ..LagMeasurement::default() };
             if let Some(page) = measure(member, &store).await {
@@ -133,7 +133,7 @@ impl Lags {
                 left -= 1;
             }
             self.databases.insert(store.id(), measured);
-            if began.elapsed() >= TURN_TIME_MAX {
+            if began.elapsed() >= BATCH_TIME_MAX {
                 break;
             }
         }

@@ -47,7 +47,7 @@ impl ForeignKeysOff<'_> {
     /// Returns the stored names, whether or not their tables exist.
     pub(crate) async fn new_names(&self) -> Result<Vec<NameHash>, Failure> {
         let params =
-            params![self.database_id(), self.user, self.time_in(std::time::Duration::ZERO)];
+            params![self.database_id(), self.user, self.unix_time_after(std::time::Duration::ZERO)];
         let names: Vec<i64> = tables::read(self.member, READ, params).await?;
         Ok(names.into_iter().map(NameHash).collect())
     }
@@ -74,7 +74,7 @@ impl ForeignKeysOff<'_> {
     }
 
     /// Returns statements that let `names`, and those stored for `session`, outlast its OFF.
-    pub(super) fn keeping_of(
+    pub(super) fn retain_statements(
         &self,
         names: &[NameHash],
         session: Option<i64>,
@@ -89,7 +89,7 @@ impl ForeignKeysOff<'_> {
 
     pub(super) fn addition_of(&self, names: &[NameHash], session: i64) -> Vec<BatchStatement> {
         let list: serde_json::Value = names.iter().map(|name| name.0).collect();
-        let mut add = self.statement(ADD, &[session, self.time_in(OFF_VALID_FOR)]);
+        let mut add = self.statement(ADD, &[session, self.unix_time_after(OFF_VALID_FOR)]);
         add.params.push(list.to_string().into());
         vec![add, self.statement(TRIM, &[NEW_TABLES_MAX as i64])]
     }

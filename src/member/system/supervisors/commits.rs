@@ -36,7 +36,7 @@ pub(crate) async fn commit(
 ) -> Result<SupervisorResponse, Failure> {
     let begun = earlier.take().filter(|_| piece.number > 0);
     let database = member.open_existing(name).await?;
-    let slot = member.databases.take_applied(&database, cancel).await?;
+    let slot = member.databases.take_slot_and_drain(&database, cancel).await?;
     let store = database.store().clone();
     let answer =
         || SupervisorResponse { must_hand_over: false, databases: vec![committed(&store)] };

@@ -63,7 +63,7 @@ impl Leases {
 
 impl TermLeases {
     /// True while the lease of `primary` lasts.
-    pub(super) fn lasts(&self, name: &DatabaseName, primary: u64) -> bool {
+    pub(super) fn is_valid(&self, name: &DatabaseName, primary: u64) -> bool {
         let since = match self.by_database.get(name).and_then(|lease| lease.renewed) {
             Some((supervisor, at)) if supervisor == primary => at,
             // Another supervisor is acquiring the lease.
@@ -87,7 +87,7 @@ impl TermLeases {
     pub(super) fn record_standby(&mut self, name: &DatabaseName, supervisor: u64, machine: &str) {
         let now = self.now;
         let standbys = &mut self.by_database.entry(name.clone()).or_default().standbys;
-        standbys.retain(|standby| standby.waits_at(now));
+        standbys.retain(|standby| standby.is_polling(now));
         if let Some(known) = standbys.iter_mut().find(|it| it.supervisor == supervisor) {
             known.heard = now;
         } else if standbys.len() < STANDBYS_MAX {
@@ -103,7 +103,7 @@ impl TermLeases {
 
     pub(super) fn standbys(&self, name: &DatabaseName) -> impl Iterator<Item = &StandbySupervisor> {
         let standbys = self.by_database.get(name).into_iter().flat_map(|lease| &lease.standbys);
-        standbys.filter(|standby| standby.waits_at(self.now))
+        standbys.filter(|standby| standby.is_polling(self.now))
     }
 
     /// Returns the supervisor that a handover has chosen, as long as it waits.
@@ -130,7 +130,7 @@ impl TermLeases {
 }
 
 impl StandbySupervisor {
-    fn waits_at(&self, now: Duration) -> bool {
+    fn is_polling(&self, now: Duration) -> bool {
         now.saturating_sub(self.heard) < STANDBY_IDLE_MAX
     }
 }
@@ -146,14 +146,14 @@ mod tests {
         let shop = DatabaseName::new("shop").unwrap();
         let mut leases =
             TermLeases { began: 100 * SECOND, now: 109 * SECOND, ..TermLeases::default() };
-        assert!(leases.lasts(&shop, 1));
+        assert!(leases.is_valid(&shop, 1));
         leases.now = 110 * SECOND;
-        assert!(!leases.lasts(&shop, 1));
+        assert!(!leases.is_valid(&shop, 1));
 
         // Until this Take is applied, the rows still name supervisor 1.
         leases.extend(&shop, 2);
         leases.now = 119 * SECOND;
-        assert_eq!([leases.lasts(&shop, 1), leases.lasts(&shop, 2)], [false, true]);
+        assert_eq!([leases.is_valid(&shop, 1), leases.is_valid(&shop, 2)], [false, true]);
     }
 
     #[test]

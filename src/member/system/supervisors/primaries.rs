@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rusqlite::ffi;
 
 use super::leases::{Leases, TermLeases};
-use super::setting::check_records_no_changes;
+use super::setting::check_capture_off;
 use super::{SupervisionChange, committed, fenced, is_primary, supervision_of};
 use crate::member::databases::supervised::Supervisions;
 use crate::member::rows::params;
@@ -19,7 +19,7 @@ const MACHINE_CHARS_MAX: usize = 64;
 const ALERT_CHARS_MAX: usize = 500;
 
 /// Makes `supervisor` the primary of all the databases, or of none.
-pub(crate) async fn take(
+pub(crate) async fn acquire(
     member: &Arc<Member>,
     supervisor: u64,
     names: &[DatabaseName],
@@ -46,8 +46,8 @@ pub(crate) async fn take(
     by_id.dedup_by_key(|database| database.store().id());
     let mut slots = Vec::new();
     for database in &by_id {
-        slots.push(member.databases.take_applied(database, &Cancel::default()).await?);
-        check_records_no_changes(member, database).await?;
+        slots.push(member.databases.take_slot_and_drain(database, &Cancel::default()).await?);
+        check_capture_off(member, database).await?;
     }
 
     let mut change = SupervisionChange::begin(member, term).await?;
@@ -79,7 +79,7 @@ fn check_free(
         let why = match &supervision_of(rows, name)?.primary {
             // This is a retry of a request that has succeeded.
             Some(primary) if primary.supervisor == supervisor => continue,
-            Some(primary) if leases.lasts(name, primary.supervisor) => {
+            Some(primary) if leases.is_valid(name, primary.supervisor) => {
                 format!("{} has the lease of {name}", primary.machine)
             }
             _ if leases.successor(name).is_some_and(|it| it != supervisor) => {
@@ -113,7 +113,7 @@ pub(crate) async fn renew(
         answer.must_hand_over |= leases.successor(name).is_some();
     }
     let is_lost =
-        |name: &&_| !is_primary(&rows, name, supervisor) || !leases.lasts(name, supervisor);
+        |name: &&_| !is_primary(&rows, name, supervisor) || !leases.is_valid(name, supervisor);
     if let Some(name) = names.iter().find(is_lost) {
         return Err(fenced(&format!("this machine has lost the lease of {name}")));
     }

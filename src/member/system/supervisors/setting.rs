@@ -28,7 +28,7 @@ pub(crate) async fn show(
     let Some(row) = rows.get(name.as_str()) else { return Ok(SupervisionInfo::default()) };
 
     let leases = Leases::of(member, term)?;
-    let primary = row.primary.as_ref().filter(|it| leases.lasts(name, it.supervisor));
+    let primary = row.primary.as_ref().filter(|it| leases.is_valid(name, it.supervisor));
     Ok(SupervisionInfo {
         is_on: true,
         primary: primary.map(|it| it.machine.clone()),
@@ -42,8 +42,8 @@ pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result
     let term = member.leading_term()?;
     let database = member.open_existing(name).await?;
     member.check_release(RELEASE, "let SQL write to a supervised database").await?;
-    let _slot = member.databases.take_applied(&database, &Cancel::default()).await?;
-    check_records_no_changes(member, &database).await?;
+    let _slot = member.databases.take_slot_and_drain(&database, &Cancel::default()).await?;
+    check_capture_off(member, &database).await?;
 
     let mut change = SupervisionChange::begin(member, term).await?;
     let add = "INSERT OR IGNORE INTO supervised(database) VALUES(?)";
@@ -52,12 +52,12 @@ pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result
 }
 
 /// Fails if change data capture is on: the node sees only pages, so it would capture nothing.
-pub(super) async fn check_records_no_changes(
+pub(super) async fn check_capture_off(
     member: &Member,
     database: &Database,
 ) -> Result<(), Failure> {
     let account = member.memory().open_account();
-    match member.databases.read_recording(database, &account).await? {
+    match member.databases.read_capture(database, &account).await? {
         None => Ok(()),
         Some(_) => Err(Failure::Refused(format!(
             "the database {0} records its changes, which a supervised one cannot: run `quire \
@@ -76,7 +76,7 @@ pub(crate) async fn turn_off(member: &Arc<Member>, name: &DatabaseName) -> Resul
     if !is_on(member, name).await? {
         return Ok(());
     }
-    let _slot = member.databases.take_applied(&database, &cancel).await?;
+    let _slot = member.databases.take_slot_and_drain(&database, &cancel).await?;
     let reader = database.reader(&member.memory().open_account(), Permission::Admin)?;
     let check = move || reader.connection.check_imported(false, &cancel);
     member.executor.scan(check).await.ok_or(Failure::NotLeader)??;
@@ -92,7 +92,7 @@ pub(crate) async fn end(member: &Arc<Member>, name: &DatabaseName) -> Result<(),
 async fn remove(member: &Arc<Member>, name: &DatabaseName, term: u64) -> Result<(), Failure> {
     let mut change = SupervisionChange::begin(member, term).await?;
     if let Some(primary) = change.rows.get(name.as_str()).and_then(|it| it.primary.as_ref())
-        && Leases::of(member, term)?.lasts(name, primary.supervisor)
+        && Leases::of(member, term)?.is_valid(name, primary.supervisor)
     {
         return Err(Failure::Refused(format!(
             "{} has the lease of {name}: stop `quire run` on all machines first",

@@ -21,7 +21,7 @@ async fn who_is_not_admitted_hears_why() {
     let (outsider, ..) = handler(2, 0, true);
     let dialer: Arc<dyn Dial> = Pipes::to(&outsider);
     let non_member = LocalIdentity::new(1, CLUSTER + 5);
-    non_member.learn(&[listed(2, Role::Spare)]);
+    non_member.set_members(&[listed(2, Role::Spare)]);
     let refused = connect(&dialer, &non_member, 2, "pipe", Channel::Append).await;
     assert!(refused.err().unwrap().to_string().contains("not asked to join"));
 }
@@ -32,7 +32,7 @@ fn listed(id: u64, role: Role) -> MemberInfo {
 
 fn member_knowing(id: u64, role: Role) -> Arc<LocalIdentity> {
     let identity = LocalIdentity::new(1, CLUSTER);
-    identity.learn(&[listed(id, role)]);
+    identity.set_members(&[listed(id, role)]);
     identity
 }
 
@@ -105,7 +105,7 @@ async fn calls_overtake_each_other() {
     assert!(matches!(refused, CallError::Refused(why) if why.reason == "not for node 1"));
     let body = Bytes::new();
     let late = client.ask(PeerRequest::Call { kind: 200, body }, Duration::from_millis(20)).await;
-    assert!(matches!(late, Err(CallError::Late)));
+    assert!(matches!(late, Err(CallError::TimedOut)));
 }
 
 #[tokio::test]

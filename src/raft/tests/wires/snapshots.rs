@@ -50,7 +50,7 @@ fn source(about: &'static [u8]) -> Arc<Source> {
         id,
         page_bytes,
         page_count,
-        about: Bytes::from_static(about),
+        description: Bytes::from_static(about),
     };
     let databases = vec![offer(3, 1024, 9001), offer(4, 65_536, 40), offer(9, 512, 0)];
     Arc::new(Source { databases, reads: AtomicU64::new(0) })

@@ -71,7 +71,7 @@ async fn connects_at_once(dialer: &NamedDial) -> bool {
 #[tokio::test(start_paused = true)]
 async fn a_member_that_was_never_dialed_is_reached_at_once_also_after_a_move() {
     let (world, dialer) = world_with(&[UNRESPONSIVE]);
-    dialer.names.keep(&members());
+    dialer.names.pin_members(&members());
     sleep(10 * UNUSED_MAX).await;
     *world.records.lock() = vec![LIVE];
     sleep(REFRESH_EVERY + 2 * LOOKUP + MOMENT).await;
@@ -94,7 +94,7 @@ async fn callers_that_give_up_share_one_lookup_and_its_answer_is_kept() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_lookup_is_reported_and_removes_no_address() {
     let (world, dialer) = world_with(&[LIVE]);
-    dialer.names.keep(&members());
+    dialer.names.pin_members(&members());
     sleep(LOOKUP).await;
     world.records.lock().clear();
     sleep(10 * UNUSED_MAX).await;
@@ -146,7 +146,7 @@ async fn other_names_are_limited_and_forgotten_and_crowd_out_no_member() {
         dialer.names.begin(&format!("joiner{number}:9001"));
     }
     assert_eq!(dialer.names.table.lock().names.len(), NAMES_MAX);
-    dialer.names.keep(&members());
+    dialer.names.pin_members(&members());
     assert!(dialer.dial(NAME).await.is_ok());
     sleep(2 * UNUSED_MAX).await;
     assert_eq!(dialer.names.table.lock().names.len(), 1);

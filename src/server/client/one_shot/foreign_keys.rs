@@ -100,7 +100,7 @@ fn needed_scope(sql: &str) -> Option<OffScope> {
 impl ClientKeys {
     /// Updates the state for a statement before it runs. `in_transaction`: the client has begun a
     /// transaction.
-    pub(crate) fn follow(&mut self, sql: &str, in_transaction: bool) {
+    pub(crate) fn track(&mut self, sql: &str, in_transaction: bool) {
         let Some(is_on) = pragma::foreign_keys(sql) else {
             // A dump of empty tables has an OFF and a transaction, but writes no row.
             let ends_script = || {
@@ -310,8 +310,8 @@ mod tests {
             let mut keys = ClientKeys::default();
             for sql in script.split("; ") {
                 match sql {
-                    "ON" | "OFF" => keys.follow(&format!("PRAGMA foreign_keys = {sql}"), false),
-                    _ => keys.follow(sql, false),
+                    "ON" | "OFF" => keys.track(&format!("PRAGMA foreign_keys = {sql}"), false),
+                    _ => keys.track(sql, false),
                 }
             }
             assert_eq!(keys.state, expected, "{script}");

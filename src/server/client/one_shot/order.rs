@@ -28,13 +28,13 @@ impl RequestOrder {
         &mut self,
         statements: impl Fn() -> I,
         leftovers: Vec<Leftover>,
-    ) -> RequestTurn {
+    ) -> OrderGuard {
         let writes = may_write(statements());
         let sets_foreign_keys =
             leftovers.contains(&Leftover::KeysOff) || has_one_shot_on(statements);
         let is_one_shot = sets_foreign_keys || !leftovers.is_empty();
         if !is_one_shot && !writes {
-            return RequestTurn::default();
+            return OrderGuard::default();
         }
 
         for requests in [&mut self.one_shot, &mut self.writes] {
@@ -57,7 +57,7 @@ impl RequestOrder {
         } else {
             self.writes.push(unanswered);
         }
-        RequestTurn { leftovers, writes, sets_foreign_keys, earlier, later: Some(later) }
+        OrderGuard { leftovers, writes, sets_foreign_keys, earlier, later: Some(later) }
     }
 }
 
@@ -69,7 +69,7 @@ fn has_one_shot_on<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) 
 
 /// The position of one request in the [`RequestOrder`]. Dropping it releases later requests.
 #[derive(Default)]
-pub(crate) struct RequestTurn {
+pub(crate) struct OrderGuard {
     /// The states that the request leaves for later requests.
     pub leftovers: Vec<Leftover>,
     writes: bool,
@@ -79,7 +79,7 @@ pub(crate) struct RequestTurn {
     later: Option<watch::Sender<Option<Leftover>>>,
 }
 
-impl RequestTurn {
+impl OrderGuard {
     /// Records that the stream stays open. Then other streams wait only for its
     /// `PRAGMA foreign_keys`.
     pub(crate) fn mark_open(&mut self) {

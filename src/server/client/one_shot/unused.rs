@@ -75,7 +75,7 @@ impl UnusedStatements {
     }
 
     /// Counts a statement that is about to run. Returns true if it is unused.
-    pub(crate) fn reach(&mut self, sql: &str) -> bool {
+    pub(crate) fn count_and_check(&mut self, sql: &str) -> bool {
         let Some(count) = self.0.get_mut(sql) else { return false };
         *count = count.saturating_sub(1);
         *count == 0

@@ -16,7 +16,7 @@ use quire_client::wire::{Params, Response, code};
 use super::{ClientRequestId, DqliteConnection, Refusal};
 
 /// Runs in place of the PRAGMA. It has no effect and no rows.
-pub(super) const NOTHING: &str = "PRAGMA cell_size_check = ON";
+pub(super) const NO_OP: &str = "PRAGMA cell_size_check = ON";
 
 /// dqlite's own error messages.
 const NEEDS_SLOT: &str =
@@ -31,11 +31,11 @@ pub(super) enum Deletion {
     /// A transaction has begun, and has written nothing.
     Possible,
     /// The next COMMIT drops the database.
-    Asked,
+    Requested,
 }
 
 /// True if the client expects that `script` leaves its transaction committed.
-fn commits_at_last(script: &str) -> bool {
+fn ends_with_commit(script: &str) -> bool {
     sql::pieces(script).filter_map(|piece| sql::control(piece.text)).last() == Some(Control::Commit)
 }
 
@@ -47,16 +47,16 @@ impl DqliteConnection {
     /// Runs the statements of an Exec on a hosted node.
     pub(super) async fn exec_hosted(
         &mut self,
-        once: Option<ClientRequestId>,
+        request_id: Option<ClientRequestId>,
         script: &str,
         params: &Params,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
         self.recreate_if_deleted().await?;
-        let is_asked = self.opened()?.deletion == Deletion::Asked;
+        let is_asked = self.opened()?.deletion == Deletion::Requested;
         let asks = sql::pieces(script).any(|piece| pragma::deletes_database(piece.text));
         if !is_asked && !asks {
-            let answer = self.exec_script(once, script, params, cancel).await;
+            let answer = self.exec_script(request_id, script, params, cancel).await;
             for piece in sql::pieces(script) {
                 self.track_deletion(piece.text, answer.is_ok());
             }
@@ -67,7 +67,7 @@ impl DqliteConnection {
             return Err(Failure::BindParameters.into());
         }
         let answer = self.exec_pieces(script, params, cancel).await;
-        if answer.is_err() && self.open.is_some() && commits_at_last(script) {
+        if answer.is_err() && self.open.is_some() && ends_with_commit(script) {
             self.fail_commit("a statement in it failed", cancel).await?;
         }
         answer
@@ -98,11 +98,11 @@ impl DqliteConnection {
     ) -> Result<&'a str, Refusal> {
         self.recreate_if_deleted().await?;
         let open = self.opened()?;
-        if !open.session.holds_write_slot() && open.deletion == Deletion::Asked {
+        if !open.session.holds_write_slot() && open.deletion == Deletion::Requested {
             // The transaction was rolled back. The session reports why.
             open.deletion = Deletion::NotPossible;
         }
-        let is_asked = open.deletion == Deletion::Asked;
+        let is_asked = open.deletion == Deletion::Requested;
         if sql::pieces(statement).nth(1).is_some() {
             // Only a Query request gets here with several statements, which it must not have.
             return Err(Failure::NonemptyTail.into());
@@ -110,7 +110,7 @@ impl DqliteConnection {
 
         if pragma::deletes_database(statement) {
             self.ask_for_deletion().await?;
-            return Ok(NOTHING);
+            return Ok(NO_OP);
         }
         if !is_asked || sql::is_read_only(statement) {
             return Ok(statement);
@@ -129,7 +129,7 @@ impl DqliteConnection {
         let Some(open) = &mut self.open else { return };
         if sql::control(statement) == Some(Control::Begin) && has_succeeded {
             open.deletion = Deletion::Possible;
-        } else if statement != NOTHING && !sql::is_read_only(statement) {
+        } else if statement != NO_OP && !sql::is_read_only(statement) {
             open.deletion = Deletion::NotPossible;
         }
     }
@@ -137,7 +137,7 @@ impl DqliteConnection {
     /// Fails if a deletion waits for its COMMIT. Otherwise none can follow in this transaction.
     pub(super) fn rule_out_deletion(&mut self) -> Result<(), Refusal> {
         let open = self.opened()?;
-        if open.deletion == Deletion::Asked {
+        if open.deletion == Deletion::Requested {
             return Err(self.abort_deletion());
         }
         open.deletion = Deletion::NotPossible;
@@ -164,7 +164,7 @@ impl DqliteConnection {
         if open.deletion == Deletion::NotPossible {
             return Err(Refusal::new(code::ERROR, NOT_ALONE));
         }
-        open.deletion = Deletion::Asked;
+        open.deletion = Deletion::Requested;
         Ok(())
     }
 
@@ -201,7 +201,7 @@ impl DqliteConnection {
         // An operator may have given the name to another database, which must stay.
         if self.client.member().catalog().by_name(&name).is_none_or(|store| store.id() != id) {
             let why = format!("the database {name} was dropped, renamed or replaced meanwhile");
-            return Err(Failure::Departed(why).into());
+            return Err(Failure::DatabaseGone(why).into());
         }
         self.client.audit(&operation);
         databases::drop(&self.client.context, &name).await?;

@@ -26,7 +26,7 @@ impl DqliteConnection {
     pub(super) async fn leader(&mut self) -> Response {
         self.client.member().outwait_election().await;
         let (id, listed) = self.client.member().leadership().leader.unwrap_or_default();
-        self.named_itself = id == self.client.member().id();
+        self.claimed_to_lead = id == self.client.member().id();
 
         // A cluster that was started from copied data directories still lists the original's
         // addresses. A client that followed them would write to the original.

@@ -19,7 +19,7 @@ impl DqliteConnection {
         let name = name.as_str().unwrap_or_default();
         let (name, token) =
             name.split_once("?token=").map_or((name, None), |(it, token)| (it, Some(token)));
-        token.inspect(|token| self.show_token(token));
+        token.inspect(|token| self.authenticate(token));
         let (name, role_max) = cut_role(name);
         self.client.require(AccessNeed::On(name, Permission::Read)).await?;
         self.client.check_admitted(name)?;
@@ -30,7 +30,7 @@ impl DqliteConnection {
         }
         let leads = self.client.member().leading_term().is_ok();
         if needs_leader && !leads {
-            return self.open_elsewhere();
+            return self.open_on_follower();
         }
         self.close_if_leader_lost();
         if self.has_database() {
@@ -51,7 +51,7 @@ impl DqliteConnection {
             // The database may have been created despite the error. That is harmless: the client
             // then opens the existing database on the next leader.
             Err(ClientError::Failed(Failure::NotLeader | Failure::LeadershipLost)) if leads => {
-                return self.open_elsewhere();
+                return self.open_on_follower();
             }
             Err(ClientError::Failed(missing @ Failure::NoDatabase(_))) if !leads => {
                 return Err(Refusal::new(code::CANTOPEN, format!("{missing} on this member")));
@@ -78,7 +78,7 @@ impl DqliteConnection {
         is_raised: bool,
     ) -> Response {
         // A statement uses up its request id, even if it is refused.
-        self.once = None;
+        self.request_id = None;
         let advice = match is_raised {
             true => "by limits.frame_bytes: send less at a time, or raise it on every node",
             false => "until a permitted client has opened a database",
@@ -92,9 +92,9 @@ impl DqliteConnection {
     /// application, and does not retry. So if this node has told this client that it leads, it
     /// reports success but opens nothing. The client's next request gets "not leader", and
     /// go-dqlite then searches for the leader again.
-    fn open_elsewhere(&mut self) -> Result<Response, Refusal> {
+    fn open_on_follower(&mut self) -> Result<Response, Refusal> {
         self.open = None;
-        if self.named_itself { Ok(Response::Db { id: 0 }) } else { Err(Failure::NotLeader.into()) }
+        if self.claimed_to_lead { Ok(Response::Db { id: 0 }) } else { Err(Failure::NotLeader.into()) }
     }
 }
 

@@ -32,7 +32,7 @@ fn name(database: &Text) -> &str {
 }
 
 /// Returns a destination of backups, without the credentials that a URL may have.
-fn shown(destination: &Text) -> &str {
+fn without_credentials(destination: &Text) -> &str {
     destination.as_str().unwrap_or_default().rsplit('@').next().unwrap_or_default()
 }
 
@@ -87,10 +87,10 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
             admin(format!("finish an import of {}", target.name))
         }
         Request::Schedule(ScheduleAction::Add(it)) => {
-            admin(format!("schedule backups of {} to {}", it.database, shown(&it.destination)))
+            admin(format!("schedule backups of {} to {}", it.database, without_credentials(&it.destination)))
         }
         Request::Schedule(ScheduleAction::Remove(database, destination)) => {
-            admin(format!("end the backups of {database} to {}", shown(destination)))
+            admin(format!("end the backups of {database} to {}", without_credentials(destination)))
         }
         Request::Supervise(request) => RequestNeed::AdminOfEach(&request.databases),
         Request::Checkpoint { .. } => admin("make a checkpoint".to_owned()),
@@ -112,7 +112,7 @@ impl DqliteConnection {
         match need_of(request) {
             RequestNeed::Nothing => {}
             // A statement uses up its request id, even if it is refused.
-            RequestNeed::OpenDatabase => self.check_role().inspect_err(|_| self.once = None)?,
+            RequestNeed::OpenDatabase => self.check_role().inspect_err(|_| self.request_id = None)?,
             RequestNeed::MayLackToken => Box::pin(self.client.require_before_token()).await?,
             RequestNeed::Unaudited(need) => _ = Box::pin(self.client.require(need)).await?,
             RequestNeed::AdminOfEach(databases) => {
@@ -138,11 +138,11 @@ impl DqliteConnection {
         self.session().map_or(Ok(()), |session| session.check_role())
     }
 
-    pub(super) fn show_token(&mut self, token: &str) {
+    pub(super) fn authenticate(&mut self, token: &str) {
         self.options.is_gate =
             self.client.origin == CallerOrigin::Member && token == gate_commits::TOKEN;
         if self.client.origin.heeds_token_of(&self.client.caller) {
-            self.client.caller.show_token(token);
+            self.client.caller.set_token(token);
             self.open.iter_mut().for_each(|open| open.session.authenticate(&self.client));
         }
     }

@@ -16,7 +16,7 @@ use crate::member::session::ended_because;
 
 /// The primary codes after which the client forgets its transaction: ABORT, NOMEM, INTERRUPT,
 /// IOERR, CORRUPT and FULL.
-const FORGETTING: [u64; 6] = [4, code::NOMEM, code::INTERRUPT, code::IOERR, code::CORRUPT, 13];
+const ROLLBACK_CODES: [u64; 6] = [4, code::NOMEM, code::INTERRUPT, code::IOERR, code::CORRUPT, 13];
 
 impl DqliteConnection {
     /// Call this before each request.
@@ -27,7 +27,7 @@ impl DqliteConnection {
 
     /// Returns the refusal that the client must get in place of `refusal`.
     pub(super) fn adapt_for_python(&mut self, refusal: Refusal) -> Refusal {
-        if !self.is_python_transaction || !FORGETTING.contains(&(refusal.code & 0xFF)) {
+        if !self.is_python_transaction || !ROLLBACK_CODES.contains(&(refusal.code & 0xFF)) {
             return refusal;
         }
         match refusal.code {

@@ -16,7 +16,7 @@ use quire_base::memory::Reservation;
 use quire_base::sql::{self, Control};
 use quire_client::wire::{self, BatchItem, DatabaseVersion, Params, Response, Text, Value, code};
 
-use super::deletion::NOTHING;
+use super::deletion::NO_OP;
 use super::{AnswerRest, DATABASE_ID, DqliteConnection, Refusal, RowsSink, SendState, put, text};
 
 impl DqliteConnection {
@@ -34,7 +34,7 @@ impl DqliteConnection {
             deletion = sql::pieces(sql).next().filter(|it| pragma::deletes_database(it.text));
         }
         let open = self.opened()?;
-        let (described, bytes) = open.session.describe(deletion.map_or(sql, |_| NOTHING)).await?;
+        let (described, bytes) = open.session.describe(deletion.map_or(sql, |_| NO_OP)).await?;
         let bytes = deletion.map_or(bytes, |piece| piece.start + piece.text.len());
         let (first, rest) = sql.split_at_checked(bytes).unwrap_or((sql, ""));
         if !tail && !sql::is_blank(rest) {
@@ -62,21 +62,21 @@ impl DqliteConnection {
 
     pub(super) async fn exec(
         &mut self,
-        once: Option<ClientRequestId>,
+        request_id: Option<ClientRequestId>,
         sql: &str,
         params: &Params,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
         if self.is_hosted() {
             // The box keeps the future small for all other nodes.
-            return Box::pin(self.exec_hosted(once, sql, params, cancel)).await;
+            return Box::pin(self.exec_hosted(request_id, sql, params, cancel)).await;
         }
-        self.exec_script(once, sql, params, cancel).await
+        self.exec_script(request_id, sql, params, cancel).await
     }
 
     pub(super) async fn exec_script(
         &mut self,
-        once: Option<ClientRequestId>,
+        request_id: Option<ClientRequestId>,
         sql: &str,
         params: &Params,
         cancel: &Cancel,
@@ -84,7 +84,7 @@ impl DqliteConnection {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
         let (has_sent_hello, is_python) = (self.version > 0, self.is_python_transaction);
         let session = &mut self.opened()?.session;
-        let ran = match session.execute(sql, || values(params), once, cancel).await {
+        let ran = match session.execute(sql, || values(params), request_id, cancel).await {
             // After such codes as "disk full", dqlite's Python client forgets its transaction, and
             // its next `commit()` succeeds. Our own clients need the real code, to avoid a retry.
             Err(Failed(failure))
@@ -112,7 +112,7 @@ impl DqliteConnection {
 
     pub(super) async fn query(
         &mut self,
-        once: Option<ClientRequestId>,
+        request_id: Option<ClientRequestId>,
         sql: &str,
         params: &Params,
         cancel: &Cancel,
@@ -126,11 +126,11 @@ impl DqliteConnection {
         let mut may_repeat = session.is_plain();
         let answer = loop {
             let sink = RowsSink::new(extensions, session.record.account());
-            match session.query(sql, values(params)?, once, cancel, sink).await {
+            match session.query(sql, values(params)?, request_id, cancel, sink).await {
                 // The database was replaced during the query. A client that uses only this member
                 // would not retry after "not leader", so the node does.
                 Err(Failed(Failure::NotLeader))
-                    if may_repeat && session.met_replacement::<()>(&Err(Failure::NotLeader)) =>
+                    if may_repeat && session.failed_by_replacement::<()>(&Err(Failure::NotLeader)) =>
                 {
                     may_repeat = false
                 }
@@ -152,7 +152,7 @@ impl DqliteConnection {
         out: &mut BytesMut,
     ) -> Result<SendState, Refusal> {
         // The batch uses up its request id, even if it fails.
-        let once = self.once.take();
+        let request_id = self.request_id.take();
         self.check_open(database)?;
         if self.is_hosted() {
             self.recreate_if_deleted().await?;
@@ -165,10 +165,10 @@ impl DqliteConnection {
             Ok(BatchStatement { sql, params, changes: *changes, may_return })
         });
         let statements = statements.collect::<Result<Vec<_>, Refusal>>()?;
-        let extensions = RowExtensions { takes_nul: true, ..RowExtensions::default() };
+        let extensions = RowExtensions { accepts_nul: true, ..RowExtensions::default() };
         let sink = RowsSink::new(extensions, self.record.account());
         let sql_at = |at: usize| items.get(at)?.sql.as_str();
-        let answer = self.opened()?.session.batch(statements, sql_at, once, cancel, sink).await;
+        let answer = self.opened()?.session.batch(statements, sql_at, request_id, cancel, sink).await;
         self.rows(answer, cancel, out)
     }
 
@@ -186,7 +186,7 @@ impl DqliteConnection {
             }
             Ok(QueryAnswer::Done(_, sink)) => match sink.finish() {
                 Ok((messages, held)) => {
-                    (*out, self.sending) = (messages, Some(held));
+                    (*out, self.answer_memory) = (messages, Some(held));
                     Ok(SendState::All)
                 }
                 Err(error) => Ok(SendState::Failed(io::Error::new(InvalidData, error))),
@@ -236,7 +236,7 @@ impl DqliteConnection {
 
     /// Charges the `bytes` of a decoded request, which can be larger than its frame.
     fn hold_decoded(&self, bytes: usize) -> Result<Option<Reservation>, Refusal> {
-        let held = memory::request_charge(bytes).map(|bytes| self.record.account().hold(bytes));
+        let held = memory::request_charge(bytes).map(|bytes| self.record.account().reserve(bytes));
         held.transpose().map_err(|why| Refusal::new(code::NOMEM, why))
     }
 }

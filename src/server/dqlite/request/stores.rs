@@ -116,14 +116,14 @@ impl DqliteConnection {
         }
         self.client.member().try_to_catch_up().await;
         self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));
-        let piece = self.record.account().hold(limits::DUMP_PIECE_BYTES as u64);
+        let piece = self.record.account().reserve(limits::DUMP_PIECE_BYTES as u64);
         let piece = piece.map_err(|why| Refusal::new(code::NOMEM, why))?;
         let (dumping, head) = DumpStream::begin(&self.known_store(name)?)?;
         if with_digest {
             put(out, &self.digest_of(dumping.snapshot.store(), dumping.snapshot.point()));
         }
         out.extend_from_slice(&head);
-        (self.sending, self.more) = (Some(piece), Some(AnswerRest::Dump(dumping)));
+        (self.answer_memory, self.more) = (Some(piece), Some(AnswerRest::Dump(dumping)));
         Ok(SendState::Part)
     }
 

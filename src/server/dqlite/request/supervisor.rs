@@ -22,7 +22,7 @@ impl DqliteConnection {
         let answer = match action {
             SupervisorAction::Take { machine } => {
                 let machine = machine.to_string_lossy();
-                let taken = supervisors::take(member, supervisor, &names, &machine).await;
+                let taken = supervisors::acquire(member, supervisor, &names, &machine).await;
                 // A standby supervisor polls several times a second, so only a success is audited.
                 taken.inspect(|_| self.audit_each("take the lease of", &names))
             }

@@ -50,15 +50,15 @@ impl StreamRunner {
         }
 
         let (mut succeeded, mut errors) = (Vec::new(), Vec::new());
-        let mut held = self.stream.session.session.record.account().hold_nothing();
+        let mut held = self.stream.session.session.record.account().empty_reservation();
         for (at, step) in batch.steps.iter().enumerate() {
             self.check_usable()?;
             let is_autocommit = !self.stream.session.session.client_has_transaction();
             let comma = if at == 0 { "" } else { "," };
-            let shown =
+            let result_form =
                 if as_entries { ResultForm::Entries(at) } else { ResultForm::Between(comma, "") };
             let done = match step.condition.iter().all(|it| it.holds(&succeeded, is_autocommit)) {
-                true => Some(self.execute(&step.stmt, shown, out).await),
+                true => Some(self.execute(&step.stmt, result_form, out).await),
                 false => None,
             };
             if let Some(problem) = self.broken.clone() {

@@ -40,7 +40,7 @@ use quire_base::memory::{Account, Reservation};
 
 use super::transport::Reply;
 use crate::server::client::one_shot::late::{CLOSE_WAIT_MAX, StreamLeftover};
-use crate::server::client::one_shot::order::RequestTurn;
+use crate::server::client::one_shot::order::OrderGuard;
 
 /// Interval of the empty requests that keep a baton valid.
 const RENEW_EVERY: Duration = Duration::from_secs(limits::STREAM_IDLE_MAX.as_secs() / 3);
@@ -54,7 +54,7 @@ pub(super) struct LaneJob {
     pub permit: OwnedSemaphorePermit,
     /// The memory that is charged for the request.
     pub held: Reservation,
-    pub turn: RequestTurn,
+    pub order_guard: OrderGuard,
 }
 
 /// Returns the answer to a request that has no result.
@@ -89,7 +89,7 @@ enum State {
     /// There is none. A new session would behave like this stream.
     Blank,
     /// This lane has it, on the leader.
-    Here { run: Box<StreamRunner>, _permit: Option<ConnectionPermit> },
+    Local { run: Box<StreamRunner>, _permit: Option<ConnectionPermit> },
     /// It is reached by HTTP requests with this baton.
     Baton(String),
     /// It has ended with this error.
@@ -102,12 +102,12 @@ pub(super) struct Lane {
     state: State,
     /// The lines of an open cursor.
     cursor: Option<AnswerBody>,
-    one_shot: StreamLeftover,
+    leftover: StreamLeftover,
 }
 
 impl Lane {
-    pub(super) fn new(call: HttpRequest, account: Arc<Account>, one_shot: StreamLeftover) -> Lane {
-        Lane { call, account, state: State::Blank, cursor: None, one_shot }
+    pub(super) fn new(call: HttpRequest, account: Arc<Account>, leftover: StreamLeftover) -> Lane {
+        Lane { call, account, state: State::Blank, cursor: None, leftover }
     }
 
     pub(super) async fn run(
@@ -125,7 +125,7 @@ impl Lane {
             // Look one request ahead. A setting has no effect if the stream closes right after it,
             // so such a request waits briefly for a `close_stream` that is still on its way.
             next = jobs.try_recv().ok();
-            let leaves_state = !job.turn.leftovers.is_empty();
+            let leaves_state = !job.order_guard.leftovers.is_empty();
             if leaves_state && next.is_none() {
                 next = tokio::time::timeout(CLOSE_WAIT_MAX, jobs.next()).await.ok().flatten();
             }
@@ -134,8 +134,8 @@ impl Lane {
 
             // If the stream closes later with this state unused, the socket's next write must fail.
             if leaves_state && !closes_next {
-                self.one_shot.record(&job.turn.leftovers);
-                job.turn.mark_open();
+                self.leftover.record(&job.order_guard.leftovers);
+                job.order_guard.mark_open();
             }
 
             let reply = self.answer(job, closes_next).await;
@@ -154,9 +154,9 @@ impl Lane {
             let may_renew = self.cursor.is_none() && is_within_limit;
 
             let state = &mut self.state;
-            let needs_care = async {
+            let idle_event = async {
                 match state {
-                    State::Here { run, .. } => run.supervise_idle().await,
+                    State::Local { run, .. } => run.supervise_idle().await,
                     State::Baton(baton) if may_renew && !is_replaceable(baton) => {
                         tokio::time::sleep(RENEW_EVERY).await;
                     }
@@ -166,10 +166,10 @@ impl Lane {
             tokio::select! {
                 biased;
                 job = jobs.next() => return job,
-                () = needs_care => idle_at_renewal += RENEW_EVERY,
+                () = idle_event => idle_at_renewal += RENEW_EVERY,
             }
 
-            if let State::Here { .. } = self.state {
+            if let State::Local { .. } = self.state {
                 // The supervision of a session returns only when an operator has ended it.
                 self.state = State::Failed(json!(StreamEnd::ByOperator.problem()));
                 continue;
@@ -184,21 +184,21 @@ impl Lane {
     /// Runs a request, and returns its answer. `closes_next` is true when the stream's next request
     /// is `close_stream`.
     async fn answer(&mut self, job: LaneJob, closes_next: bool) -> Reply {
-        let LaneJob { id, request, call, permit, held, mut turn } = job;
+        let LaneJob { id, request, call, permit, held, mut order_guard } = job;
 
         // After a new hello, the request runs with the rights of the new token.
         if !call.is_same(&self.call) {
-            if let State::Here { run, .. } = &mut self.state {
+            if let State::Local { run, .. } = &mut self.state {
                 run.authenticate(&call.client);
             }
             self.call = call;
         }
 
         // The field `type` comes last, because the request can still fail after its first rows.
-        let mut out = Output::whole(self.account.hold_nothing());
+        let mut out = Output::whole(self.account.empty_reservation());
         out.put_json(r#"{"request_id":"#, &id, ",");
 
-        let refusal = turn.wait().await.err().map(Problem::from);
+        let refusal = order_guard.wait().await.err().map(Problem::from);
         let ran = match (request.kind, &self.state) {
             // These requests succeed even on a stream that has failed.
             (RequestKind::CloseStream, _) => {
@@ -230,8 +230,8 @@ impl Lane {
         if ran.is_err() {
             // The client gets this error, so no later write needs to report the lost state. But the
             // writes that it has sent already must fail.
-            self.one_shot.mark_used();
-            turn.fail_waiting_writes();
+            self.leftover.mark_used();
+            order_guard.fail_waiting_writes();
         }
 
         out.put(r#""type":"response_ok"}"#);
@@ -268,7 +268,7 @@ impl Lane {
             self.try_open_here().await?;
         }
 
-        if let State::Here { run, .. } = &mut self.state {
+        if let State::Local { run, .. } = &mut self.state {
             if let Some(baton) = run.baton_after_lost_leader() {
                 // The baton tells the next leader what the session had, such as a transaction.
                 self.state = State::Baton(baton);
@@ -301,10 +301,10 @@ impl Lane {
         if let Ok(mut session) =
             JsonSession::open(&call.client, &name, call.session_options()).await
         {
-            session.serve(call);
+            session.prepare_for(call);
             let is_new = true;
             let run = Box::new(StreamRunner::new(HranaStream::new(session, None), is_new));
-            self.state = State::Here { run, _permit: permit };
+            self.state = State::Local { run, _permit: permit };
         }
         Ok(())
     }
@@ -362,8 +362,8 @@ impl Lane {
 
     /// Returns the stream's baton. A session of this lane becomes a stream that has one.
     fn baton(&mut self) -> Result<Option<String>, Problem> {
-        if let State::Here { .. } = self.state
-            && let State::Here { run, .. } = std::mem::replace(&mut self.state, State::Blank)
+        if let State::Local { .. } = self.state
+            && let State::Local { run, .. } = std::mem::replace(&mut self.state, State::Blank)
         {
             let ticket = self.call.services().streams.reserve(&self.call.client)?;
             self.state = State::Baton(run.into_baton(ticket));
@@ -479,7 +479,7 @@ impl AnswerBody {
     async fn of(answer: HttpResult, account: &Arc<Account>) -> Result<AnswerBody, LaneError> {
         let (head, body) = answer?.into_parts();
         let mut body =
-            AnswerBody { body, unread: Vec::new(), used: 0, held: account.hold_nothing() };
+            AnswerBody { body, unread: Vec::new(), used: 0, held: account.empty_reservation() };
         if head.status.is_success() {
             return Ok(body);
         }

@@ -57,16 +57,16 @@ pub(super) enum SocketEnd {
     /// The client has gone, or does not read.
     Gone,
     /// The client has broken the protocol or a limit.
-    Wrong(String),
+    Violation(String),
     /// The hello has failed, with this last message.
     Refused(String),
     /// The node stops, or needs the connection for another client.
-    Away(&'static str),
+    GoingAway(&'static str),
 }
 
 impl SocketEnd {
-    pub(super) fn wrong(why: &str) -> SocketEnd {
-        SocketEnd::Wrong(why.to_owned())
+    pub(super) fn violation(why: &str) -> SocketEnd {
+        SocketEnd::Violation(why.to_owned())
     }
 }
 
@@ -125,7 +125,7 @@ pub(super) async fn run(call: &HttpRequest, upgrade: OnUpgrade) -> Option<()> {
     let bytes_max = call.context().frame_bytes_max;
     let (from, to) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
     let arrived = Arc::new(AtomicUsize::new(0));
-    let held = account.hold_nothing();
+    let held = account.empty_reservation();
     let io = tokio::io::join(MeteredReader { from, arrived: arrived.clone(), held }, to);
 
     // Until the hello has shown who the client is, it gets little memory and little time.
@@ -206,8 +206,8 @@ async fn write(
 async fn close(mut sink: SplitSink<WebSocket, Message>, closing: SocketEnd) -> Option<()> {
     let (code, why) = match &closing {
         SocketEnd::Gone => return sink.flush().await.ok(),
-        SocketEnd::Wrong(why) => (CloseCode::POLICY_VIOLATION, why.as_str()),
-        SocketEnd::Away(why) => (CloseCode::GOING_AWAY, *why),
+        SocketEnd::Violation(why) => (CloseCode::POLICY_VIOLATION, why.as_str()),
+        SocketEnd::GoingAway(why) => (CloseCode::GOING_AWAY, *why),
         SocketEnd::Refused(last) => {
             sink.feed(Message::text(last.clone())).await.ok()?;
             (CloseCode::POLICY_VIOLATION, "the hello was refused")
@@ -235,10 +235,10 @@ impl Reader {
             return Err(SocketEnd::Gone);
         }
         if message.is_binary() {
-            return Err(SocketEnd::wrong("messages must be JSON in text frames"));
+            return Err(SocketEnd::violation("messages must be JSON in text frames"));
         }
         if message.as_payload().len() > self.bytes_max {
-            return Err(SocketEnd::Wrong(format!(
+            return Err(SocketEnd::Violation(format!(
                 "a message has at most {} bytes (limits.frame_bytes)",
                 self.bytes_max
             )));

@@ -51,17 +51,17 @@ enum AttemptStatus {
 /// An attempt that runs on this member. The request and its session share it.
 pub(crate) struct RunningAttempt {
     attempt: RelayAttempt,
-    verdict: Mutex<AttemptStatus>,
+    status: Mutex<AttemptStatus>,
 }
 
 impl RunningAttempt {
     pub(crate) fn new(attempt: RelayAttempt) -> Arc<RunningAttempt> {
-        Arc::new(RunningAttempt { attempt, verdict: Mutex::new(AttemptStatus::Open) })
+        Arc::new(RunningAttempt { attempt, status: Mutex::new(AttemptStatus::Open) })
     }
 
     /// True when the client must not get the answer of this attempt.
     pub(crate) fn is_declined(&self) -> bool {
-        match *self.verdict.lock() {
+        match *self.status.lock() {
             // A retry's error would hide that an earlier attempt can still commit.
             AttemptStatus::Open => self.attempt.is_repeat,
             AttemptStatus::Committed => false,

@@ -26,7 +26,7 @@ use crate::server::context::ConnectionContext;
 use quire_base::{NodeId, limits};
 
 /// Header of `/livez`. Without it, a follower of release 0.17 adds no ids to forwarded writes.
-pub(crate) const HONOURS_HEADER: &str = "quire-attempts";
+pub(crate) const HONOURS_IDS_HEADER: &str = "quire-attempts";
 
 /// Header of `/livez`: this member honours `Idempotency-Key` for Hrana, unlike release 0.17.
 pub(crate) const HRANA_KEYS_HEADER: &str = "quire-hrana-keys";
@@ -64,7 +64,7 @@ const NO_LEADER_MAX: Duration =
 #[derive(Clone)]
 pub(crate) struct MemberLink {
     pub to: Recipient,
-    pub takes_hrana_keys: bool,
+    pub honours_hrana_keys: bool,
     sender: SendRequest<Full<Bytes>>,
     /// Time that the first `/livez` took, up to [`ROUND_TRIP_MAX`].
     round_trip: Duration,
@@ -92,7 +92,7 @@ pub(crate) struct Recipient {
 }
 
 /// Waits until another member leads instead of `to`, or none has led for [`NO_LEADER_MAX`].
-async fn replaced(context: &ConnectionContext, to: Recipient) {
+async fn wait_until_replaced(context: &ConnectionContext, to: Recipient) {
     if !to.is_leader {
         return std::future::pending().await;
     }
@@ -108,7 +108,7 @@ async fn replaced(context: &ConnectionContext, to: Recipient) {
 }
 
 /// True if `to` is addressed as the leader, but this member has lost contact with its leader.
-fn is_unheard(context: &ConnectionContext, to: Recipient) -> bool {
+fn is_out_of_contact(context: &ConnectionContext, to: Recipient) -> bool {
     to.is_leader && context.member.time_without_leader().is_some()
 }
 
@@ -130,15 +130,15 @@ impl Forwarder {
     ) -> Result<MemberLink, RelayError> {
         if let Some(link) = self.open_link(to) {
             // The outcome of a request to a frozen leader would be unknown.
-            if is_unheard(context, to) && Box::pin(is_frozen(link.clone())).await {
+            if is_out_of_contact(context, to) && Box::pin(is_frozen(link.clone())).await {
                 return Err(RelayError::NotExecuted);
             }
             return Ok(link);
         }
         let connect = timeout(CONNECT_MAX, Box::pin(self.connect(context, to)));
         let too_late = async {
-            if !is_unheard(context, to) {
-                replaced(context, to).await;
+            if !is_out_of_contact(context, to) {
+                wait_until_replaced(context, to).await;
             }
             sleep(LIVE_MAX).await;
         };
@@ -172,7 +172,7 @@ impl Forwarder {
     /// Waits until `to` does not lead any more, and does not answer.
     pub(crate) async fn wait_until_frozen(&self, context: &ConnectionContext, to: Recipient) {
         loop {
-            replaced(context, to).await;
+            wait_until_replaced(context, to).await;
             sleep(REPLACED_WAIT).await;
             // A connection that is closing ends its requests by itself.
             if let Some(link) = self.open_link(to)
@@ -202,7 +202,7 @@ impl Forwarder {
         }
         let listed = context.member.leadership().members.into_iter().find(|it| it.id == to.id)?;
         let address = context.member.network().address_of(to.id).unwrap_or(listed.address);
-        let stream = context.members.dial(&address).await.ok()?;
+        let stream = context.member_dialer.dial(&address).await.ok()?;
         let mut builder = Builder::new(TokioExecutor::new());
         builder
             .timer(TokioTimer::new())
@@ -216,8 +216,8 @@ impl Forwarder {
         let asked = Instant::now();
         let live = sender.send_request(livez()).await.ok()?;
         let round_trip = asked.elapsed().min(ROUND_TRIP_MAX);
-        let takes_hrana_keys = live.headers().contains_key(HRANA_KEYS_HEADER);
-        let link = MemberLink { to, takes_hrana_keys, sender, round_trip };
+        let honours_hrana_keys = live.headers().contains_key(HRANA_KEYS_HEADER);
+        let link = MemberLink { to, honours_hrana_keys, sender, round_trip };
         let mut links = self.links.lock();
         links.retain(|_, link| !link.sender.is_closed());
         links.insert(to.id, link.clone());

@@ -18,10 +18,10 @@ pub(crate) enum RepeatRule {
     WithKey,
     /// A request id of the follower prevents a second execution.
     WithId,
-    /// As `WithKey`, but a leader of release 0.17 ignores the key. `takes_id`: without that key,
+    /// As `WithKey`, but a leader of release 0.17 ignores the key. `falls_back_to_id`: without that key,
     /// the request would be `WithId`.
     WithHranaKey {
-        takes_id: bool,
+        falls_back_to_id: bool,
     },
 }
 
@@ -98,7 +98,7 @@ impl RepeatRule {
                 needs == Precondition::Transaction || (is_inside && needs == Precondition::Success);
             forbids_writes |=
                 pragma::setting(sql).is_some_and(|it| it.name() == "query_only" && it.is_on);
-            keys.follow(sql, phase == Phase::Inside);
+            keys.track(sql, phase == Phase::Inside);
             match (phase, SqlEffect::of(sql)) {
                 (_, SqlEffect::Setting) | (Phase::Inside, SqlEffect::Read) => {}
                 (_, SqlEffect::Read) => reads_outside = true,

@@ -70,10 +70,10 @@ impl Attempts {
         let repeat = match repeat {
             // All attempts must have the same id: either the client's key, or that of this member.
             RepeatRule::WithHranaKey { .. } if self.earlier_key.is_some() => RepeatRule::WithId,
-            RepeatRule::WithHranaKey { .. } if link.takes_hrana_keys => repeat,
+            RepeatRule::WithHranaKey { .. } if link.honours_hrana_keys => repeat,
             RepeatRule::WithHranaKey { .. } if self.may_have_run => return Some(Err(unknown())),
-            RepeatRule::WithHranaKey { takes_id: true } => RepeatRule::WithId,
-            RepeatRule::WithHranaKey { takes_id: false } => RepeatRule::Never,
+            RepeatRule::WithHranaKey { falls_back_to_id: true } => RepeatRule::WithId,
+            RepeatRule::WithHranaKey { falls_back_to_id: false } => RepeatRule::Never,
             repeat => repeat,
         };
         let has_hrana_key = matches!(repeat, RepeatRule::WithHranaKey { .. });
@@ -118,13 +118,13 @@ impl HttpRequest {
         self.at_leader_repeating(|| RepeatRule::Never, here).await
     }
 
-    /// Like [`HttpRequest::at_leader`], for a request with SQL. `judge` returns whether that SQL
+    /// Like [`HttpRequest::at_leader`], for a request with SQL. `repeat_rule` returns whether that SQL
     /// may be retried. The session of `here` must call [`JsonSession::serve`].
     ///
     /// [`JsonSession::serve`]: crate::server::http::statement::JsonSession::serve
     pub(crate) async fn at_leader_repeating<F: Future<Output = HttpResult>>(
         &self,
-        judge: impl Fn() -> RepeatRule,
+        repeat_rule: impl Fn() -> RepeatRule,
         here: impl Fn() -> F,
     ) -> HttpResult {
         let member = self.member();
@@ -142,11 +142,11 @@ impl HttpRequest {
                 // The follower that has sent the first attempt may be the next leader itself.
                 let running = received.or(attempts.repeat()).map(RunningAttempt::new);
                 self.attempt.lock().clone_from(&running);
-                self.unlist();
+                self.remove_from_session_list();
                 let answer = tokio::select! {
                     biased;
                     answer = here() => answer,
-                    () = self.wait_to_give_up(&judge) => Err(Problem::not_leader()),
+                    () = self.wait_to_give_up(&repeat_rule) => Err(Problem::not_leader()),
                 };
                 match answer {
                     Err(refused) if refused.code == NOT_LEADER => problem = refused,
@@ -158,7 +158,7 @@ impl HttpRequest {
                 }
             } else if let Some((leader, _)) = member.leadership().leader {
                 let repeat =
-                    *repeat.get_or_insert_with(|| self.repeat_of_route().unwrap_or_else(&judge));
+                    *repeat.get_or_insert_with(|| self.repeat_of_route().unwrap_or_else(&repeat_rule));
                 if let Some(answer) = Box::pin(attempts.send(self, leader, repeat)).await {
                     break answer;
                 }
@@ -186,7 +186,7 @@ impl HttpRequest {
                 }
                 break Err(problem);
             }
-            let pause = Box::pin(self.unless_ended(tokio::time::sleep(LEADER_PAUSE)));
+            let pause = Box::pin(self.unless_terminated(tokio::time::sleep(LEADER_PAUSE)));
             if let Err(ended) = pause.await {
                 break Err(ended);
             }
@@ -200,9 +200,9 @@ impl HttpRequest {
 
     /// On a leader that loses its quorum: waits for as long as a request waits for a leader. Never
     /// ends for a request that may commit, because its outcome would be unknown.
-    async fn wait_to_give_up(&self, judge: impl Fn() -> RepeatRule) {
+    async fn wait_to_give_up(&self, repeat_rule: impl Fn() -> RepeatRule) {
         self.member().wait_without_leader(limits::HTTP_LEADER_WAIT_MAX).await;
-        if self.repeat_of_route().unwrap_or_else(judge) != RepeatRule::Freely {
+        if self.repeat_of_route().unwrap_or_else(repeat_rule) != RepeatRule::Freely {
             std::future::pending().await
         }
     }
@@ -214,7 +214,7 @@ impl HttpRequest {
             ResendRule::WithKey if self.head.headers.contains_key(KEY_HEADER) => {
                 Some(RepeatRule::WithKey)
             }
-            ResendRule::WithKey | ResendRule::AsHandlerSays => None,
+            ResendRule::WithKey | ResendRule::HandlerDecides => None,
         }
     }
 
@@ -285,7 +285,7 @@ impl HttpRequest {
             return Err(RelayError::NotExecuted);
         }
         let Services { forwarder, context, .. } = self.services();
-        let link = self.unless_ended(forwarder.link(context, to)).await;
+        let link = self.unless_terminated(forwarder.link(context, to)).await;
         link.unwrap_or(Err(RelayError::NotExecuted))
     }
 
@@ -339,7 +339,7 @@ impl HttpRequest {
         let request = self.to_member(attempt).ok_or(RelayError::NotExecuted)?;
         let Services { forwarder, context, .. } = self.services();
         let to = link.to;
-        let sent = self.unless_ended(forwarder.send(context, link, request));
+        let sent = self.unless_terminated(forwarder.send(context, link, request));
         let (head, mut body) = sent.await.unwrap_or(Err(RelayError::Lost))?.into_parts();
         if head.headers.get(CODE_HEADER).is_some_and(|code| code == NOT_LEADER) {
             return Err(RelayError::NotExecuted);
@@ -354,7 +354,7 @@ impl HttpRequest {
                     () = forwarder.wait_until_frozen(context, to) => None,
                 }
             };
-            let whole = self.unless_ended(whole).await.ok().flatten().ok_or(RelayError::Lost)?;
+            let whole = self.unless_terminated(whole).await.ok().flatten().ok_or(RelayError::Lost)?;
             Response::new(Body::from(whole.to_bytes()))
         } else {
             // A task streams a long answer. So the request can end while its client does not read.
@@ -372,10 +372,10 @@ impl HttpRequest {
                             () = &mut frozen => Err(unknown()),
                         }
                     };
-                    let Some(frame) = call.unless_ended(next).await?? else { break };
+                    let Some(frame) = call.unless_terminated(next).await?? else { break };
                     let piece = frame.map_err(Problem::unknown)?.into_data();
                     out.bytes = piece.unwrap_or_default().into();
-                    call.unless_ended(out.flush()).await??;
+                    call.unless_terminated(out.flush()).await??;
                 }
                 Ok(out)
             };

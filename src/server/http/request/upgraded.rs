@@ -19,7 +19,7 @@ impl HttpRequest {
     /// Has the connection's task run `work` once the answer has upgraded the connection.
     pub(crate) fn continue_with(&self, work: BoxFuture<'static, ()>) {
         // A connection is upgraded once.
-        let _ = self.connection.next.try_send(work);
+        let _ = self.connection.after_upgrade.try_send(work);
     }
 
     /// Waits until the node stops, evicts this idle connection, or finds no leader for it. A proxy
@@ -28,7 +28,7 @@ impl HttpRequest {
         tokio::select! {
             biased;
             () = self.stopped() => "the node stops",
-            () = self.connection.permit.state().closed() => CLOSED_FOR_ANOTHER,
+            () = self.connection.permit.state().evicted() => CLOSED_FOR_ANOTHER,
             () = self.connection.found_no_leader.notified() => "this member has no leader",
         }
     }
@@ -39,7 +39,7 @@ impl HttpRequest {
         if let Some(token) =
             token.filter(|it| !it.is_empty() && client.origin.heeds_token_of(&client.caller))
         {
-            client.caller.show_token(token);
+            client.caller.set_token(token);
         }
         self.derive(client, Request::new(Body::empty()))
     }

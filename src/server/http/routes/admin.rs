@@ -18,7 +18,7 @@ use quire_cli::api::answers::{
 use quire_client::ScheduleStatus;
 
 /// Has the leader write `line` to the audit log and run `change`. Answers with its result.
-pub(super) async fn act<T: Serialize, F>(
+pub(super) async fn run_audited<T: Serialize, F>(
     call: &HttpRequest,
     line: String,
     change: impl Fn() -> F,
@@ -89,7 +89,7 @@ pub(super) async fn drop_database(call: HttpRequest) -> HttpResult {
         let has_removed = !roles.is_empty() || !tokens.is_empty();
         Ok(has_removed.then(|| json!({ "removed_roles": roles, "removed_tokens": tokens })))
     };
-    act(&call, operation.audit_line, drop).await
+    run_audited(&call, operation.audit_line, drop).await
 }
 
 pub(super) async fn bring_grants_back(call: HttpRequest) -> HttpResult {
@@ -98,7 +98,7 @@ pub(super) async fn bring_grants_back(call: HttpRequest) -> HttpResult {
     let bring = || async {
         Ok(RestoredGrants { count: databases::bring_grants_back(call.context(), &name).await? })
     };
-    act(&call, format!("bring back the roles and tokens of the dropped {name}"), bring).await
+    run_audited(&call, format!("bring back the roles and tokens of the dropped {name}"), bring).await
 }
 
 pub(super) async fn list_users(call: HttpRequest) -> HttpResult {
@@ -112,7 +112,7 @@ pub(super) async fn list_users(call: HttpRequest) -> HttpResult {
 
 pub(super) async fn export_accounts(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
-    act(&call, "export the users".to_owned(), || call.context().access.export_accounts()).await
+    run_audited(&call, "export the users".to_owned(), || call.context().access.export_accounts()).await
 }
 
 pub(super) async fn import_accounts(call: HttpRequest) -> HttpResult {
@@ -125,7 +125,7 @@ pub(super) async fn import_accounts(call: HttpRequest) -> HttpResult {
         Ok(AccessChange { token: None, warning: warning.map(str::to_owned) })
     };
     let and = if is_on { ", and turn access control on" } else { "" };
-    act(&call, format!("import {} users{and}", accounts.users.len()), import).await
+    run_audited(&call, format!("import {} users{and}", accounts.users.len()), import).await
 }
 
 pub(super) async fn put_user(call: HttpRequest) -> HttpResult {
@@ -139,13 +139,13 @@ pub(super) async fn put_user(call: HttpRequest) -> HttpResult {
         (false, true) => ExpectedUser::Existing,
         _ => ExpectedUser::Any,
     };
-    act(&call, line, || call.context().access.put_user(name, &change, expected)).await
+    run_audited(&call, line, || call.context().access.put_user(name, &change, expected)).await
 }
 
 pub(super) async fn remove_user(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let name = call.variable("name");
-    act(&call, format!("remove the user {name}"), || call.context().access.remove_user(name)).await
+    run_audited(&call, format!("remove the user {name}"), || call.context().access.remove_user(name)).await
 }
 
 pub(super) async fn add_token(call: HttpRequest) -> HttpResult {
@@ -157,7 +157,7 @@ pub(super) async fn add_token(call: HttpRequest) -> HttpResult {
         let token = access.add_token(name, &scope).await?;
         Ok(AccessChange { token: Some(token), warning: scope.warning(&access.rules(), name) })
     };
-    act(&call, format!("make a token for the user {name}"), add).await
+    run_audited(&call, format!("make a token for the user {name}"), add).await
 }
 
 pub(super) async fn remove_token(call: HttpRequest) -> HttpResult {
@@ -165,7 +165,7 @@ pub(super) async fn remove_token(call: HttpRequest) -> HttpResult {
     // An operator may paste the whole token. Only its id may reach the log.
     let given = call.variable("id");
     let id = given.split('_').nth(1).unwrap_or(given);
-    act(&call, format!("remove the token {id}"), || call.context().access.remove_token(id)).await
+    run_audited(&call, format!("remove the token {id}"), || call.context().access.remove_token(id)).await
 }
 
 pub(super) async fn set_access(call: HttpRequest) -> HttpResult {
@@ -180,15 +180,15 @@ pub(super) async fn set_access(call: HttpRequest) -> HttpResult {
     let access = &call.context().access;
     let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
     let turn = || async {
-        Ok(AccessChange { token: access.turn(is_on).await?, warning: warning.map(str::to_owned) })
+        Ok(AccessChange { token: access.set_enabled(is_on).await?, warning: warning.map(str::to_owned) })
     };
-    act(&call, format!("turn access control {}", if is_on { "on" } else { "off" }), turn).await
+    run_audited(&call, format!("turn access control {}", if is_on { "on" } else { "off" }), turn).await
 }
 
 pub(super) async fn invite(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let invite = || async { Ok(Invitation { invitation: call.context().access.invite().await? }) };
-    act(&call, "invite a node".to_owned(), invite).await
+    run_audited(&call, "invite a node".to_owned(), invite).await
 }
 
 pub(super) async fn rename_certificate(call: HttpRequest) -> HttpResult {
@@ -202,18 +202,18 @@ pub(super) async fn rename_certificate(call: HttpRequest) -> HttpResult {
     let id = id.map_err(|_| Problem::bad_request("a node's id is a number"))?;
     let CertificateBody { name } = call.read_json().await?;
     let line = format!("demand a certificate for {name} from node {id}");
-    act(&call, line, || call.context().access.rename_certificate(id, &name)).await
+    run_audited(&call, line, || call.context().access.rename_certificate(id, &name)).await
 }
 
 pub(super) async fn confirm_copy(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let confirm =
         || async { Ok(ConfirmedCopy { confirmed: copies::confirm(call.member()).await? }) };
-    act(&call, "confirm that this copy has replaced its original".to_owned(), confirm).await
+    run_audited(&call, "confirm that this copy has replaced its original".to_owned(), confirm).await
 }
 
 pub(super) async fn clear_losses(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let clear = || async { Ok(ClearedLoss { cleared: losses::clear(call.member()).await? }) };
-    act(&call, "clear the record of lost writes".to_owned(), clear).await
+    run_audited(&call, "clear the record of lost writes".to_owned(), clear).await
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::admin::act;
+use super::admin::run_audited;
 use crate::access::AccessNeed;
 use crate::backup::history::requests::{self, Details};
 use crate::backup::history::settings::{self, ArchiveRequest, sets};
@@ -39,10 +39,10 @@ pub(super) async fn list(call: HttpRequest) -> HttpResult {
     .await
 }
 
-fn audit_line(what: &str, wish: &ArchiveRequest) -> String {
-    let keep = wish.keep_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
-    let every = wish.every_seconds.map(|seconds| format!(" every {seconds} s")).unwrap_or_default();
-    format!("archive {what} to {}{keep}{every}", wish.destination)
+fn audit_line(what: &str, request: &ArchiveRequest) -> String {
+    let keep = request.keep_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
+    let every = request.every_seconds.map(|seconds| format!(" every {seconds} s")).unwrap_or_default();
+    format!("archive {what} to {}{keep}{every}", request.destination)
 }
 
 pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
@@ -57,9 +57,9 @@ pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
     let ArchiveBody { destination, keep_seconds, every_seconds } = call.read_json().await?;
     let keeps_history = call.flag("keep_history")?;
-    let wish = ArchiveRequest { destination, keep_seconds, every_seconds, keeps_history };
-    let add = || settings::turn_on(call.member(), &name, &wish);
-    act(&call, audit_line(name.as_str(), &wish), add).await
+    let request = ArchiveRequest { destination, keep_seconds, every_seconds, keeps_history };
+    let add = || settings::turn_on(call.member(), &name, &request);
+    run_audited(&call, audit_line(name.as_str(), &request), add).await
 }
 
 /// Returns the database set of the path, such as `t_*`, if the client may manage archives. A path
@@ -94,9 +94,9 @@ pub(super) async fn add_rule(call: HttpRequest) -> HttpResult {
     }
 
     let keeps_history = call.flag("keep_history")?;
-    let wish = ArchiveRequest { destination, keep_seconds, every_seconds, keeps_history };
-    let add = || sets::turn_on(call.member(), &set, &wish, &except);
-    act(&call, audit_line(&in_words(&set), &wish), add).await
+    let request = ArchiveRequest { destination, keep_seconds, every_seconds, keeps_history };
+    let add = || sets::turn_on(call.member(), &set, &request, &except);
+    run_audited(&call, audit_line(&in_words(&set), &request), add).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
@@ -108,7 +108,7 @@ pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
             kept_seconds: None,
         })
     };
-    act(&call, format!("end the archive of {name}"), remove).await
+    run_audited(&call, format!("end the archive of {name}"), remove).await
 }
 
 pub(super) async fn end_rule(call: HttpRequest) -> HttpResult {
@@ -124,7 +124,7 @@ pub(super) async fn end_rule(call: HttpRequest) -> HttpResult {
     } else {
         format!("end the archives of {set}")
     };
-    act(&call, line, remove).await
+    run_audited(&call, line, remove).await
 }
 
 /// Returns the database of the path, if the client may read its history.
@@ -147,7 +147,7 @@ pub(super) async fn renew(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let name = admit_reader(&call).await?;
     let renew = || requests::renew(call.member(), &name);
-    act(&call, format!("renew the archive of {name}"), renew).await
+    run_audited(&call, format!("renew the archive of {name}"), renew).await
 }
 
 pub(super) async fn flush_set(call: HttpRequest) -> HttpResult {
@@ -194,5 +194,5 @@ pub(super) async fn set_keys(call: HttpRequest) -> HttpResult {
     let KeysBody { recipients } = call.read_json().await?;
     // A wrong key may be a private one, so the log gets none.
     let line = format!("encrypt backups and archives for {} keys", recipients.len());
-    act(&call, line, || settings::encrypt(call.member(), &recipients)).await
+    run_audited(&call, line, || settings::encrypt(call.member(), &recipients)).await
 }

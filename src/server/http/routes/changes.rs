@@ -26,12 +26,12 @@ use quire_base::{DatabaseName, Freshness, Permission, limits};
 use quire_cli::api::answers::ChangeLimits;
 
 /// Interval of the keep-alive comments on an idle event stream.
-pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);
+pub(super) const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
 
 /// Shortest time between two reads of one consumer. This batches a busy database's changes.
 pub(super) const READ_PAUSE: Duration = Duration::from_millis(2);
 
-const ENDS: &str = "SELECT recording, \
+const READ_BOUNDS: &str = "SELECT recording, \
     coalesce((SELECT position - length(change) FROM _quire_changes ORDER BY position \
     LIMIT 1), 0), \
     coalesce((SELECT max(position) FROM _quire_changes), 0) FROM _quire_changes_kept";
@@ -51,7 +51,7 @@ const EXPIRED: &str = "SELECT position, \
 /// Retention of the changes. A missing limit stays as it is.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct KeepLimits {
+struct RetentionLimits {
     keep_seconds: Option<u32>,
     keep_bytes: Option<u64>,
 }
@@ -61,7 +61,7 @@ pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
     let act = AdminAction::on_database(name.as_str(), Permission::Admin, "record the changes of");
     call.client.require(act.need).await?;
-    let KeepLimits { keep_seconds, keep_bytes } = call.read_json().await?;
+    let RetentionLimits { keep_seconds, keep_bytes } = call.read_json().await?;
     if !preupdate::IS_BUILT_IN {
         let why = "this node was built without SQLite's preupdate hook: see docs/changes.md";
         return Err(Problem::bad("REFUSED", why));
@@ -81,7 +81,7 @@ pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
         all.extend(limit.map(|it| format!("UPDATE _quire_changes_kept SET {column} = {it}")));
     }
     call.at_leader(|| async {
-        call.member().builds.check_voters_record().await?;
+        call.member().builds.check_voters_have_hook().await?;
         call.client.audit(&act);
         let mut session = tables::change(call.member(), &name, &all).await?;
         let kept = read(&mut session, "SELECT seconds, bytes FROM _quire_changes_kept", vec![]);
@@ -100,7 +100,7 @@ pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let all = CHANGES_TABLES.map(|(name, _)| format!("DROP TABLE IF EXISTS {name}"));
     let drop_tables = || async { tables::change(call.member(), &name, &all).await.map(drop) };
-    admin::act(&call, format!("stop recording the changes of {name}"), drop_tables).await
+    admin::run_audited(&call, format!("stop recording the changes of {name}"), drop_tables).await
 }
 
 struct ChangeConsumer {
@@ -142,7 +142,7 @@ async fn open_stream(call: &HttpRequest) -> HttpResult {
     let member = call.member();
     let mut session = tables::reader(member, &name).ok_or(Failure::NoDatabase(name.clone()))?;
     let [Value::Integer(recording), Value::Integer(oldest), Value::Integer(newest)] =
-        read(&mut session, ENDS, Vec::new()).await?.concat()[..]
+        read(&mut session, READ_BOUNDS, Vec::new()).await?.concat()[..]
     else {
         return Err(not_recorded(&name));
     };
@@ -261,7 +261,7 @@ impl ChangeConsumer {
         tokio::select! {
             biased;
             () = call.stopped() => {}
-            _ = call.unless_ended(self.follow(&mut out)) => {}
+            _ = call.unless_terminated(self.follow(&mut out)) => {}
         }
         Ok(out)
     }
@@ -271,12 +271,12 @@ impl ChangeConsumer {
         let mut rules = call.context().access.watch();
         let account = call.member().memory().open_account();
         let mut comments =
-            tokio::time::interval_at(tokio::time::Instant::now() + COMMENT_EVERY, COMMENT_EVERY);
+            tokio::time::interval_at(tokio::time::Instant::now() + KEEP_ALIVE_EVERY, KEEP_ALIVE_EVERY);
         loop {
             call.client.check(AccessNeed::On(name.as_str(), Permission::Read))?;
-            let next_version = self.session.watched()?.next_version();
+            let next_version = self.session.database_for_watch()?.next_version();
             let Some((events, end)) = self.read_next().await? else { return Ok(()) };
-            let held = account.hold(events.capacity() as u64)?;
+            let held = account.reserve(events.capacity() as u64)?;
             out.bytes = events;
             out.flush().await?;
             drop(held);

@@ -1,6 +1,6 @@
 //! `/db/NAME/concurrent`: the setting that makes each plain BEGIN of a database concurrent.
 
-use super::admin::act;
+use super::admin::run_audited;
 use crate::server::admin::tables;
 use crate::server::http::problem::HttpResult;
 use crate::server::http::request::HttpRequest;
@@ -22,5 +22,5 @@ async fn change(call: HttpRequest, what: &str, sql: String) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let all = [sql];
     let run = || async { tables::change(call.member(), &name, &all).await.map(drop) };
-    act(&call, format!("{what} {name}"), run).await
+    run_audited(&call, format!("{what} {name}"), run).await
 }

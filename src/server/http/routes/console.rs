@@ -34,7 +34,7 @@ pub(super) async fn page(
     // The links are relative, because a proxy may have removed a prefix from the path.
     let depth = slashes.map_or(0, |Extension(FinalSlashes(count))| count.min(FINAL_SLASHES_MAX));
     let page = page.replace("{root}", &"../".repeat(depth));
-    Ok(guarded(typed("text/html; charset=utf-8", page)))
+    Ok(with_security_headers(typed("text/html; charset=utf-8", page)))
 }
 
 pub(super) async fn file(path: Result<Path<Vec<String>>, PathRejection>) -> HttpResult {
@@ -48,10 +48,10 @@ pub(super) async fn file(path: Result<Path<Vec<String>>, PathRejection>) -> Http
         Some("svg") => "image/svg+xml",
         _ => "text/javascript; charset=utf-8",
     };
-    Ok(guarded(typed(content_type, text)))
+    Ok(with_security_headers(typed(content_type, text)))
 }
 
-fn guarded(mut response: Response) -> Response {
+fn with_security_headers(mut response: Response) -> Response {
     let headers = [
         (CONTENT_SECURITY_POLICY, POLICY),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),

@@ -32,7 +32,7 @@ use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
 use quire_base::memory::Reservation;
 use quire_base::{DatabaseId, DatabaseName, Permission, ReadLevel};
 
-use super::changes::{COMMENT_EVERY, READ_PAUSE, for_event_source, wants_events};
+use super::changes::{KEEP_ALIVE_EVERY, READ_PAUSE, for_event_source, wants_events};
 
 /// Interval of a stream's checks that this member has a leader. All streams share these checks.
 const LEADER_CHECK_EVERY: Duration = Duration::from_millis(400);
@@ -80,7 +80,7 @@ pub(super) async fn drop_log(call: HttpRequest) -> HttpResult {
     call.at_leader(|| async {
         call.catch_up().await?;
         let last_lost = match ResumeRecords::of(call.member(), &name) {
-            Some(notes) => Box::pin(notes.highest_earlier_number(id)).await.map_err(unread)?,
+            Some(records) => Box::pin(records.highest_earlier_number(id)).await.map_err(records_unavailable)?,
             None => 0,
         };
         let parsed =
@@ -91,19 +91,19 @@ pub(super) async fn drop_log(call: HttpRequest) -> HttpResult {
     .await
 }
 
-fn unread(error: anyhow::Error) -> Problem {
+fn records_unavailable(error: anyhow::Error) -> Problem {
     Problem::unavailable("UNAVAILABLE", error)
 }
 
 /// Lists the logs that the database had when it was restored or imported.
 pub(super) async fn list_restored_logs(call: HttpRequest) -> HttpResult {
     let name = call.admit_here().await?;
-    let notes = ResumeRecords::of(call.member(), &name).ok_or(Failure::NoDatabase(name))?;
+    let records = ResumeRecords::of(call.member(), &name).ok_or(Failure::NoDatabase(name))?;
 
     let mut logs = Vec::new();
-    for log in notes.imported_logs().await.map_err(unread)? {
+    for log in records.imported_logs().await.map_err(records_unavailable)? {
         // The log may have been dropped since.
-        let shared = Box::pin(notes.shared_with_replaced(&log)).await.unwrap_or_default();
+        let shared = Box::pin(records.shared_with_replaced(&log)).await.unwrap_or_default();
         logs.push(RestoredLog {
             kind: log.kind.to_string(),
             name: log.name,
@@ -214,8 +214,8 @@ async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) 
         return Err(problem);
     }
     if let Some(lost) = &mut refusal.lost
-        && let Some(notes) = ResumeRecords::of(call.member(), &call.database()?)
-        && let Ok(resume) = Box::pin(notes.resume(lost)).await
+        && let Some(records) = ResumeRecords::of(call.member(), &call.database()?)
+        && let Ok(resume) = Box::pin(records.resume(lost)).await
     {
         lost.resume = resume;
     }
@@ -228,7 +228,7 @@ async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) 
 
 async fn open_stream(call: &HttpRequest) -> HttpResult {
     let name = call.admit_here().await?;
-    call.unlist();
+    call.remove_from_session_list();
     let level = Some(ReadLevel::Local.into());
     let options =
         SessionOptions { replica: ReplicaChoice::Any, level, ..SessionOptions::default() };
@@ -268,7 +268,7 @@ impl EventSender {
     ) -> HttpResult {
         let (call, record) = (call.clone(), db.state.lock().await.json.session.record.clone());
         let content_type = if follower.is_some() { EVENTS } else { JSON };
-        let held = record.account().hold_nothing();
+        let held = record.account().empty_reservation();
         respond(content_type, move |out| {
             EventSender { call, db, record, held, out }.run(text, follower)
         })
@@ -310,7 +310,7 @@ impl EventSender {
     async fn follow(&mut self, mut follower: Follower, database: DatabaseId) -> Option<()> {
         let (call, db) = (self.call.clone(), self.db.clone());
         let (name, mut rules) = (call.database().ok()?, call.context().access.watch());
-        let mut comments = tokio::time::interval_at(Instant::now() + COMMENT_EVERY, COMMENT_EVERY);
+        let mut comments = tokio::time::interval_at(Instant::now() + KEEP_ALIVE_EVERY, KEEP_ALIVE_EVERY);
         loop {
             call.client.check(AccessNeed::On(name.as_str(), Permission::Read)).ok()?;
             let next_version = db.state.lock().await.json.session.watched().ok()?.next_version();

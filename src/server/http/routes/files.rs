@@ -50,7 +50,7 @@ fn reserve(call: &HttpRequest) -> Result<Reservation, Problem> {
     call.take_permit()?;
     // A node with little memory for clients can still make one transfer at a time.
     let account = call.member().memory().open_account();
-    Ok(account.hold(TRANSFER_BYTES.min(call.member().memory().bytes_max() / 3))?)
+    Ok(account.reserve(TRANSFER_BYTES.min(call.member().memory().bytes_max() / 3))?)
 }
 
 pub(super) async fn get_file(call: HttpRequest) -> HttpResult {
@@ -88,7 +88,7 @@ async fn download(call: HttpRequest, as_backup: bool) -> HttpResult {
     let send = |out| async move {
         let _held = held;
         let pages = Box::pin(pieces(snapshot));
-        call.unless_ended(send_pages(&call, &header, pages, as_backup, out)).await?
+        call.unless_terminated(send_pages(&call, &header, pages, as_backup, out)).await?
     };
     let response = respond(content_type, send).await?;
     Ok((AppendHeaders(headers), response).into_response())
@@ -194,7 +194,7 @@ async fn check_grants(
     call.catch_up().await?;
     let (roles, tokens) = call.context().access.rules().granted_on(name.as_str());
     let is_safe = call.flag("keep_tokens")? || (roles.is_empty() && tokens.is_empty());
-    if is_safe || grants::are_for(call.member(), name, backup).await? {
+    if is_safe || grants::match_backup(call.member(), name, backup).await? {
         return Ok(());
     }
     Err(refused(format!(
@@ -262,7 +262,7 @@ async fn admit_upload(
 fn body_pieces(call: &HttpRequest) -> PieceStream {
     let start = (call.clone(), call.take_body());
     Box::pin(futures::stream::try_unfold(start, |(call, mut body)| async move {
-        let piece = call.unless_ended(body.next()).await.and_then(|piece| piece);
+        let piece = call.unless_terminated(body.next()).await.and_then(|piece| piece);
         Ok(piece.map_err(|problem| anyhow!(problem.message))?.map(|piece| (piece, (call, body))))
     }))
 }
@@ -307,7 +307,7 @@ async fn import(
         let members = call.member().leadership().members.into_iter();
         let addresses =
             members.map(|member| quire_base::address::for_members(&member.address).to_owned());
-        let dial = call.context().members.clone();
+        let dial = call.context().member_dialer.clone();
         let options = Options { dial, call_timeout: STEP_MAX, create: false, ..Options::default() };
         let bytes = u64::from(target.pages) * u64::from(target.page_size);
         let client = Client::new(addresses, options).map_err(explain)?;

@@ -1,6 +1,6 @@
 //! `/db/NAME/lease-reads`: makes lease reads the default read level of a database.
 
-use super::admin::act;
+use super::admin::run_audited;
 use crate::member::{Failure, lease_reads};
 use crate::server::http::problem::{HttpResult, json};
 use crate::server::http::request::HttpRequest;
@@ -21,11 +21,11 @@ pub(super) async fn show(call: HttpRequest) -> HttpResult {
 pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let turn_on = || lease_reads::turn_on(call.member(), &name);
-    act(&call, format!("turn lease reads on for {name}"), turn_on).await
+    run_audited(&call, format!("turn lease reads on for {name}"), turn_on).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let turn_off = || lease_reads::turn_off(call.member(), &name);
-    act(&call, format!("turn lease reads off for {name}"), turn_off).await
+    run_audited(&call, format!("turn lease reads off for {name}"), turn_off).await
 }

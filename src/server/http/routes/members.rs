@@ -38,13 +38,13 @@ pub(super) async fn list(call: HttpRequest) -> HttpResult {
 async fn report_of(call: &HttpRequest, id: NodeId) -> MemberReport {
     let member = call.member();
     if id == member.id() {
-        let disk_free_bytes = Some(member.catalog().room().beyond_bytes());
+        let disk_free_bytes = Some(member.catalog().room().bytes_above_reserve());
         return MemberReport { id, version: Some(VERSION.to_owned()), disk_free_bytes };
     }
 
     // Skip a member that has been silent: it would delay each answer by the whole timeout.
-    let unheard_for = member.core().answer_ages().get(&id).copied();
-    if unheard_for.is_some_and(|time| time.is_none_or(|time| time > ANSWER_MAX)) {
+    let silent_for = member.core().answer_ages().get(&id).copied();
+    if silent_for.is_some_and(|time| time.is_none_or(|time| time > ANSWER_MAX)) {
         return MemberReport { id, version: None, disk_free_bytes: None };
     }
 

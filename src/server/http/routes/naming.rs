@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::admin::act;
+use super::admin::run_audited;
 use crate::access::AccessNeed;
 use crate::backup::history::manifest;
 use crate::backup::history::origin::Provenance;
@@ -45,7 +45,7 @@ pub(super) async fn set(call: HttpRequest) -> HttpResult {
     }
     call.client.require(AccessNeed::ADMIN).await?;
     let NameBody { name } = call.read_json().await?;
-    act(&call, format!("name the cluster {name:.128?}"), || {
+    run_audited(&call, format!("name the cluster {name:.128?}"), || {
         manifest::set_name(call.member(), &name)
     })
     .await
@@ -60,5 +60,5 @@ pub(super) async fn add_predecessors(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let PredecessorsBody { predecessors } = call.read_json().await?;
     let line = "note the clusters that this one was restored from".to_owned();
-    act(&call, line, || manifest::record_predecessors(call.member(), &predecessors)).await
+    run_audited(&call, line, || manifest::record_predecessors(call.member(), &predecessors)).await
 }

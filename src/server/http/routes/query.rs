@@ -89,7 +89,7 @@ async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<QueryRequest
         let query = query.clone();
         let options = SessionOptions { is_single_request: true, ..call.session_options() };
         let mut session = JsonSession::open(&call.client, name, options).await?;
-        session.serve(&call);
+        session.prepare_for(&call);
         let position = Box::pin(once::position(&call, name, Retention::default())).await;
         let content_type = query.layout.content_type();
         let work = |out| async move {
@@ -101,14 +101,14 @@ async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<QueryRequest
         }
         Ok(response)
     };
-    let judge = || {
+    let repeat_rule = || {
         if query.is_dry_run {
             RepeatRule::Freely
         } else {
             RepeatRule::of_transaction(query.texts())
         }
     };
-    if call.is_local() { here().await } else { call.at_leader_repeating(judge, here).await }
+    if call.is_local() { here().await } else { call.at_leader_repeating(repeat_rule, here).await }
 }
 
 impl QueryRequest {
@@ -163,7 +163,7 @@ impl QueryRunner<'_> {
         match &query.statements[..] {
             _ if query.is_dry_run => Box::pin(self.run_transaction()).await,
             [statement] if !statement.expected.is_any() => {
-                self.give_key()?;
+                self.set_request_id()?;
                 self.send_last(statement).await
             }
             _ if query.only_vacuums() => Box::pin(self.vacuum()).await,
@@ -176,9 +176,9 @@ impl QueryRunner<'_> {
         [&self.call.fingerprint()[..], &[self.query.layout.row_form() as u8]].concat()
     }
 
-    fn give_key(&mut self) -> Result<(), Problem> {
+    fn set_request_id(&mut self) -> Result<(), Problem> {
         let database = self.session.session.database_id();
-        self.session.once = self.query.key.map(|key| key.once(self.call, database)).transpose()?;
+        self.session.request_id = self.query.key.map(|key| key.request_id(self.call, database)).transpose()?;
         Ok(())
     }
 
@@ -188,7 +188,7 @@ impl QueryRunner<'_> {
         for setting in settings {
             self.run_earlier(setting).await?;
         }
-        self.give_key()?;
+        self.set_request_id()?;
         self.send_last(vacuum).await
     }
 
@@ -287,7 +287,7 @@ impl QueryRunner<'_> {
         let query = self.query;
         let Some((last, earlier)) = query.statements.split_last() else { return Ok(()) };
         let only_reads = self.only_reads().await;
-        self.give_key()?;
+        self.set_request_id()?;
         match self.session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 let answer = outcome.strip_prefix(&self.outcome_head()[..]).ok_or_else(reused)?;
@@ -297,7 +297,7 @@ impl QueryRunner<'_> {
                 self.out.bytes = answer.to_vec();
                 return Ok(());
             }
-            Err(ClientError::Failed(Failure::Once(_))) => return Err(reused()),
+            Err(ClientError::Failed(Failure::RequestIdMisuse(_))) => return Err(reused()),
             begun => begun?,
         }
 
@@ -305,7 +305,7 @@ impl QueryRunner<'_> {
             message: format!("statement {number}: {}", problem.message),
             ..problem
         };
-        let mut earlier_results = self.session.session.record.account().hold_nothing();
+        let mut earlier_results = self.session.session.record.account().empty_reservation();
         for (number, statement) in (1..).zip(earlier) {
             self.run_earlier(statement).await.map_err(|problem| numbered(number, problem))?;
             charge_result(&mut earlier_results, self.out.bytes.len())?;

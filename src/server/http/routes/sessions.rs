@@ -71,7 +71,7 @@ pub(super) async fn end(call: HttpRequest) -> HttpResult {
         Some(EndedPart::Statement) => "statement",
         Some(EndedPart::Transaction) => "transaction",
         Some(EndedPart::Connection) => "connection",
-        Some(EndedPart::Later) => "nothing yet",
+        Some(EndedPart::NothingYet) => "nothing yet",
         None => {
             let why = format!("node {node} has no session {session}: its client has disconnected");
             return Err(Problem::new(StatusCode::NOT_FOUND, "NO_SESSION", why));

@@ -49,7 +49,7 @@ pub(super) async fn ok() -> HttpResult {
 pub(super) async fn live(Extension(arrival): Extension<RequestSource>) -> HttpResult {
     let mut response = with_cluster(&arrival.connection.services.context, ok().await?);
     if arrival.connection.origin == CallerOrigin::Member {
-        response.headers_mut().insert(forward::HONOURS_HEADER, 1.into());
+        response.headers_mut().insert(forward::HONOURS_IDS_HEADER, 1.into());
         response.headers_mut().insert(forward::HRANA_KEYS_HEADER, 1.into());
     }
     Ok(response)
@@ -145,16 +145,16 @@ fn describe_cluster(client: &Client) -> ClusterState {
     let warnings = if sees_all { alarms.warnings() } else { alarms.warnings_without_names() };
 
     let (status, leads) = (context.member.status(), context.member.leading_term().is_ok());
-    let unheard = context.member.core().answer_ages();
+    let answer_ages = context.member.core().answer_ages();
     let member = |it: &crate::member::diagnosis::MemberStatus| {
-        let unheard_for =
-            unheard.iter().find(|(id, _)| leads && **id == it.id).and_then(|it| *it.1);
+        let silent_for =
+            answer_ages.iter().find(|(id, _)| leads && **id == it.id).and_then(|it| *it.1);
         answers::MemberSummary {
             id: it.id,
             address: address::for_clients(&it.address).to_owned(),
             role: it.role.to_string(),
             lag_entries: it.behind,
-            answered_seconds: unheard_for.map(|unheard_for| unheard_for.as_secs_f64()),
+            answered_seconds: silent_for.map(|silent_for| silent_for.as_secs_f64()),
         }
     };
     let roles = &context.member.config().roles;
@@ -175,7 +175,7 @@ fn describe_cluster(client: &Client) -> ClusterState {
         },
         access: context.access.rules().access(),
         authorities: secret.map(|secret| secret.fingerprints()).unwrap_or_default(),
-        disk_free_bytes: context.member.catalog().room().beyond_bytes(),
+        disk_free_bytes: context.member.catalog().room().bytes_above_reserve(),
     }
 }
 
@@ -245,11 +245,11 @@ fn set_consensus(context: &ConnectionContext) {
     let leads = is_elected || member.leading_term().is_ok();
     let lags = core.lags().into_iter().filter(|_| leads);
     set_all(&metrics.member_lag_entries, "node", lags.map(|(id, lag)| (id, lag as f64)));
-    let unheard = core.answer_ages().into_iter().filter(|(id, _)| leads && *id != member.id());
+    let answer_ages = core.answer_ages().into_iter().filter(|(id, _)| leads && *id != member.id());
     let seconds = |(id, time): (_, Option<std::time::Duration>)| {
         (id, time.map_or(f64::MAX, |it| it.as_secs_f64()))
     };
-    set_all(&metrics.member_answered_seconds, "node", unheard.map(seconds));
+    set_all(&metrics.member_answered_seconds, "node", answer_ages.map(seconds));
 }
 
 fn set_node(context: &ConnectionContext) {
@@ -258,9 +258,9 @@ fn set_node(context: &ConnectionContext) {
     metrics.ready.set(f64::from(why_not_ready(context).is_none()));
     let alarms = Alarm::ALL.map(|it| (it.name(), f64::from(member.alarms().has(it))));
     set_all(&metrics.concerns, "kind", alarms);
-    let (in_memory, in_files) = member.catalog().overlay_held();
+    let (in_memory, in_files) = member.catalog().overlay_usage();
     metrics.pages_overlay_bytes.set((in_memory + in_files) as f64);
-    metrics.disk_free_bytes.set(member.catalog().room().beyond_bytes() as f64);
+    metrics.disk_free_bytes.set(member.catalog().room().bytes_above_reserve() as f64);
     metrics.disk_stalled.set(f64::from(member.own_stall().is_some()));
     let memory = [("used", member.memory().used_bytes()), ("limit", member.memory().bytes_max())];
     set_all(&metrics.memory_bytes, "account", memory.map(|(name, bytes)| (name, bytes as f64)));
@@ -299,7 +299,7 @@ struct BackupTimes {
 async fn last_backups(client: &Client) -> BTreeMap<String, BackupTimes> {
     let mut all = BTreeMap::new();
     for status in schedule::read(client.member(), ReadLevel::Local).await.unwrap_or_default() {
-        if schedule::is_waiting(client.member(), &status.schedule) {
+        if schedule::lacks_database(client.member(), &status.schedule) {
             continue;
         }
         let name = status.schedule.database.to_string();

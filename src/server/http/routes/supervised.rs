@@ -3,7 +3,7 @@
 
 use serde::Deserialize;
 
-use super::admin::act;
+use super::admin::run_audited;
 use crate::access::AccessNeed;
 use crate::member::supervisors::setting;
 use crate::server::admin::databases;
@@ -24,14 +24,14 @@ pub(super) async fn turn_on(call: HttpRequest) -> HttpResult {
         databases::check_not_gated(call.context(), &name)?;
         setting::turn_on(call.member(), &name).await
     };
-    act(&call, format!("turn supervision on for {name}"), turn_on).await
+    run_audited(&call, format!("turn supervision on for {name}"), turn_on).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> HttpResult {
     let name = call.database()?;
     call.client.require(AccessNeed::ADMIN).await?;
     let turn_off = || setting::turn_off(call.member(), &name);
-    act(&call, format!("turn supervision off for {name}"), turn_off).await
+    run_audited(&call, format!("turn supervision off for {name}"), turn_off).await
 }
 
 pub(super) async fn hand_over(call: HttpRequest) -> HttpResult {
@@ -43,11 +43,11 @@ pub(super) async fn hand_over(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let Handover { to } = call.read_json().await?;
     let hand_over = || setting::hand_over(call.member(), &name, to.as_deref());
-    act(&call, format!("move the program of {name}"), hand_over).await
+    run_audited(&call, format!("move the program of {name}"), hand_over).await
 }
 
 pub(super) async fn clear_alert(call: HttpRequest) -> HttpResult {
     let name = call.require_role(Permission::Admin).await?;
     let clear = || setting::clear_alert(call.member(), &name);
-    act(&call, format!("clear the alert of {name}"), clear).await
+    run_audited(&call, format!("clear the alert of {name}"), clear).await
 }

@@ -35,7 +35,7 @@ impl JsonSession {
         }
 
         // Python's `libsql` hides this error, and continues as if foreign keys were off.
-        self.keys.follow(sql, in_transaction);
+        self.keys.track(sql, in_transaction);
         Ok(Some(Problem::bad("SQL_INPUT_ERROR", leftover.refusal())))
     }
 

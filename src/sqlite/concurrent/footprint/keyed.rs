@@ -24,7 +24,7 @@ const MOVES: &str =
 pub(crate) struct KeyedLookup {
     pub table: TableId,
     /// SQL that returns a row if the row with rowid `?1` has the key `?2`.
-    pub test: Arc<str>,
+    pub match_sql: Arc<str>,
     source: KeySource,
 }
 
@@ -62,7 +62,7 @@ impl KeyedLookup {
             quoted(&column),
             quoted(&collation)
         );
-        Ok(Some(KeyedLookup { table: TableId::of(&table), test: test.into(), source }))
+        Ok(Some(KeyedLookup { table: TableId::of(&table), match_sql: test.into(), source }))
     }
 
     /// Returns the key for these parameters. `None` if the query then counts as a scan.

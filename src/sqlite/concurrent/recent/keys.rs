@@ -15,7 +15,7 @@ const USES_MAX: usize = 1024;
 pub(crate) struct KeySearch {
     pub table: TableId,
     /// SQL that returns a row if the row with rowid `?1` has the key `?2`.
-    pub test: Arc<str>,
+    pub match_sql: Arc<str>,
     pub key: rusqlite::types::Value,
     pub version: u64,
 }
@@ -58,7 +58,7 @@ impl KeyUse {
         self.writes.push_back(KeyWrite { table, inserted, version });
     }
 
-    pub(super) fn is_whole_since(&self, snapshot: u64) -> bool {
+    pub(super) fn is_complete_since(&self, snapshot: u64) -> bool {
         self.forgotten_until <= snapshot
     }
 

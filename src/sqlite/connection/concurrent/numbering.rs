@@ -53,8 +53,8 @@ impl Connection {
     }
 
     /// Makes the open transaction, which holds the slot, leave reserved rowids alone.
-    pub(crate) fn spare_reserved_rowids(&self) {
-        self.numbering.spares_reserved.set(true);
+    pub(crate) fn avoid_reserved_rowids(&self) {
+        self.numbering.avoids_reserved.set(true);
     }
 
     /// True when SQLite would choose the statement's rowids, so that a replay would get others.
@@ -75,7 +75,7 @@ impl Connection {
         // makes each BEGIN concurrent, or if this transaction began as concurrent and fell back to
         // the slot.
         let spares_reserved = reporter.is_reporting()
-            && (reporter.rowids.is_for_all() || self.numbering.spares_reserved.get());
+            && (reporter.rowids.binds_slot_holders() || self.numbering.avoids_reserved.get());
         if self.link.is_private() || spares_reserved {
             self.draw_rowids(reporter, sql, params)
         } else {
@@ -249,7 +249,7 @@ impl Connection {
         &self,
         read: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        let read = || if self.is_autocommit() { self.keeping_deferral(read) } else { read() };
+        let read = || if self.is_autocommit() { self.preserving_deferral(read) } else { read() };
         self.stop.uncounted(read).map_err(|error| with_cause(&self.link, error))
     }
 }

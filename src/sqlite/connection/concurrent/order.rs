@@ -65,9 +65,9 @@ fn finds_any(
     raw: &rusqlite::Connection,
     pairs: &[(Arc<KeySearch>, i64)],
 ) -> rusqlite::Result<bool> {
-    for alike in pairs.chunk_by(|(one, _), (next, _)| one.test == next.test) {
+    for alike in pairs.chunk_by(|(one, _), (next, _)| one.match_sql == next.match_sql) {
         let Some((first, _)) = alike.first() else { continue };
-        let mut test = raw.prepare(&first.test)?;
+        let mut test = raw.prepare(&first.match_sql)?;
         for (search, rowid) in alike {
             if test.exists((*rowid, &search.key))? {
                 return Ok(true);

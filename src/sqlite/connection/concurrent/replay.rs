@@ -62,7 +62,7 @@ impl Connection {
         budget: StepBudget,
         cancel: &Cancel,
     ) -> Result<ReplayResult, SqlError> {
-        let replayed = self.within(budget, cancel, || self.replay_transcript(writers));
+        let replayed = self.with_budget(budget, cancel, || self.replay_transcript(writers));
         if replayed.as_ref().is_err_and(SqlError::is_over_budget) {
             return replayed;
         }
@@ -157,7 +157,7 @@ impl Replay<'_> {
             self.transcript.unchanged_pages = self.count_unchanged_pages(old);
         }
 
-        let replayed = self.run_in_time(writers);
+        let replayed = self.run_with_timestamps(writers);
         if matches!(replayed, Ok(ReplayResult::Equal)) {
             return (replayed, TransactionRemains::Open);
         }
@@ -190,7 +190,7 @@ impl Replay<'_> {
         connection.cursor.take();
         let defers = stop.uncounted(|| connection.defers_foreign_keys());
         let snapshot =
-            connection.link.taking_snapshot(|| stop.uncounted(|| connection.roll_back()));
+            connection.link.detach_snapshot(|| stop.uncounted(|| connection.roll_back()));
 
         // If the rollback has failed, this BEGIN fails too, and the pages stay private.
         stop.uncounted(|| connection.run_own_statement(BEGIN, |begin| begin.execute([])))?;
@@ -206,7 +206,7 @@ impl Replay<'_> {
     /// Runs the statements with their original timestamps, or else with the current time. A
     /// timestamp must not precede that of an earlier commit: a bid could count after its auction
     /// has closed.
-    fn run_in_time(&mut self, writers: OtherWriters) -> Result<ReplayResult, SqlError> {
+    fn run_with_timestamps(&mut self, writers: OtherWriters) -> Result<ReplayResult, SqlError> {
         let transcript = &*self.transcript;
         let mut times = transcript.steps.iter().filter_map(|step| step.inputs.original_time());
         let Some(first_time) = times.next() else {
@@ -223,7 +223,7 @@ impl Replay<'_> {
         // The old times can stay if the transaction commits now, and no other writer has read the
         // clock since. `run_steps` then checks that the order of the commits cannot matter.
         let may_backdate = transcript.is_concurrent
-            && !transcript.goes_on
+            && !transcript.expects_more
             && !self.connection.is_behind_clock(transcript);
 
         if may_backdate {
@@ -283,7 +283,7 @@ impl Replay<'_> {
 
         // The rows of an overtaken transaction seem older than rows that were committed before
         // them. That is a conflict if a statement may have relied on the order, or still may.
-        if is_overtaken && (self.transcript.goes_on || connection.order_matters(self.transcript)?) {
+        if is_overtaken && (self.transcript.expects_more || connection.order_matters(self.transcript)?) {
             return Ok(ReplayResult::Conflict);
         }
         Ok(ReplayResult::Equal)
@@ -296,7 +296,7 @@ impl Replay<'_> {
 
         connection.stop.uncounted(|| {
             // The first read of a transaction takes its snapshot, so any read will do.
-            connection.link.beginning_on(snapshot, || connection.read_schema_version())?;
+            connection.link.begin_on_snapshot(snapshot, || connection.read_schema_version())?;
 
             let steps = &self.transcript.steps;
             for step in steps.iter().filter(|step| sql::control(&step.sql).is_some()) {
@@ -344,7 +344,7 @@ fn run_step(
     time: ReplayTime,
     is_compared: bool,
 ) -> Result<ReplayResult, SqlError> {
-    let TranscriptStep { sql, params, surplus, inputs, answer: original, .. } = step;
+    let TranscriptStep { sql, params, extra_params: surplus, inputs, answer: original, .. } = step;
     let mut hasher = AnswerHasher::default();
     let mut sink = hasher.repeating(original);
     inputs.rewind(time);
@@ -359,7 +359,7 @@ fn run_step(
     }
 
     let Err(error) = ran else { return Ok(ReplayResult::Conflict) };
-    if is_stop(&error) || error.undoes() || error.primary() == ffi::SQLITE_CORRUPT {
+    if is_stop(&error) || error.may_roll_back() || error.primary() == ffi::SQLITE_CORRUPT {
         // These errors say nothing about other writers.
         return Err(error);
     }

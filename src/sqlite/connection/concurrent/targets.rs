@@ -31,7 +31,7 @@ pub(crate) struct Numbering {
     pub footprints: Footprints,
     /// Set while a transaction that began as concurrent has fallen back to the write slot. It must
     /// still avoid the rowids that others have reserved.
-    pub spares_reserved: Cell<bool>,
+    pub avoids_reserved: Cell<bool>,
 }
 
 /// What the table name of an INSERT stands for.
@@ -102,7 +102,7 @@ impl Numbering {
 
     pub(crate) fn end_transaction(&self) {
         self.mark_schema_settled();
-        self.spares_reserved.set(false);
+        self.avoids_reserved.set(false);
         if let Some(reporter) = &self.reporter {
             reporter.end_transaction();
         }

@@ -29,7 +29,7 @@ pub(crate) struct Transcript {
     pub steps: Vec<TranscriptStep>,
     pub is_concurrent: bool,
     /// Set if more statements will follow the replay. They may rely on the order of rowids.
-    pub goes_on: bool,
+    pub expects_more: bool,
     /// The version on which the statements have run first. It is known once a replay has begun.
     pub snapshot: Option<u64>,
     /// How many of the first loaded pages are unchanged at head. `None` if the schema differs.
@@ -55,7 +55,7 @@ pub(crate) struct TranscriptStep {
     /// The text as it ran. For an INSERT with reserved rowids, that is the rewritten text.
     pub sql: Arc<str>,
     pub params: Vec<Value>,
-    pub surplus: ExtraParams,
+    pub extra_params: ExtraParams,
     /// The time, random bytes and rowids that the statement got.
     pub inputs: Inputs,
     /// The reserved rowids of an INSERT.
@@ -134,7 +134,7 @@ impl Transcriber {
         &self,
         sql: SqlText<'_>,
         params: &[Value],
-        surplus: ExtraParams,
+        extra_params: ExtraParams,
         numbered: Option<&mut NumberedInsert>,
     ) -> bool {
         let mut transcript = self.transcript.borrow_mut();
@@ -152,7 +152,7 @@ impl Transcriber {
             sql: numbered.as_ref().map_or_else(|| sql.text.into(), |numbered| numbered.sql.clone()),
             // A copy, because a parameter may keep the buffer of its whole request alive.
             params: params.iter().map(|value| value.as_ref().stored().to_value()).collect(),
-            surplus,
+            extra_params,
             inputs: Inputs::new(None),
             claim: None,
             answer: AnswerHash::NOTHING,
@@ -209,7 +209,7 @@ impl Connection {
         self.transcriber.put(Box::new(Transcript {
             steps: Vec::new(),
             is_concurrent,
-            goes_on: false,
+            expects_more: false,
             snapshot: None,
             unchanged_pages: None,
             defers_foreign_keys: false,
@@ -265,7 +265,7 @@ impl Connection {
     /// Records that more statements will follow the replay. They may rely on the order of rowids.
     pub(crate) fn expect_more(&self) {
         if let Some(transcript) = self.transcriber.transcript.borrow_mut().as_mut() {
-            transcript.goes_on = true;
+            transcript.expects_more = true;
         }
     }
 

@@ -19,7 +19,7 @@ struct Nodes {
 impl Nodes {
     fn new(lookup_seconds: u32) -> Result<Nodes> {
         let dir = tempfile::tempdir()?;
-        fs::write(dir.path().join("secret"), quire::internal::tls::Secret::draw())?;
+        fs::write(dir.path().join("secret"), quire::internal::tls::Secret::generate())?;
         fs::write(dir.path().join("names.c"), include_str!("slow_names.c"))?;
         let mut compile = Command::new("cc");
         compile.args(["-shared", "-fPIC", "-o", "names.so", "names.c"]).current_dir(&dir);

@@ -19,7 +19,7 @@ use anyhow::{Result, bail};
 
 use super::as_of::AsOf;
 use super::lineage::show_cluster;
-use super::readings::{VersionChoice, other_reading_by_clock, readings};
+use super::readings::{VersionChoice, clock_step_candidate, find_candidates};
 use super::unclear::{Alternative, AmbiguityError, listed};
 use crate::encryption::Identities;
 use crate::history::manifest::{Manifest, ManifestEntry};
@@ -70,7 +70,7 @@ pub(crate) fn named<'a>(timelines: &[&'a Timeline], word: &str) -> Vec<&'a Timel
 
 /// True when the cluster of `own` was recovered or restored from that of `timeline`. A restore
 /// resets the versions, so it does not count if `as_of` is a version.
-fn is_past_of(timeline: &Timeline, own: &Timeline, as_of: AsOf) -> bool {
+fn is_ancestor_of(timeline: &Timeline, own: &Timeline, as_of: AsOf) -> bool {
     let is_restored = timeline.succeeded_ms(own.cluster()).is_some();
     own.descends_from(timeline.cluster()) || (is_restored && !matches!(as_of, AsOf::Version(_)))
 }
@@ -86,7 +86,7 @@ fn narrow<'a>(all: &'a [Timeline], wanted: &VersionQuery<'_>) -> Result<Vec<&'a 
     if let Some(cluster) = wanted.from_cluster {
         let is_own = |timeline: &Timeline| Some(timeline.cluster()) == wanted.own;
         // A new cluster that nobody has written to is the target of the restore, and no source.
-        let own_awaits_data =
+        let is_own_unwritten =
             !all.iter().any(|timeline| is_own(timeline) && timeline.was_written());
 
         // Suppose that `prod` was lost, and restored into a cluster that got no name. If that one
@@ -94,9 +94,9 @@ fn narrow<'a>(all: &'a [Timeline], wanted: &VersionQuery<'_>) -> Result<Vec<&'a 
         let is_successor = |timeline: &Timeline| {
             let mut named = all.iter().filter_map(|it| it.manifest.as_deref());
             let manifest =
-                timeline.manifest.as_deref().filter(|_| !(is_own(timeline) && own_awaits_data));
+                timeline.manifest.as_deref().filter(|_| !(is_own(timeline) && is_own_unwritten));
             manifest
-                .is_some_and(|manifest| named.any(|named| manifest.may_stand_for(cluster, named)))
+                .is_some_and(|manifest| named.any(|named| manifest.may_have_replaced(cluster, named)))
         };
         timelines.retain(|timeline| {
             timeline.is_of(cluster) || timeline.is_named(cluster) || is_successor(timeline)
@@ -116,12 +116,12 @@ fn narrow<'a>(all: &'a [Timeline], wanted: &VersionQuery<'_>) -> Result<Vec<&'a 
     if let Some(own) = own.filter(|_| wanted.is_own_meant && !wanted.is_explicit()) {
         let cluster = own.cluster();
         timelines.retain(|timeline| {
-            timeline.cluster() == cluster || is_past_of(timeline, own, wanted.as_of)
+            timeline.cluster() == cluster || is_ancestor_of(timeline, own, wanted.as_of)
         });
     }
 
     let all = timelines.clone();
-    timelines.retain(|timeline| !all.iter().any(|other| timeline.yields_to(other, wanted.as_of)));
+    timelines.retain(|timeline| !all.iter().any(|other| timeline.is_superseded_by(other, wanted.as_of)));
     Ok(timelines)
 }
 
@@ -133,8 +133,8 @@ fn may_fit(timeline: &Timeline, as_of: AsOf) -> bool {
             (timeline.first_version()..=timeline.last_version()).contains(&version)
         }
         AsOf::Time(ms) => {
-            let times = timeline.pieces.iter().map(|it| it.file.name.earliest_ms);
-            let since_ms = times.chain(timeline.known().map(|it| it.since_ms)).min().unwrap_or(0);
+            let times = timeline.files.iter().map(|it| it.file.name.earliest_ms);
+            let since_ms = times.chain(timeline.manifest_entry().map(|it| it.since_ms)).min().unwrap_or(0);
             since_ms <= ms && !(timeline.was_dropped_by(ms) && timeline.latest_ms() <= ms)
         }
     }
@@ -142,7 +142,7 @@ fn may_fit(timeline: &Timeline, as_of: AsOf) -> bool {
 
 /// Keeps only the timelines of one cluster, and of those that it was recovered from. It reads no
 /// file, so it needs no key of another cluster.
-fn keep_one_family(timelines: &mut Vec<&Timeline>, as_of: AsOf) -> Result<()> {
+fn retain_related_clusters(timelines: &mut Vec<&Timeline>, as_of: AsOf) -> Result<()> {
     let possible: Vec<&Timeline> =
         timelines.iter().copied().filter(|it| may_fit(it, as_of)).collect();
     if possible.iter().any(|a| possible.iter().any(|b| !a.is_related(b))) {
@@ -208,7 +208,7 @@ fn keep_by_name(found: &mut Vec<VersionChoice<'_>>, database: &str, as_of: AsOf)
 fn is_name_taken(choice: &VersionChoice<'_>, all: &[Timeline], database: &str) -> bool {
     let timeline = choice.timeline;
     let Some(manifest) = &timeline.manifest else { return false };
-    let has_name = timeline.known().is_some_and(|it| it.name == database && it.until_ms.is_none());
+    let has_name = timeline.manifest_entry().is_some_and(|it| it.name == database && it.until_ms.is_none());
     let has_timelines =
         |id| all.iter().any(|it| it.id() == id && it.cluster() == timeline.cluster());
 
@@ -231,7 +231,7 @@ fn has_listed_holder(timeline: &Timeline, database: &str, ms: u64) -> bool {
 
 /// Returns the last version of `timeline` from before its cluster forked (see `copies.rs`).
 fn last_shared_version(timeline: &Timeline) -> Option<u64> {
-    match timeline.disputed_from {
+    match timeline.diverged_from {
         Some(first) => (first > timeline.first_version()).then(|| first - 1),
         None => Some(timeline.last_version()),
     }
@@ -239,12 +239,12 @@ fn last_shared_version(timeline: &Timeline) -> Option<u64> {
 
 /// Fails if `choice` is after a fork. The other copy has no timeline of its own for a database that
 /// it has not changed, so it gives no second reading. `timelines` are those of the cluster.
-fn check_undisputed(
+fn check_not_diverged(
     choice: &VersionChoice<'_>,
     timelines: &[&Timeline],
     wanted: &VersionQuery<'_>,
 ) -> Result<()> {
-    let is_disputed = choice.timeline.disputed_from.is_some_and(|first| choice.version >= first);
+    let is_disputed = choice.timeline.diverged_from.is_some_and(|first| choice.version >= first);
     if !is_disputed || !wanted.timelines.is_empty() {
         return Ok(());
     }
@@ -281,7 +281,7 @@ fn why_other_cluster(
     if let Some(own) = wanted.own.filter(|own| *own != timeline.cluster() && !wanted.is_explicit())
     {
         let is_ancestor =
-            all.iter().any(|it| it.cluster() == own && is_past_of(timeline, it, as_of));
+            all.iter().any(|it| it.cluster() == own && is_ancestor_of(timeline, it, as_of));
         if !is_ancestor {
             return Some(format!("{as_of} fits only the archive of another cluster"));
         }
@@ -292,14 +292,14 @@ fn why_other_cluster(
     let may_be_meant = |other: &Manifest| {
         let Some(name) = wanted.from_cluster else { return !wanted.is_own_meant };
         let is_successor =
-            timeline.manifest.as_ref().is_some_and(|it| other.may_stand_for(name, it));
+            timeline.manifest.as_ref().is_some_and(|it| other.may_have_replaced(name, it));
         (other.name.as_deref() == Some(name) || is_successor) && wanted.own != Some(&other.cluster)
     };
     let came_later = |other: &Manifest| match (as_of, timeline.succeeded_ms(&other.cluster)) {
         (AsOf::Time(ms), Some(since_ms)) => ms < since_ms,
         _ => other.descends_from(timeline.cluster()),
     };
-    let other = timeline.namesakes.iter().find(|it| !came_later(it) && may_be_meant(it))?;
+    let other = timeline.clusters_without_files.iter().find(|it| !came_later(it) && may_be_meant(it))?;
     Some(format!(
         "{as_of} fits only {}. But {} had a database {database} too, of which this destination has \
          no file",
@@ -333,7 +333,7 @@ fn why_other_database(
         AsOf::Time(ms) if !had_name => {
             // Another database may have had the name then, during a gap of its archive.
             let has_had_name =
-                |other: &&Timeline| other.pieces.iter().any(|it| it.file.name.database == database);
+                |other: &&Timeline| other.files.iter().any(|it| it.file.name.database == database);
             let mut others = timelines.iter().filter(|other| other.id() != timeline.id());
             if others.any(has_had_name) || has_listed_holder(timeline, database, ms) {
                 return Some(format!(
@@ -374,19 +374,19 @@ fn why_outdated(choice: &VersionChoice<'_>, wanted: &VersionQuery<'_>) -> Option
     let timeline = choice.timeline;
     let is_accepted = wanted.accepts_off && timeline.is_off() && !timeline.has_gap_before_drop();
     let why =
-        timeline.why_stale().filter(|_| !is_accepted).or_else(|| why_outlived(timeline, wanted));
+        timeline.why_stale().filter(|_| !is_accepted).or_else(|| why_superseded(timeline, wanted));
     let why = why.filter(|_| as_of == AsOf::Latest)?;
     Some(format!("{as_of} fits only an outdated state of {database}, because {why}"))
 }
 
 /// Names a recovered cluster that still has the database, but no files of it at this destination.
-fn why_outlived(timeline: &Timeline, wanted: &VersionQuery<'_>) -> Option<String> {
+fn why_superseded(timeline: &Timeline, wanted: &VersionQuery<'_>) -> Option<String> {
     // A recovered cluster keeps its name, so only the id says that the old one is meant.
     if !wanted.timelines.is_empty() || wanted.from_cluster == Some(timeline.cluster()) {
         return None;
     }
     let mut successors =
-        timeline.namesakes.iter().filter(|it| it.descends_from(timeline.cluster()));
+        timeline.clusters_without_files.iter().filter(|it| it.descends_from(timeline.cluster()));
     let successor = successors.find(|it| it.living().any(|known| known.name == wanted.database))?;
     let title = show_cluster(&successor.cluster, Some(successor));
     Some(format!("this destination has no file of it from {title}"))
@@ -402,14 +402,14 @@ pub async fn select<'a>(
 ) -> Result<VersionChoice<'a>> {
     let VersionQuery { database, as_of, .. } = *wanted;
     let mut timelines = narrow(all, wanted)?;
-    keep_one_family(&mut timelines, as_of)?;
+    retain_related_clusters(&mut timelines, as_of)?;
 
-    let mut found = readings(&timelines, as_of, keys).await?;
+    let mut found = find_candidates(&timelines, as_of, keys).await?;
     if !matches!(as_of, AsOf::Version(_)) {
         keep_by_name(&mut found, database, as_of);
     }
     if let [only] = &found[..] {
-        found.extend(other_reading_by_clock(only, &timelines, keys).await?);
+        found.extend(clock_step_candidate(only, &timelines, keys).await?);
     }
     if found.len() > 1 {
         let why = format!("{as_of} fits several histories{}", explain(&found));
@@ -419,7 +419,7 @@ pub async fn select<'a>(
     let Some(choice) = found.pop().filter(|it| !it.is_past_end) else {
         bail!("the archive of {database} does not have {as_of}. It has {}", list_spans(&timelines));
     };
-    check_undisputed(&choice, &timelines, wanted)?;
+    check_not_diverged(&choice, &timelines, wanted)?;
     let diagnostic = why_other_cluster(&choice, all, wanted)
         .or_else(|| why_other_database(&choice, all, &timelines, wanted))
         .or_else(|| why_outdated(&choice, wanted));

@@ -43,7 +43,7 @@ fn cluster_of_copy(word: &str) -> Option<&str> {
 impl ArchiveSurvey {
     /// Returns all clusters at the destination, even one of which only the manifest is left.
     fn clusters(&self) -> BTreeSet<&str> {
-        let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
+        let unread = self.unreadable_directories.keys().filter_map(|name| name.split('-').next());
         let listed = self.manifests.iter().filter(|(_, it)| it.living().next().is_some());
         let listed = listed.map(|(cluster, _)| cluster.as_str());
         self.timelines.iter().map(Timeline::cluster).chain(unread).chain(listed).collect()
@@ -101,7 +101,7 @@ impl ArchiveSurvey {
         }
         match (recovery_ms(other, cluster), as_of) {
             (Some(recovery_ms), AsOf::Time(ms)) => {
-                let mut pieces = others.iter().flat_map(|it| &it.pieces);
+                let mut pieces = others.iter().flat_map(|it| &it.files);
                 ms < recovery_ms && pieces.all(|it| ms < it.file.name.earliest_ms)
             }
             _ => false,
@@ -109,7 +109,7 @@ impl ArchiveSurvey {
     }
 
     /// Returns the timelines that the values of `--line` name.
-    pub(super) fn asked_timelines(&self, words: &[String]) -> Result<Vec<&Timeline>> {
+    pub(super) fn requested_timelines(&self, words: &[String]) -> Result<Vec<&Timeline>> {
         let everything: Vec<&Timeline> = self.timelines.iter().collect();
         let mut asked = Vec::new();
         for word in words.iter().filter(|it| cluster_of_copy(it).is_none()) {
@@ -130,7 +130,7 @@ impl ArchiveSurvey {
     /// If the wanted cluster has a fork, returns the copy that is meant. A plan then needs the
     /// survey of [`ArchiveSurvey::read_copy`].
     pub fn copy_for(&self, scope: &PlanScope<'_>) -> Result<Option<Arc<Manifest>>> {
-        let cluster = self.cluster_for(scope, &self.asked_timelines(scope.timelines)?)?;
+        let cluster = self.cluster_for(scope, &self.requested_timelines(scope.timelines)?)?;
         let copy = self.choose_copy(&cluster, scope.timelines)?;
         let names_copy = scope.timelines.iter().any(|word| cluster_of_copy(word).is_some());
         ensure!(copy.is_some() || !names_copy, "the cluster has no fork here: leave out --line");
@@ -147,14 +147,14 @@ impl ArchiveSurvey {
             AsOf::Latest | AsOf::Version(_) => true,
         };
         let is_successor = has_begun
-            && !self.awaits_data(cluster, scope)
-            && self.manifests.values().any(|named| manifest.may_stand_for(word, named));
+            && !self.is_unwritten_target(cluster, scope)
+            && self.manifests.values().any(|named| manifest.may_have_replaced(word, named));
 
         word == cluster || manifest.name.as_deref() == Some(word) || is_successor
     }
 
     /// True for the running cluster, while no client has written to it.
-    fn awaits_data(&self, cluster: &str, scope: &PlanScope<'_>) -> bool {
+    fn is_unwritten_target(&self, cluster: &str, scope: &PlanScope<'_>) -> bool {
         scope.own == Some(cluster) && !self.timelines_in(cluster).iter().any(|it| it.was_written())
     }
 
@@ -165,11 +165,11 @@ impl ArchiveSurvey {
         let all = possible.clone();
         possible.retain(|cluster| {
             let is_successor = all.iter().any(|it| self.succeeded_ms(it, cluster).is_some());
-            !(scope.may_continue && is_successor && self.awaits_data(cluster, scope))
+            !(scope.may_continue && is_successor && self.is_unwritten_target(cluster, scope))
         });
 
         let all = possible.clone();
-        possible.retain(|it| !all.iter().any(|other| self.yields_to(it, other, scope.as_of)));
+        possible.retain(|it| !all.iter().any(|other| self.is_superseded_by(it, other, scope.as_of)));
     }
 
     fn choose_cluster(

@@ -25,7 +25,7 @@ const NAMES_MAX: usize = 8;
 impl Timeline {
     /// True when the leader with this token has written a file of the timeline.
     pub fn has_file_of(&self, token: u64) -> bool {
-        self.pieces.iter().any(|it| token_of(it.file.name.run) == token)
+        self.files.iter().any(|it| token_of(it.file.name.run) == token)
     }
 }
 
@@ -34,8 +34,8 @@ fn last_writer(timeline: &Timeline) -> Option<(u64, u64)> {
     let (tip, end) = timeline.tip.as_ref().zip(timeline.end)?;
     // A segment's index can be that of the timestamp entry before its last commit, and so one too
     // low. Only a fork of the database itself proves that the leader wrote past that index.
-    let has_gone_on = timeline.is_fork() && tip.name.from < tip.name.to;
-    Some((token_of(tip.name.run), end.index + u64::from(has_gone_on)))
+    let has_written_past = timeline.is_fork() && tip.name.from < tip.name.to;
+    Some((token_of(tip.name.run), end.index + u64::from(has_written_past)))
 }
 
 impl Manifest {
@@ -46,7 +46,7 @@ impl Manifest {
 
     /// True when the end of `timeline` comes from log entries that this copy lacks, because its
     /// next leader had taken over before them.
-    fn has_left(&self, timeline: &Timeline) -> bool {
+    fn has_diverged_from(&self, timeline: &Timeline) -> bool {
         let Some((token, next_index)) = last_writer(timeline) else { return false };
         self.leader_after(token).is_some_and(|next| next_index > next.first_index)
     }
@@ -103,7 +103,7 @@ pub(crate) fn owners<'a>(
     copies: &'a [Arc<Manifest>],
 ) -> Vec<&'a Arc<Manifest>> {
     let owns = |copy: &&Arc<Manifest>| {
-        !is_foreign(timeline.run(), copy, copies) && !copy.has_left(timeline)
+        !is_foreign(timeline.run(), copy, copies) && !copy.has_diverged_from(timeline)
     };
     copies.iter().filter(owns).collect()
 }
@@ -133,18 +133,18 @@ pub(super) fn order_timelines(all: &mut [Timeline], copy: &Manifest) {
 }
 
 /// Returns the first version of `timeline` that not all copies have, if there is one.
-pub(super) fn first_disputed(timeline: &Timeline, copies: &[Arc<Manifest>]) -> Option<u64> {
+pub(super) fn first_diverged(timeline: &Timeline, copies: &[Arc<Manifest>]) -> Option<u64> {
     let is_disputed = |piece: &&TimelineFile| {
         let name = &piece.file.name;
         let is_tip = timeline.tip.as_ref().is_some_and(|tip| Arc::ptr_eq(tip, &piece.file));
         copies.iter().any(|copy| {
-            let next = copy.leader_after(token_of(name.run)).filter(|_| copy.has_left(timeline));
+            let next = copy.leader_after(token_of(name.run)).filter(|_| copy.has_diverged_from(timeline));
             let is_late = next.is_some_and(|next| is_tip || name.latest_ms > next.since_ms);
             is_late || is_foreign(name.run, copy, copies)
         })
     };
     let (disputed, shared): (Vec<&TimelineFile>, Vec<&TimelineFile>) =
-        timeline.pieces.iter().partition(is_disputed);
+        timeline.files.iter().partition(is_disputed);
     let first = shared.iter().map(|it| it.to + 1).max().unwrap_or(0);
     disputed.iter().any(|it| it.to >= first).then_some(first)
 }
@@ -171,7 +171,7 @@ impl ArchiveSurvey {
         let last_ms = own.iter().map(|it| it.end_ms()).fold(copy.written_ms, u64::max);
 
         let mut changes: Vec<String> = Vec::new();
-        for timeline in own.iter().filter(|it| it.is_dropped() || it.disputed_from.is_some()) {
+        for timeline in own.iter().filter(|it| it.is_dropped() || it.diverged_from.is_some()) {
             let name = timeline.database();
             changes.push(if timeline.is_dropped() {
                 format!("{name} dropped")

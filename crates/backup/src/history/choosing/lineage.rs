@@ -37,7 +37,7 @@ impl Timeline {
     pub(crate) fn first_ms(&self) -> u64 {
         match self.backups().next() {
             Some(backup) => backup.file.name.latest_ms,
-            None => self.pieces.first().map_or(0, |it| it.file.name.earliest_ms),
+            None => self.files.first().map_or(0, |it| it.file.name.earliest_ms),
         }
     }
 
@@ -54,7 +54,7 @@ impl Timeline {
 
     /// True when no copy of its cluster has written another history.
     pub fn is_unforked(&self) -> bool {
-        !self.is_forked && self.disputed_from.is_none()
+        !self.is_forked && self.diverged_from.is_none()
     }
 
     /// True when `backup` has a later state of the same database, and there is no fork. If the
@@ -67,7 +67,7 @@ impl Timeline {
     }
 
     /// True when its cluster was recovered or restored from `cluster`.
-    pub fn is_heir_of(&self, cluster: &str) -> bool {
+    pub fn is_derived_from(&self, cluster: &str) -> bool {
         let mut predecessors = self.manifest.iter().flat_map(|it| &it.restored_from);
         self.descends_from(cluster) || predecessors.any(|it| it.cluster == cluster)
     }
@@ -79,12 +79,12 @@ impl Timeline {
 
     /// True when its cluster encrypted the file that it wrote last.
     pub fn is_encrypted(&self) -> bool {
-        let newest = self.tip.as_ref().or(self.pieces.last().map(|it| &it.file));
+        let newest = self.tip.as_ref().or(self.files.last().map(|it| &it.file));
         newest.is_some_and(|it| it.name.is_encrypted)
     }
 
     pub fn origin(&self) -> Option<DatabaseOrigin> {
-        self.known()?.origin
+        self.manifest_entry()?.origin
     }
 
     /// True if an operator is known to have given the database this name: by a rename, an import,
@@ -96,7 +96,7 @@ impl Timeline {
 
     /// Returns the original database that this one was restored from, or itself, as `CLUSTER-ID`.
     pub fn lineage(&self) -> String {
-        let restored = self.known().and_then(|it| it.lineage.clone());
+        let restored = self.manifest_entry().and_then(|it| it.lineage.clone());
         restored.unwrap_or_else(|| format!("{}-{}", self.cluster(), self.id()))
     }
 
@@ -111,9 +111,9 @@ impl Timeline {
 
     /// Returns the database's names, from its files and from the manifest, with duplicates.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        let in_files = self.pieces.iter().map(|it| &it.file.name.database);
+        let in_files = self.files.iter().map(|it| &it.file.name.database);
         let listed =
-            self.known().into_iter().flat_map(|it| it.earlier_names.iter().chain([&it.name]));
+            self.manifest_entry().into_iter().flat_map(|it| it.earlier_names.iter().chain([&it.name]));
         in_files.chain(listed).map(String::as_str)
     }
 
@@ -124,7 +124,7 @@ impl Timeline {
 
     /// If this database began empty after another of its name was dropped, returns the drop's time.
     pub fn earlier_drop_ms(&self) -> Option<u64> {
-        let own = self.known().filter(|it| it.origin == Some(DatabaseOrigin::Created))?;
+        let own = self.manifest_entry().filter(|it| it.origin == Some(DatabaseOrigin::Created))?;
         let mut all = self.manifest.as_ref()?.databases.iter();
         all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
     }
@@ -137,7 +137,7 @@ impl Timeline {
     /// True when the database was certainly dropped or replaced by the time `ms`.
     pub(super) fn was_dropped_by(&self, ms: u64) -> bool {
         if self.has_gap_before_drop() {
-            return self.known().and_then(|it| it.until_ms).is_some_and(|until_ms| until_ms <= ms);
+            return self.manifest_entry().and_then(|it| it.until_ms).is_some_and(|until_ms| until_ms <= ms);
         }
         self.is_dropped() && self.end_ms() <= ms
     }
@@ -145,14 +145,14 @@ impl Timeline {
     /// Returns the name that the manifest lists after the end of this timeline, if that is a new
     /// one.
     fn later_name(&self) -> Option<&str> {
-        let known = self.known().filter(|it| it.until_ms.is_none())?;
+        let known = self.manifest_entry().filter(|it| it.until_ms.is_none())?;
         // The manifest may also be older than the timeline.
         let is_later = self.manifest.as_ref()?.next_index > self.end?.index;
         (is_later && known.name != self.database()).then_some(&known.name)
     }
 
     /// Returns a time by which its cluster had recorded a later version than `version`.
-    pub(super) fn passed_by_ms(&self, version: u64) -> Option<u64> {
+    pub(super) fn superseded_by_ms(&self, version: u64) -> Option<u64> {
         let has_passed = self.manifest_version()?.min(self.last_version()) > version;
         has_passed.then_some(self.manifest.as_ref()?.written_ms)
     }
@@ -227,7 +227,7 @@ impl Timeline {
     }
 
     /// True when `next` begins with a backup of the same database at this timeline's last version.
-    pub(super) fn meets(&self, next: &Timeline) -> bool {
+    pub(super) fn adjoins(&self, next: &Timeline) -> bool {
         let is_same_version =
             next.backups().next().is_some_and(|first| first.to == self.last_version());
         is_same_version && next.id() == self.id() && next.follows(self)
@@ -259,8 +259,8 @@ impl Timeline {
     }
 
     /// True when `as_of` means `other`, of a successor or a predecessor, and not this timeline.
-    /// Like `ArchiveSurvey::yields_to`, for two timelines of one database name.
-    pub(super) fn yields_to(&self, other: &Timeline, as_of: AsOf) -> bool {
+    /// Like `ArchiveSurvey::is_superseded_by`, for two timelines of one database name.
+    pub(super) fn is_superseded_by(&self, other: &Timeline, as_of: AsOf) -> bool {
         match (as_of, self.succeeded_ms(other.cluster()), other.succeeded_ms(self.cluster())) {
             // If the restore has failed for this database, a client may have created it empty.
             (AsOf::Latest, Some(_), _) => other.origin().is_some_and(DatabaseOrigin::is_deliberate),
@@ -308,7 +308,7 @@ impl Timeline {
             None if self.is_off() => "then the archive was turned off",
             None => "it is open",
         };
-        let is_one_side = self.is_fork() || self.disputed_from.is_some();
+        let is_one_side = self.is_fork() || self.diverged_from.is_some();
         let fork = if is_one_side { ", one side of a fork" } else { "" };
 
         format!(

@@ -19,7 +19,7 @@ use super::as_of::AsOf;
 use super::choice::{explain, list_spans};
 use super::clusters::PlanScope;
 use super::lineage::{last_timelines, show_cluster};
-use super::readings::{STEP_MIN_MS, VersionChoice, other_reading_by_clock, readings};
+use super::readings::{CLOCK_STEP_MIN_MS, VersionChoice, clock_step_candidate, find_candidates};
 use super::survey::ArchiveSurvey;
 use super::unclear::{Alternative, AmbiguityError};
 use crate::encryption::Identities;
@@ -47,12 +47,12 @@ pub struct MissingDatabase {
     pub id: DatabaseId,
     pub database: String,
     pub why: String,
-    pub lack: MissingCause,
+    pub cause: MissingCause,
 }
 
 impl MissingDatabase {
     fn new(id: DatabaseId, database: &str, why: String, lack: MissingCause) -> MissingDatabase {
-        MissingDatabase { id, database: database.to_owned(), why, lack }
+        MissingDatabase { id, database: database.to_owned(), why, cause: lack }
     }
 
     pub fn without_files(id: DatabaseId, database: &str) -> MissingDatabase {
@@ -87,7 +87,7 @@ enum DatabaseFinding<'a> {
     TooEarly,
     Missing(String),
     /// The time matches several versions, because a clock was set back.
-    SeveralReadings(Vec<VersionChoice<'a>>),
+    SeveralVersions(Vec<VersionChoice<'a>>),
     /// The last timeline of each side.
     Fork(Vec<&'a Timeline>),
 }
@@ -104,7 +104,7 @@ async fn find<'a>(
         AsOf::Time(ms) => timeline.was_dropped_by(ms),
         _ => timeline.is_dropped(),
     };
-    let mut found = match readings(timelines, as_of, keys).await {
+    let mut found = match find_candidates(timelines, as_of, keys).await {
         Ok(found) => found,
         Err(error) => return DatabaseFinding::Missing(format!("{error:#}")),
     };
@@ -118,13 +118,13 @@ async fn find<'a>(
         return DatabaseFinding::Fork(last);
     }
     if let [only] = &found[..] {
-        match other_reading_by_clock(only, all, keys).await {
+        match clock_step_candidate(only, all, keys).await {
             Ok(rival) => found.extend(rival),
             Err(error) => return DatabaseFinding::Missing(format!("{error:#}")),
         }
     }
     if found.len() > 1 {
-        return DatabaseFinding::SeveralReadings(found);
+        return DatabaseFinding::SeveralVersions(found);
     }
     if let Some(choice) = found.pop() {
         return DatabaseFinding::Target(choice);
@@ -170,7 +170,7 @@ fn option_after_recovery(timeline: &Timeline, name: &str, all: &[Timeline]) -> O
 }
 
 /// Fails if the last state is wanted of a cluster that has turned off all its archives here.
-fn check_not_left(survey: &ArchiveSurvey, cluster: &str, scope: &PlanScope<'_>) -> Result<()> {
+fn check_not_turned_off(survey: &ArchiveSurvey, cluster: &str, scope: &PlanScope<'_>) -> Result<()> {
     let wants_current = scope.as_of == AsOf::Latest && !scope.allows_stale;
     let manifest = survey.manifest_of(cluster).filter(|it| it.archived.is_empty() && wants_current);
     let Some(manifest) = manifest else { return Ok(()) };
@@ -211,7 +211,7 @@ pub async fn plan<'a>(
 ) -> Result<ClusterPlan<'a>> {
     // A plan has the timelines of one cluster, and of one side of any fork.
     let as_of = scope.as_of;
-    let asked = survey.asked_timelines(scope.timelines)?;
+    let asked = survey.requested_timelines(scope.timelines)?;
     let is_asked = |timeline: &Timeline| asked.iter().any(|it| it.name == timeline.name);
     let cluster = survey.cluster_for(scope, &asked)?;
     ensure!(!survey.copies.contains_key(&cluster), "the cluster has just forked: try again");
@@ -219,7 +219,7 @@ pub async fn plan<'a>(
         asked.iter().all(|it| it.cluster() == cluster),
         "the timelines are of several clusters"
     );
-    check_not_left(survey, &cluster, scope)?;
+    check_not_turned_off(survey, &cluster, scope)?;
 
     let own = survey.timelines_in(&cluster);
     let manifest = survey.manifest_of(&cluster);
@@ -235,7 +235,7 @@ pub async fn plan<'a>(
     let mut choices = Vec::new();
     let mut too_early = Vec::new();
     let mut ambiguous = Vec::new();
-    let mut disputes = Vec::new();
+    let mut conflicts = Vec::new();
     let mut databases = by_database(&own, &asked);
     databases.retain(|_, timelines| {
         timelines.iter().flat_map(|timeline| timeline.names()).any(&is_wanted)
@@ -257,31 +257,31 @@ pub async fn plan<'a>(
             DatabaseFinding::Absent(why) => plan.absent.push((newest, why)),
             DatabaseFinding::TooEarly => too_early.push((timelines[0], newest)),
             DatabaseFinding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
-            DatabaseFinding::SeveralReadings(readings) => ambiguous.push(readings),
+            DatabaseFinding::SeveralVersions(readings) => ambiguous.push(readings),
             DatabaseFinding::Fork(timelines) => {
-                disputes.push(NameConflict { name: newest.database(), timelines })
+                conflicts.push(NameConflict { name: newest.database(), timelines })
             }
         }
     }
 
     // Each name goes to one database, or the operator must choose.
     let has_forks = own.iter().any(|it| it.is_fork());
-    disputes.extend(plan.assign_names(choices, has_forks, is_asked));
+    conflicts.extend(plan.assign_names(choices, has_forks, is_asked));
     for readings in ambiguous {
-        disputes.extend(plan.add_ambiguous(&readings, as_of, is_asked));
+        conflicts.extend(plan.add_ambiguous(&readings, as_of, is_asked));
     }
     // The other databases may be on either side of the fork too, so none is restored.
-    if has_forks && !disputes.is_empty() {
+    if has_forks && !conflicts.is_empty() {
         let why = format!(
             "{as_of} fits several histories, because two copies of the cluster wrote here. Give \
              one timeline for each database"
         );
         bail!(AmbiguityError {
             why,
-            options: fork_options(disputes.into_iter().flat_map(|it| it.timelines))
+            options: fork_options(conflicts.into_iter().flat_map(|it| it.timelines))
         });
     }
-    for rivals in disputes {
+    for rivals in conflicts {
         plan.add_conflict(rivals, as_of);
     }
     if as_of == AsOf::Latest {
@@ -289,7 +289,7 @@ pub async fn plan<'a>(
     }
 
     for (first, newest) in too_early {
-        plan.judge_early(first, newest, &own, as_of);
+        plan.add_too_early(first, newest, &own, as_of);
     }
     // `--line` may name the side of a fork on which the database was dropped.
     let is_ignored = |timeline: &Timeline| scope.timelines.contains(&timeline.name) && !has_forks;
@@ -302,7 +302,7 @@ pub async fn plan<'a>(
     }
 
     // A database without a readable timeline must not go unmentioned.
-    plan.add_unread(survey);
+    plan.add_unreadable(survey);
     if let Some(manifest) = manifest {
         plan.add_unarchived(manifest, as_of);
         if !scope.allows_stale && survey.has_current_manifest(&plan.cluster) {
@@ -343,7 +343,7 @@ impl<'a> ClusterPlan<'a> {
     ) -> Option<VersionChoice<'a>> {
         let timeline = choice.timeline;
         let is_end = scope.as_of == AsOf::Latest || choice.is_past_end;
-        let Some(known) = timeline.known().filter(|_| is_end && !timeline.is_dropped()) else {
+        let Some(known) = timeline.manifest_entry().filter(|_| is_end && !timeline.is_dropped()) else {
             return Some(choice);
         };
 
@@ -409,7 +409,7 @@ impl<'a> ClusterPlan<'a> {
             claims.entry(choice.database).or_default().push(choice);
         }
 
-        let mut disputes = Vec::new();
+        let mut conflicts = Vec::new();
         for (name, mut rivals) in claims {
             // An archive that was turned off does not record that its database lost the name.
             let beats = |a: &VersionChoice<'_>, b: &VersionChoice<'_>| {
@@ -421,7 +421,7 @@ impl<'a> ClusterPlan<'a> {
             let wins =
                 |a: &VersionChoice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
             let Some(winner) = rivals.iter().position(wins) else {
-                disputes.push(NameConflict {
+                conflicts.push(NameConflict {
                     name,
                     timelines: rivals.iter().map(|it| it.timeline).collect(),
                 });
@@ -430,7 +430,7 @@ impl<'a> ClusterPlan<'a> {
 
             self.targets.insert(name, rivals.swap_remove(winner));
             for VersionChoice { timeline, .. } in rivals {
-                match timeline.known().filter(|it| it.name != name && it.until_ms.is_none()) {
+                match timeline.manifest_entry().filter(|it| it.name != name && it.until_ms.is_none()) {
                     Some(known) => {
                         let why =
                             format!("its timeline {} ends before it got this name", timeline.name);
@@ -440,7 +440,7 @@ impl<'a> ClusterPlan<'a> {
                 }
             }
         }
-        disputes
+        conflicts
     }
 
     /// Records a database of which the wanted time fits several versions. If it also fits another
@@ -478,7 +478,7 @@ impl<'a> ClusterPlan<'a> {
 
     /// Decides whether a database existed at a time before its first version. `first` and `newest`
     /// are its timelines, and `all` those of the cluster.
-    fn judge_early(
+    fn add_too_early(
         &mut self,
         first: &'a Timeline,
         newest: &'a Timeline,
@@ -486,17 +486,17 @@ impl<'a> ClusterPlan<'a> {
         as_of: AsOf,
     ) {
         // Its times are too late if the clock was set back after the database was made.
-        let since_ms = first.known().map_or(0, |it| it.since_ms);
-        let own_times = first.pieces.iter().map(|it| it.file.name.earliest_ms);
+        let since_ms = first.manifest_entry().map_or(0, |it| it.since_ms);
+        let own_times = first.files.iter().map(|it| it.file.name.earliest_ms);
         let ends = all.iter().filter_map(|it| it.end).filter(|end| end.index > first.id());
         let mut later_times = own_times.chain(ends.map(|end| end.time.ms));
-        let is_clock_sound = later_times.all(|ms| since_ms < ms.saturating_add(STEP_MIN_MS));
+        let is_clock_sound = later_times.all(|ms| since_ms < ms.saturating_add(CLOCK_STEP_MIN_MS));
 
         let is_later = matches!(as_of, AsOf::Time(ms) if ms <= since_ms);
         let was_empty = first.backups().next().is_some_and(|it| it.to == 0);
 
         // A replacement gets its name, and its archive, when the earlier database is dropped.
-        let name = first.pieces.first().map_or("", |it| &it.file.name.database);
+        let name = first.files.first().map_or("", |it| &it.file.name.database);
         let replaces = |target: &VersionChoice<'_>| {
             let may_be_import = first.origin() != Some(DatabaseOrigin::Created) || since_ms == 0;
             may_be_import && target.timeline.is_dropped() && first.id() > target.timeline.id()
@@ -516,9 +516,9 @@ impl<'a> ClusterPlan<'a> {
         }
     }
 
-    fn add_unread(&mut self, survey: &ArchiveSurvey) {
+    fn add_unreadable(&mut self, survey: &ArchiveSurvey) {
         let prefix = format!("{}-", self.cluster);
-        for (directory, error) in &survey.unread_directories {
+        for (directory, error) in &survey.unreadable_directories {
             let Some(id) = directory.strip_prefix(&prefix).and_then(|id| id.parse().ok()) else {
                 continue;
             };

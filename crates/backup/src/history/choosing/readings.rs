@@ -18,7 +18,7 @@ use crate::history::summary::{SpanEnd, spans};
 use crate::history::timeline::{ArchiveFile, Timeline, TimelineFile};
 
 /// A step back of this size means that a clock was set. A smaller one is skew between members.
-pub(super) const STEP_MIN_MS: u64 = 1000;
+pub(super) const CLOCK_STEP_MIN_MS: u64 = 1000;
 
 /// How much older than its versions the timestamp of a busy leader's manifest may be.
 const MANIFEST_LEAD_MAX_MS: u64 = 10_000;
@@ -77,7 +77,7 @@ impl<'a> VersionChoice<'a> {
     fn equals(&self, other: &VersionChoice<'_>) -> bool {
         let shares_file = self.file.zip(other.file).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
         let is_joint =
-            self.version == self.timeline.last_version() && self.timeline.meets(other.timeline);
+            self.version == self.timeline.last_version() && self.timeline.adjoins(other.timeline);
         self.version == other.version
             && (shares_file || is_joint || self.timeline.name == other.timeline.name)
     }
@@ -130,21 +130,21 @@ async fn periods(
 
 /// Returns another version that the time of `choice` may mean, because a clock was set back. The
 /// archive does not say whether that clock was wrong before the step or after it.
-pub(super) async fn other_reading_by_clock<'a>(
+pub(super) async fn clock_step_candidate<'a>(
     choice: &VersionChoice<'a>,
     timelines: &[&'a Timeline],
     keys: &Identities,
 ) -> Result<Option<VersionChoice<'a>>> {
-    match later_reading(choice, timelines, keys).await? {
+    match later_candidate(choice, timelines, keys).await? {
         Some(rival) => Ok(Some(rival)),
-        None => earlier_reading(choice, keys).await,
+        None => earlier_candidate(choice, keys).await,
     }
 }
 
 /// A clock that was behind has stamped commits too early. If the time goes back before `choice`, and
 /// has not caught up there, those commits may be from after the wanted time. Returns the version
 /// before them.
-async fn earlier_reading<'a>(
+async fn earlier_candidate<'a>(
     choice: &VersionChoice<'a>,
     keys: &Identities,
 ) -> Result<Option<VersionChoice<'a>>> {
@@ -170,13 +170,13 @@ async fn earlier_reading<'a>(
 /// A clock that was ahead has stamped commits too late. If the time goes back after `choice`, those
 /// commits may be from before the wanted time. Returns the version at which it goes back.
 /// `timelines` are those that may have followed.
-async fn later_reading<'a>(
+async fn later_candidate<'a>(
     choice: &VersionChoice<'a>,
     timelines: &[&'a Timeline],
     keys: &Identities,
 ) -> Result<Option<VersionChoice<'a>>> {
     let Some(until_ms) = choice.until_ms else { return Ok(None) };
-    let is_before = |ms: u64| ms.saturating_add(STEP_MIN_MS) <= until_ms;
+    let is_before = |ms: u64| ms.saturating_add(CLOCK_STEP_MIN_MS) <= until_ms;
 
     // In the timeline of `choice`, a step is a commit that is stamped before the previous one.
     let own = choice.timeline;
@@ -215,13 +215,13 @@ async fn later_reading<'a>(
     // If the database had no commit after the step, its own files do not show the step. The
     // manifest can: if it was written at 11:30, and lists a version that is stamped 12:00, the
     // clock went back in between. The wanted time may then mean the end of the timeline.
-    let passed_ms = own.passed_by_ms(choice.version).filter(|_| !own.is_fork());
+    let passed_ms = own.superseded_by_ms(choice.version).filter(|_| !own.is_fork());
     let is_early = passed_ms.is_some_and(|ms| is_before(ms.saturating_add(MANIFEST_LEAD_MAX_MS)));
     Ok(is_early.then(|| VersionChoice::last(own)))
 }
 
 /// Returns the versions of `timeline` that fit `as_of`, and can be reached from a backup.
-async fn fitting<'a>(
+async fn matching_versions<'a>(
     timeline: &'a Timeline,
     as_of: AsOf,
     keys: &Identities,
@@ -230,7 +230,7 @@ async fn fitting<'a>(
         AsOf::Latest => return Ok(vec![VersionChoice::last(timeline)]),
         AsOf::Version(version) => {
             // A version in a missing file counts too, so that the restore can name that file.
-            let piece = timeline.pieces.iter().find(|it| version <= it.to);
+            let piece = timeline.files.iter().find(|it| version <= it.to);
             Vec::from_iter(piece.map(|piece| VersionChoice::new(timeline, piece, version)))
         }
         AsOf::Time(ms) => {
@@ -279,13 +279,13 @@ async fn in_segments<'a>(
 
     let mut found = Vec::new();
     for piece in timeline.segments().filter(covers) {
-        let fitting = match periods(piece, keys, has_time).await {
+        let matching_versions = match periods(piece, keys, has_time).await {
             Err(error) if is_damage(&error) => {
                 bail!("{error}: the last version before it is {}", piece.file.name.from)
             }
             read => read?,
         };
-        for VersionPeriod { version, from, until_ms } in fitting {
+        for VersionPeriod { version, from, until_ms } in matching_versions {
             ensure!(
                 from.is_known,
                 "the commits up to version {version} have no time, because their leader ran an \
@@ -302,7 +302,7 @@ async fn in_segments<'a>(
 }
 
 /// Returns each version that `as_of` may mean. `timelines` are in the order of a survey.
-pub(crate) async fn readings<'a>(
+pub(crate) async fn find_candidates<'a>(
     timelines: &[&'a Timeline],
     as_of: AsOf,
     keys: &Identities,
@@ -314,7 +314,7 @@ pub(crate) async fn readings<'a>(
 
     let mut found: Vec<VersionChoice<'a>> = Vec::new();
     for timeline in timelines {
-        for choice in fitting(timeline, as_of, keys).await? {
+        for choice in matching_versions(timeline, as_of, keys).await? {
             found.retain(|other| !other.equals(&choice));
             found.push(choice);
         }
@@ -331,7 +331,7 @@ pub(crate) async fn readings<'a>(
         };
         let is_unchanged = timelines
             .iter()
-            .any(|next| timeline.meets(next) && has_same_name(next) && ms < next.first_ms());
+            .any(|next| timeline.adjoins(next) && has_same_name(next) && ms < next.first_ms());
         let is_open = last.iter().any(|it| it.name == timeline.name);
         let unseen_ms = Some(timeline.end_ms()..=ms);
         let choice = VersionChoice {

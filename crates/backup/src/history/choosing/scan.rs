@@ -65,14 +65,14 @@ impl ArchiveSurvey {
             ArchiveSurvey::read_view(archive, Some(name), DirectoryFilter::Likely(name, ids), None)
                 .await?;
         let agrees = |timeline: &Timeline| {
-            let is_as_listed = timeline.known().is_some_and(|known| {
+            let is_as_listed = timeline.manifest_entry().is_some_and(|known| {
                 known.name == timeline.database()
                     && known.until_ms.is_some() == timeline.is_dropped()
             });
             is_as_listed && survey.has_current_manifest(timeline.cluster())
         };
         let is_settled = !survey.timelines.is_empty() && survey.timelines.iter().all(agrees);
-        if is_settled && survey.unread_manifests.is_empty() {
+        if is_settled && survey.unreadable_manifests.is_empty() {
             return Ok(survey);
         }
         ArchiveSurvey::read(archive, Some(name)).await
@@ -108,7 +108,7 @@ impl ArchiveSurvey {
             match Manifest::read_file(&root, &entry.name, bytes).await {
                 Ok(manifest) => stored.entry(cluster.to_owned()).or_default().extend(manifest),
                 Err(error) => {
-                    survey.unread_manifests.insert(cluster.to_owned(), error);
+                    survey.unreadable_manifests.insert(cluster.to_owned(), error);
                 }
             }
         }
@@ -125,7 +125,7 @@ impl ArchiveSurvey {
             match timelines {
                 Ok(timelines) => survey.timelines.extend(timelines),
                 Err(error) => {
-                    survey.unread_directories.insert(name, error);
+                    survey.unreadable_directories.insert(name, error);
                 }
             }
         }
@@ -153,7 +153,7 @@ impl ArchiveSurvey {
         survey.add_recoveries().await;
         survey.add_successions();
         if let Some(name) = database {
-            survey.add_namesakes(name);
+            survey.add_clusters_without_files(name);
         }
 
         // A database's id is a position in the log, which a recovered cluster continues.
@@ -189,9 +189,9 @@ impl ArchiveSurvey {
         stream::iter(reads).buffer_unordered(REQUESTS_MAX).count().await;
     }
 
-    /// Sets each timeline's `namesakes`: the unrelated or later clusters that had a database
+    /// Sets each timeline's `clusters_without_files`: the unrelated or later clusters that had a database
     /// `name`, but have no files of it here.
-    fn add_namesakes(&mut self, name: &str) {
+    fn add_clusters_without_files(&mut self, name: &str) {
         let mut without_timelines: Vec<&Arc<Manifest>> = self.manifests.values().collect();
         without_timelines.retain(|manifest| {
             manifest.databases.iter().any(|known| known.name == name)
@@ -204,7 +204,7 @@ impl ArchiveSurvey {
                 !timeline.descends_from(&manifest.cluster)
                     && succession.is_none_or(|it| !it.clusters.contains(timeline.cluster()))
             };
-            timeline.namesakes =
+            timeline.clusters_without_files =
                 without_timelines.iter().copied().filter(is_no_ancestor).cloned().collect();
         }
     }
@@ -217,7 +217,7 @@ impl ArchiveSurvey {
             let owner = copies::owners(timeline, &all).pop().unwrap_or(newest);
             timeline.manifest = Some(owner.clone());
             if has_fork {
-                timeline.disputed_from = copies::first_disputed(timeline, &all);
+                timeline.diverged_from = copies::first_diverged(timeline, &all);
             }
         }
 

@@ -29,10 +29,10 @@ pub struct SuccessorClaim<'a> {
 }
 
 /// Returns the successor of each cluster that has one, with the time at which it took over.
-/// `has_gone_on` tells whether a predecessor has written since it was restored.
+/// `has_written_since` tells whether a predecessor has written since it was restored.
 pub fn successors<'a>(
     clusters: &[SuccessorClaim<'a>],
-    has_gone_on: impl Fn(&Predecessor) -> bool,
+    has_written_since: impl Fn(&Predecessor) -> bool,
 ) -> BTreeMap<&'a str, (&'a str, u64)> {
     let mut claims: BTreeMap<&str, Vec<(&SuccessorClaim<'a>, &Predecessor)>> = BTreeMap::new();
     for claim in clusters {
@@ -48,7 +48,7 @@ pub fn successors<'a>(
         let Some(((last, predecessor), discarded)) = claims.split_last() else { continue };
         let has_other_name = last.name.is_some() && last.name != name;
         let has_rival = discarded.iter().any(|(claim, _)| claim.is_written);
-        if has_other_name || has_rival || has_gone_on(predecessor) {
+        if has_other_name || has_rival || has_written_since(predecessor) {
             continue;
         }
 
@@ -90,7 +90,7 @@ impl ArchiveSurvey {
 
     /// True if a database was written or dropped since the restore. The node's own database does
     /// not count, because a mere start of the old machine writes to it.
-    fn has_gone_on(&self, predecessor: &Predecessor) -> bool {
+    fn has_written_since(&self, predecessor: &Predecessor) -> bool {
         let Predecessor { cluster, commits, latest_ms, .. } = predecessor;
         let timelines =
             self.timelines_in(cluster).into_iter().filter(|it| !is_system(it.database()));
@@ -160,7 +160,7 @@ impl ArchiveSurvey {
     }
 
     /// Returns the last cluster that was recovered or restored from `cluster`, or else itself.
-    pub fn last_heir<'a>(&'a self, cluster: &'a str) -> &'a str {
+    pub fn last_successor<'a>(&'a self, cluster: &'a str) -> &'a str {
         let follows = |earlier: &str, later: &Manifest| {
             later.descends_from(earlier) || self.succeeded_ms(earlier, &later.cluster).is_some()
         };
@@ -181,7 +181,7 @@ impl ArchiveSurvey {
                 is_written: self.is_written(manifest),
             });
         }
-        let direct = successors(&claims, |it| self.has_gone_on(it));
+        let direct = successors(&claims, |it| self.has_written_since(it));
 
         let mut successions = BTreeMap::new();
         for (predecessor, (successor, since_ms)) in &direct {
@@ -211,7 +211,7 @@ impl ArchiveSurvey {
     }
 
     /// True when one of the two clusters has succeeded the other, and `as_of` means `other`.
-    pub(super) fn yields_to(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
+    pub(super) fn is_superseded_by(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
         let timelines = || self.timelines_in(cluster).into_iter();
         match (as_of, self.succeeded_ms(cluster, other), self.succeeded_ms(other, cluster)) {
             (AsOf::Latest, Some(_), _) => true,
@@ -245,11 +245,11 @@ mod tests {
             restored_from: &from_a,
             is_written: true,
         };
-        let successor = |heirs: Vec<SuccessorClaim<'_>>, has_gone_on: bool| {
+        let successor = |heirs: Vec<SuccessorClaim<'_>>, has_written_since: bool| {
             let mut clusters =
                 vec![SuccessorClaim { restored_from: &[], ..heir("a", Some("production")) }];
             clusters.extend(heirs);
-            let found = successors(&clusters, |_| has_gone_on);
+            let found = successors(&clusters, |_| has_written_since);
             let next = |cluster: &&str| found.get(cluster).map(|(it, _)| *it);
             std::iter::successors(next(&"a"), next).last().map(str::to_owned)
         };

@@ -17,9 +17,9 @@ pub struct ArchiveSurvey {
     /// For each forked cluster: the last manifest of each side (see `copies.rs`).
     pub copies: BTreeMap<String, Vec<Arc<Manifest>>>,
     /// Why a manifest cannot be read, by cluster.
-    pub unread_manifests: BTreeMap<String, anyhow::Error>,
+    pub unreadable_manifests: BTreeMap<String, anyhow::Error>,
     /// Why a database's directory cannot be read, by its name.
-    pub unread_directories: BTreeMap<String, anyhow::Error>,
+    pub unreadable_directories: BTreeMap<String, anyhow::Error>,
     /// The successors of each lost cluster.
     pub(super) successions: BTreeMap<String, Arc<Succession>>,
 }
@@ -27,13 +27,13 @@ pub struct ArchiveSurvey {
 impl ArchiveSurvey {
     /// True when the destination has no file of any archive.
     pub fn is_empty(&self) -> bool {
-        let has_no_faults = self.unread_manifests.is_empty() && self.unread_directories.is_empty();
+        let has_no_faults = self.unreadable_manifests.is_empty() && self.unreadable_directories.is_empty();
         self.timelines.is_empty() && self.manifests.is_empty() && has_no_faults
     }
 
     /// Fails if a directory could not be read. It may be that of the wanted database.
     pub fn require_directories(mut self) -> Result<ArchiveSurvey> {
-        match self.unread_directories.pop_first() {
+        match self.unreadable_directories.pop_first() {
             Some((_, error)) => Err(error),
             None => Ok(self),
         }
@@ -41,7 +41,7 @@ impl ArchiveSurvey {
 
     /// True when the destination has a manifest of `cluster`, even a damaged one.
     pub fn has_manifest_file(&self, cluster: &str) -> bool {
-        self.manifests.contains_key(cluster) || self.unread_manifests.contains_key(cluster)
+        self.manifests.contains_key(cluster) || self.unreadable_manifests.contains_key(cluster)
     }
 
     pub fn manifest_of(&self, cluster: &str) -> Option<&Manifest> {

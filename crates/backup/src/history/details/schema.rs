@@ -37,7 +37,7 @@ struct SchemaRow {
 pub(super) struct SchemaRows(BTreeMap<(String, String), SchemaRow>);
 
 /// Quotes a name only if a reader could not tell where it ends.
-fn shown(name: &str) -> String {
+fn quote_if_needed(name: &str) -> String {
     let is_plain = name.starts_with(|first: char| !first.is_ascii_digit())
         && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
     if is_plain { name.to_owned() } else { quoted(name) }
@@ -50,7 +50,7 @@ impl SchemaRow {
 
     /// True when `after` looks like this table after an ALTER TABLE. A table that is dropped and
     /// created in one commit may get the same row and root page, but then that page is emptied.
-    fn lives_on_in(&self, after: &SchemaRow, changed: &BTreeSet<PageNo>) -> bool {
+    fn is_same_table_as(&self, after: &SchemaRow, changed: &BTreeSet<PageNo>) -> bool {
         let has_same_position = (self.rowid, self.root) == (after.rowid, after.root);
         let has_kept_rows = after.has_rows || !changed.contains(&self.root);
         self.is_table() && after.is_table() && has_same_position && has_kept_rows
@@ -66,15 +66,15 @@ impl SchemaRow {
         };
         let action = match (&gone[..], &new[..]) {
             ([], [_]) => format!("ADD COLUMN {}", added_definition(&self.sql, &after.sql)?),
-            ([column], []) => format!("DROP COLUMN {}", shown(column)),
+            ([column], []) => format!("DROP COLUMN {}", quote_if_needed(column)),
             // Dropping the last column and adding another gives the same columns, but loses data.
             // Unlike a rename, it writes to more than the one or two pages of the schema.
             ([from], [to]) if is_rename(from, to) => {
-                format!("RENAME COLUMN {} TO {}", shown(from), shown(to))
+                format!("RENAME COLUMN {} TO {}", quote_if_needed(from), quote_if_needed(to))
             }
             _ => return None,
         };
-        Some(format!("ALTER TABLE {} {action}", shown(&after.name)))
+        Some(format!("ALTER TABLE {} {action}", quote_if_needed(&after.name)))
     }
 }
 
@@ -171,13 +171,13 @@ impl SchemaRows {
         let mut altered_rowids = BTreeSet::new();
         for old in self.in_order() {
             let Some(new) = by_rowid.get(&old.rowid) else { continue };
-            if old.sql == new.sql || !old.lives_on_in(new, changed) {
+            if old.sql == new.sql || !old.is_same_table_as(new, changed) {
                 continue;
             }
             let statement = if old.name == new.name {
                 old.alteration(new, changed)
             } else if old.columns == new.columns {
-                Some(format!("ALTER TABLE {} RENAME TO {}", shown(&old.name), shown(&new.name)))
+                Some(format!("ALTER TABLE {} RENAME TO {}", quote_if_needed(&old.name), quote_if_needed(&new.name)))
             } else {
                 continue;
             };
@@ -205,7 +205,7 @@ impl SchemaRows {
             dropped.iter().filter(|it| it.name == it.table).map(|it| it.name.as_str()).collect();
         dropped.retain(|it| it.name == it.table || !dropped_tables.contains(it.table.as_str()));
 
-        let drop = |it: &&SchemaRow| format!("DROP {} {}", it.kind.to_uppercase(), shown(&it.name));
+        let drop = |it: &&SchemaRow| format!("DROP {} {}", it.kind.to_uppercase(), quote_if_needed(&it.name));
         let creations = created.iter().map(|it| it.sql.clone());
         dropped.iter().map(drop).chain(alterations).chain(creations).collect()
     }

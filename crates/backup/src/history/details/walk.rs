@@ -134,7 +134,7 @@ impl<'a> Walk<'a> {
                 rebuilt.apply(&record, &file.path)?;
                 add_pages(&mut pages, &record)?;
                 if record.is_last {
-                    let touched = watched.as_mut().map(|it| it.follow(&mut rebuilt, &pages));
+                    let touched = watched.as_mut().map(|it| it.advance(&mut rebuilt, &pages));
                     if touched.transpose()?.unwrap_or(true) {
                         visit(describe(&mut rebuilt, &earlier, &pages)?)?;
                     }
@@ -173,7 +173,7 @@ impl<'a> WatchedTable<'a> {
     }
 
     /// Moves on to the next commit. Returns true if that may have changed the table.
-    fn follow(&mut self, rebuilt: &mut RebuiltFile, changed: &BTreeSet<PageNo>) -> Result<bool> {
+    fn advance(&mut self, rebuilt: &mut RebuiltFile, changed: &BTreeSet<PageNo>) -> Result<bool> {
         let has_same_schema = schema_cookie(rebuilt)? == self.schema_cookie;
         if has_same_schema && self.pages.is_disjoint(changed) {
             return Ok(false);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::data::sets::some_of;
+use crate::data::sets::join_truncated;
 
 /// The user that a cluster makes for itself when access control is turned on.
 const FIRST_ADMIN: &str = "admin";
@@ -38,14 +38,14 @@ impl AccountRecord {
     fn show_roles(&self) -> String {
         let roles: Vec<String> =
             self.roles.iter().map(|(on, role)| format!("{on}={role}")).collect();
-        if roles.is_empty() { "no role".to_owned() } else { some_of(&roles) }
+        if roles.is_empty() { "no role".to_owned() } else { join_truncated(&roles) }
     }
 }
 
 impl AccountsBody {
     /// True when an operator has made a user or a token here. Users may then also have been removed
     /// on purpose. An admin with a token from `archived` is restored, not automatic.
-    pub(crate) fn has_own_users(&self, archived: &AccountsBody) -> bool {
+    pub(crate) fn has_manual_users(&self, archived: &AccountsBody) -> bool {
         let is_restored = |token| archived.users.iter().any(|user| user.tokens.contains(token));
         match &self.users[..] {
             [] => false,
@@ -98,7 +98,7 @@ impl AccountsBody {
 
     /// Returns the users that `archived` lacks. An earlier restore may have brought back one that
     /// was removed since.
-    pub(crate) fn unknown_to(&self, archived: &AccountsBody) -> Vec<&str> {
+    pub(crate) fn users_missing_from(&self, archived: &AccountsBody) -> Vec<&str> {
         let is_unknown = |name: &&str| archived.users.iter().all(|user| user.name != *name);
         self.users.iter().map(|user| user.name.as_str()).filter(is_unknown).collect()
     }

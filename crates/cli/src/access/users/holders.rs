@@ -24,7 +24,7 @@ pub(super) struct NameHolders {
 impl NameHolders {
     /// Returns `None` if no database has a token or a role of its own.
     pub(super) async fn read(api: &Api, accounts: &AccountsBody) -> Result<Option<NameHolders>> {
-        let (identity, databases) = granted(api, &accounts.granted_names()).await?;
+        let (identity, databases) = list_granted(api, &accounts.granted_names()).await?;
         let entry = |it: &ListedDatabase| (it.name.clone(), lineages(&identity, it));
         let lineages = BTreeMap::from_iter(databases.iter().map(entry));
         Ok((!lineages.is_empty()).then_some(NameHolders { cluster: identity.cluster, lineages }))
@@ -37,7 +37,7 @@ impl NameHolders {
         api: &Api,
         names: &BTreeSet<&str>,
     ) -> Result<BTreeSet<String>> {
-        let (identity, mut databases) = granted(api, names).await?;
+        let (identity, mut databases) = list_granted(api, names).await?;
         databases.retain(|present| {
             let Some(saved) = self.lineages.get(&present.name) else { return false };
             (restored_lineage(present).is_some() || identity.continues(&self.cluster))
@@ -47,7 +47,7 @@ impl NameHolders {
     }
 }
 
-async fn granted(
+async fn list_granted(
     api: &Api,
     names: &BTreeSet<&str>,
 ) -> Result<(ClusterIdentity, Vec<ListedDatabase>)> {

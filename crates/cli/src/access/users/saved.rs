@@ -23,7 +23,7 @@ use crate::api::answers::{AccessMode, Users};
 use crate::backup::keys::write_new;
 use crate::credentials;
 use crate::data::database::explain;
-use crate::data::sets::some_of;
+use crate::data::sets::join_truncated;
 use crate::piped;
 use crate::process::{note, say};
 
@@ -206,7 +206,7 @@ pub(super) async fn import(api: &Api, args: &UserImportArgs, check: CheckAccount
         note(format_args!(
             "note: this file does not say whose a name was, and its tokens and roles now reach {}. \
              If such a name was another customer's at the time of the export, revoke them",
-            some_of(&reached)
+            join_truncated(&reached)
         ));
     }
     say(format_args!("imported users: {}", count_users(&accounts)));
@@ -222,7 +222,7 @@ pub(super) async fn import(api: &Api, args: &UserImportArgs, check: CheckAccount
         withheld.is_empty(),
         "the tokens and roles of {} are left out, because they were given for another database of \
          that name: make new ones, or give --keep-tokens",
-        some_of(&withheld)
+        join_truncated(&withheld)
     );
     Ok(())
 }

@@ -59,7 +59,7 @@ pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -
     let mut client = args.cluster.client()?;
     if let Some(address) = &args.at {
         client = client.at(address)?;
-        crate::ask::check_answers(address).await?;
+        crate::ask::check_responsive(address).await?;
     }
     let mut names = match database {
         Some(name) if set.is_none() => vec![name.to_owned()],
@@ -107,10 +107,10 @@ pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -
         names.sort();
         back_up_set(&copier, set, &names).await?;
     } else {
-        back_up_in_turn(&copier, &names, database.is_none()).await?;
+        back_up_each(&copier, &names, database.is_none()).await?;
     }
     match set.or(database.is_none().then(DatabaseSet::all)) {
-        Some(set) => copier.write_list(&set).await,
+        Some(set) => copier.write_inventory(&set).await,
         None => Ok(()),
     }
 }
@@ -132,7 +132,7 @@ async fn has_encrypted(destination: &StoragePath, names: &[String]) -> Result<bo
     Ok(false)
 }
 
-async fn back_up_in_turn(copier: &Copier<'_>, names: &[String], is_all: bool) -> Result<()> {
+async fn back_up_each(copier: &Copier<'_>, names: &[String], is_all: bool) -> Result<()> {
     if names.is_empty() {
         say("there is no database, so no backup was made");
     }
@@ -286,7 +286,7 @@ impl Copier<'_> {
     }
 
     /// Writes the [`Inventory`] of `set`, after all its databases were copied.
-    async fn write_list(&self, set: &DatabaseSet) -> Result<()> {
+    async fn write_inventory(&self, set: &DatabaseSet) -> Result<()> {
         let copied = self.copied.take();
         // The names were listed just before the first copy.
         let log_index = copied.values().map(|it| it.log_index).min();

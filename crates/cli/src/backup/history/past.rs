@@ -43,11 +43,11 @@ const LISTINGS_MAX: usize = 4;
 
 /// Longest wait for the flush of an archive that may have the wanted version already, and the
 /// polling interval.
-const PATIENCE: Duration = Duration::from_secs(5);
+const FLUSH_WAIT_MAX: Duration = Duration::from_secs(5);
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// Most skipped timelines that a command describes. The rest are counted.
-const PASSED_MAX: usize = 4;
+const SKIPPED_MAX: usize = 4;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct PastArgs {
@@ -107,10 +107,10 @@ impl ArchiveProgress {
         (!own.is_empty()).then_some(ArchiveProgress { destinations, is_current, error })
     }
 
-    /// Waits until the archive fails, or for [`PATIENCE`]. Returns `None` at once if its state is
+    /// Waits until the archive fails, or for [`FLUSH_WAIT_MAX`]. Returns `None` at once if its state is
     /// unknown.
     async fn when_stuck(api: &Api, database: &DatabaseName) -> Option<ArchiveProgress> {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + FLUSH_WAIT_MAX;
         loop {
             let state = ArchiveProgress::get(api, database).await?;
             if state.error.is_some() || tokio::time::Instant::now() >= deadline {
@@ -156,7 +156,7 @@ impl ArchiveSource {
 
     /// Like [`ArchiveSource::find`], but does not wait for an archive that cannot be written. Then it also
     /// returns the state of that archive.
-    async fn find_soon(
+    async fn find_unless_stuck(
         api: &Api,
         database: &DatabaseName,
         destination: Option<&str>,
@@ -193,7 +193,7 @@ impl ArchiveSource {
                 Some(ids) => ArchiveSurvey::read_one(destination, database.as_str(), ids).await?,
                 None => ArchiveSurvey::read(destination, Some(database.as_str())).await?,
             };
-            for error in survey.unread_manifests.values() {
+            for error in survey.unreadable_manifests.values() {
                 note(format_args!("warning: a lost last file cannot be noticed: {error:#}"));
             }
             timelines.extend(survey.require_directories()?.timelines);
@@ -223,18 +223,18 @@ impl ArchiveSource {
 }
 
 /// Has the cluster flush the archive of `database`. Returns false if that fails or hangs.
-pub(crate) async fn complete(api: &Api, database: &DatabaseName) -> bool {
-    ArchiveSource::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
+pub(crate) async fn try_flush(api: &Api, database: &DatabaseName) -> bool {
+    ArchiveSource::find_unless_stuck(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
 }
 
 /// Has the cluster flush the archives of `database`, and returns their destinations. There are none
 /// if it has no such archive, or only those of the databases `except`.
-pub(crate) async fn completed_destinations(
+pub(crate) async fn flushed_destinations(
     api: &Api,
     database: &DatabaseName,
     except: &[DatabaseId],
 ) -> Result<Vec<StoragePath>> {
-    let Some((source, _)) = unless_refused(ArchiveSource::find_soon(api, database, None).await)?
+    let Some((source, _)) = unless_refused(ArchiveSource::find_unless_stuck(api, database, None).await)?
     else {
         return Ok(Vec::new());
     };
@@ -246,7 +246,7 @@ pub(crate) async fn completed_destinations(
 }
 
 /// Returns the note that an archive may lack its newest file. Only a running cluster could tell.
-pub(crate) fn open_end(timeline: &Timeline) -> String {
+pub(crate) fn open_end_note(timeline: &Timeline) -> String {
     format!(
         "the archive of {} ends with version {} at {}. No running cluster has confirmed that, so \
          later commits may be missing",
@@ -256,23 +256,23 @@ pub(crate) fn open_end(timeline: &Timeline) -> String {
     )
 }
 
-pub(crate) fn passed_over(timeline: &Timeline) -> String {
+pub(crate) fn skipped_note(timeline: &Timeline) -> String {
     format!("passed over --line {}: {}", timeline.name, timeline.describe())
 }
 
 /// Names the timelines that a command does not use. `timelines` has the newest last.
-fn name_passed<'a>(timelines: impl Iterator<Item = &'a Timeline>) -> Vec<String> {
+fn describe_skipped<'a>(timelines: impl Iterator<Item = &'a Timeline>) -> Vec<String> {
     let timelines: Vec<&Timeline> = timelines.collect();
-    let (older, newest) = timelines.split_at(timelines.len().saturating_sub(PASSED_MAX));
+    let (older, newest) = timelines.split_at(timelines.len().saturating_sub(SKIPPED_MAX));
     let count = older.len();
     let more = format!(
         "passed over {count} more timelines: see `quire history` with the directory or bucket"
     );
-    (count > 0).then_some(more).into_iter().chain(newest.iter().map(|it| passed_over(it))).collect()
+    (count > 0).then_some(more).into_iter().chain(newest.iter().map(|it| skipped_note(it))).collect()
 }
 
-pub(super) fn print_passed_over<'a>(timelines: impl Iterator<Item = &'a Timeline>) {
-    for text in name_passed(timelines) {
+pub(super) fn print_skipped<'a>(timelines: impl Iterator<Item = &'a Timeline>) {
+    for text in describe_skipped(timelines) {
         note(format_args!("note: {text}"));
     }
 }
@@ -283,7 +283,7 @@ async fn timelines_if_readable(destination: &str, database: &DatabaseName) -> Ve
     if destination.starts_with("s3://") && std::env::var_os("AWS_ACCESS_KEY_ID").is_none() {
         return Vec::new();
     }
-    match tokio::time::timeout(PATIENCE, timelines_at(destination, database)).await {
+    match tokio::time::timeout(FLUSH_WAIT_MAX, timelines_at(destination, database)).await {
         Ok(Ok(timelines)) => timelines,
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
@@ -297,7 +297,7 @@ pub(crate) async fn print_other_clusters(api: &Api, database: &DatabaseName) {
     for destination in &state.destinations {
         let mut others = timelines_if_readable(destination, database).await;
         others.retain(|timeline| own.cluster != timeline.cluster());
-        print_passed_over(others.iter());
+        print_skipped(others.iter());
 
         let ancestor = own.recovered_from.last();
         let command = format!("`quire history {database} {}`", shell_word(destination));
@@ -313,7 +313,7 @@ pub(crate) async fn print_other_clusters(api: &Api, database: &DatabaseName) {
 }
 
 /// Prints each alternative of an [`AmbiguityError`] on a line. Returns the error without them.
-pub(crate) fn list_readings(error: anyhow::Error) -> anyhow::Error {
+pub(crate) fn print_alternatives(error: anyhow::Error) -> anyhow::Error {
     let Some(unclear) = error.downcast_ref::<AmbiguityError>() else { return error };
     for option in &unclear.options {
         note(format_args!("{}: {}", option.flags, option.description));
@@ -391,7 +391,7 @@ pub(crate) async fn rebuild(
 
 /// True when `own` has written or restored the database, and all unrelated clusters in `timelines`
 /// have other names, as staging differs from production.
-fn is_named_apart(own: Option<&str>, timelines: &[Timeline]) -> bool {
+fn has_distinct_name(own: Option<&str>, timelines: &[Timeline]) -> bool {
     let is_restored =
         |own: &Timeline| timelines.iter().any(|it| it.succeeded_ms(own.cluster()).is_some());
     let mut own_timelines = timelines.iter().filter(|it| Some(it.cluster()) == own);
@@ -443,7 +443,7 @@ impl VersionRequest<'_> {
         } else {
             source.cluster.as_deref()
         };
-        let is_only_by_name = self.destination.is_none() && is_named_apart(own, timelines);
+        let is_only_by_name = self.destination.is_none() && has_distinct_name(own, timelines);
         let wanted = VersionQuery {
             database: self.database.as_str(),
             as_of: self.as_of,
@@ -459,7 +459,7 @@ impl VersionRequest<'_> {
     /// Finds the archive. It waits for a stuck flush only if the wanted version needs it.
     async fn find_source(&self, api: &Api) -> Result<ArchiveSource> {
         let (source, stuck) =
-            ArchiveSource::find_soon(api, self.database, self.destination).await?;
+            ArchiveSource::find_unless_stuck(api, self.database, self.destination).await?;
         let Some(state) = stuck else { return Ok(source) };
 
         let lacks_target = if self.as_of == AsOf::Latest && !state.is_current {
@@ -491,7 +491,7 @@ impl VersionRequest<'_> {
             let timelines = source.all_timelines(self.database).await?;
             let choice = match self.select(&source, &timelines).await {
                 Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => continue,
-                selected => selected.map_err(list_readings)?,
+                selected => selected.map_err(print_alternatives)?,
             };
             source.check_end(&choice)?;
             return Ok(ChosenVersion {
@@ -511,7 +511,7 @@ impl VersionRequest<'_> {
     ) -> Vec<String> {
         let timeline = choice.timeline;
         let is_own = source.cluster.as_deref() == Some(timeline.cluster());
-        let mut notes = name_passed(timelines.iter().filter(|it| it.name != timeline.name));
+        let mut notes = describe_skipped(timelines.iter().filter(|it| it.name != timeline.name));
         if timelines.len() > 1 || !is_own {
             notes.push(format!("took --line {}: {}", timeline.name, timeline.describe()));
         }
@@ -524,7 +524,7 @@ impl VersionRequest<'_> {
             && !timeline.is_dropped()
             && !timeline.is_off()
         {
-            notes.push(open_end(timeline));
+            notes.push(open_end_note(timeline));
         }
         notes
     }

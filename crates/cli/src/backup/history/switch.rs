@@ -16,8 +16,8 @@ use quire_base::{DatabaseName, DatabaseSet};
 use super::OnArgs;
 use crate::api::Api;
 use crate::api::answers::{ArchiveChange, ArchiveList, ArchiveStatus};
-use crate::backup::statuses::{SYSTEM, route_of, show_keep};
-use crate::data::sets::{Selector, progress_bar, some_of};
+use crate::backup::statuses::{SYSTEM, route_of, show_duration};
+use crate::data::sets::{Selector, progress_bar, join_truncated};
 use crate::process::{note, say, unless_interrupted};
 
 /// Longest wait for the backup of `renew`.
@@ -145,7 +145,7 @@ fn report(listed: &ArchiveList, which: &Selector, except: &[String]) -> Result<(
         }
     };
     let (seconds, every_seconds) = times.context("the archive was turned off meanwhile")?;
-    let mut keep = format!("for {} ({})", show_keep(seconds), in_words(seconds));
+    let mut keep = format!("for {} ({})", show_duration(seconds), in_words(seconds));
     if every_seconds > 1 {
         keep += &format!(", with a file every {}", in_words(every_seconds));
     }
@@ -215,7 +215,7 @@ async fn wait_for_backups(api: &Api, which: &Selector, may_fail: bool) -> Result
                 note(format_args!("error: {name}: {error}"));
                 names.push(name.clone());
             }
-            ensure!(names.is_empty(), "{} failed (see above): {}", names.len(), some_of(&names));
+            ensure!(names.is_empty(), "{} failed (see above): {}", names.len(), join_truncated(&names));
             return Ok(listed);
         }
         tokio::time::sleep(listed.pause()).await;

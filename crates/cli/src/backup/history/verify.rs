@@ -26,7 +26,7 @@ use super::settings::ArchivedSettings;
 use crate::api::Api;
 use crate::api::answers::{ArchiveList, ArchiveStatus, DatabaseNames, FlushedArchives};
 use crate::backup::brief::{TopicSummary, lists_each};
-use crate::backup::room::{AT_ONCE, ReadBudget};
+use crate::backup::room::{CONCURRENT_READS, ReadBudget};
 use crate::backup::statuses::{SYSTEM, route_of};
 use crate::data::sets::{self, progress_bar};
 use crate::process::{note, say};
@@ -147,7 +147,7 @@ impl<'a> ArchiveCheck<'a> {
         let is_listed = lists_each(databases, self.is_verbose);
         let progress = progress_bar(timelines.len());
         for timeline in &timelines {
-            self.currency(timeline);
+            self.check_staleness(timeline);
         }
 
         let room = ReadBudget::new();
@@ -158,7 +158,7 @@ impl<'a> ArchiveCheck<'a> {
             anyhow::Ok((verdict, history::spans(timeline)))
         };
         let checks: Vec<_> = timelines.into_iter().map(check).collect();
-        let mut verdicts = stream::iter(checks).buffered(AT_ONCE);
+        let mut verdicts = stream::iter(checks).buffered(CONCURRENT_READS);
         let mut times_ms = Vec::new();
         while let Some(checked) = verdicts.next().await {
             let (verdict, spans) = checked?;
@@ -229,7 +229,7 @@ impl<'a> ArchiveCheck<'a> {
                 || find_same(&absolute(given), vec![(*destination).to_owned()]).await == [true];
             let missing = databases.iter().filter(|(id, _)| is_here && !present.contains(id));
             for (_, name) in missing {
-                self.lacks_files(cluster, name);
+                self.report_missing_files(cluster, name);
             }
         }
         Some(settings)
@@ -237,7 +237,7 @@ impl<'a> ArchiveCheck<'a> {
 
     /// Checks that a restore of all databases would not refuse the destination. `running` is the
     /// cluster that has just flushed to it, unless that has an alarm or a recent fork.
-    fn usability(&mut self, survey: &ArchiveSurvey, running: Option<&str>) {
+    fn check_restorable(&mut self, survey: &ArchiveSurvey, running: Option<&str>) {
         let mut forked = BTreeSet::new();
         for (cluster, copies) in &survey.copies {
             for copy in copies {
@@ -263,14 +263,14 @@ impl<'a> ArchiveCheck<'a> {
         }
 
         // A cluster of 0.15 has no manifest, and may still write here.
-        let has_left = |cluster: &str| {
+        let is_turned_off = |cluster: &str| {
             let has_fork = survey.copies.contains_key(cluster);
             !has_fork && survey.manifests.get(cluster).is_some_and(|it| it.archived.is_empty())
         };
         let mut of_databases = survey.timelines.iter().filter(|it| it.database() != SYSTEM);
         let has_only_settings = of_databases.clone().any(Timeline::is_off)
             && of_databases.all(|it| it.is_off() || it.is_dropped());
-        if has_only_settings || survey.timelines.iter().all(|timeline| has_left(timeline.cluster()))
+        if has_only_settings || survey.timelines.iter().all(|timeline| is_turned_off(timeline.cluster()))
         {
             self.fault(
                 "all archives here were turned off, so this destination lacks what came later",
@@ -280,7 +280,7 @@ impl<'a> ArchiveCheck<'a> {
 
     /// Checks that the destination does not end after the drop of a replaced database, but before
     /// its replacement's files, as a copied destination can. Only a restore's plan detects that.
-    async fn last_replacement(&mut self, survey: &ArchiveSurvey, cluster: &str) {
+    async fn check_last_replacement(&mut self, survey: &ArchiveSurvey, cluster: &str) {
         let scope = PlanScope {
             as_of: AsOf::Latest,
             from_cluster: Some(cluster),
@@ -303,7 +303,7 @@ impl<'a> ArchiveCheck<'a> {
     }
 
     /// Checks that `timelines` are not only those of earlier databases with this name.
-    fn last_holder(&mut self, name: &str, timelines: &[&Timeline]) {
+    fn check_last_holder(&mut self, name: &str, timelines: &[&Timeline]) {
         let holders: BTreeSet<(&str, DatabaseId)> =
             timelines.iter().filter_map(|it| Some((it.cluster(), it.holder_of(name)?))).collect();
         for (cluster, id) in holders {
@@ -317,7 +317,7 @@ impl<'a> ArchiveCheck<'a> {
     }
 
     /// Checks that no running cluster fails to write the archive of `name` to `destination`.
-    async fn writes(&mut self, api: &Api, name: &str, destination: &str) {
+    async fn check_live_status(&mut self, api: &Api, name: &str, destination: &str) {
         let Ok(listed) = ArchiveList::get(api, Some(name)).await else { return };
         for status in listed.archives.iter().filter(|it| it.database == name) {
             if find_same(&absolute(destination), vec![status.destination.clone()]).await == [true] {
@@ -347,7 +347,7 @@ impl<'a> ArchiveCheck<'a> {
             self.clusters_without_timelines(survey, Some(name));
         }
         for cluster in clusters {
-            if let Some(error) = survey.unread_manifests.get(cluster) {
+            if let Some(error) = survey.unreadable_manifests.get(cluster) {
                 self.fault(format_args!("{error:#}"));
             } else if survey.copies.contains_key(cluster) {
                 note(format_args!("warning: the cluster {cluster} has a fork"));
@@ -367,12 +367,12 @@ impl<'a> ArchiveCheck<'a> {
             let archived = manifest.archived.keys().filter_map(|id| manifest.database(*id));
             let names = archived.filter(|it| it.until_ms.is_none()).map(|it| it.name.as_str());
             for name in names.filter(|name| only.is_none_or(|only| only == *name)) {
-                self.lacks_files(cluster, name);
+                self.report_missing_files(cluster, name);
             }
         }
     }
 
-    fn lacks_files(&mut self, cluster: &str, name: &str) {
+    fn report_missing_files(&mut self, cluster: &str, name: &str) {
         if self.wants(name) {
             self.fault(format_args!(
                 "the cluster {cluster} archives {name} here, but it has no files"
@@ -381,7 +381,7 @@ impl<'a> ArchiveCheck<'a> {
     }
 
     /// Reports an archive that is stale, unless it was turned off.
-    fn currency(&mut self, timeline: &Timeline) {
+    fn check_staleness(&mut self, timeline: &Timeline) {
         let Some(text) = past::why_outdated(timeline) else { return };
         if timeline.has_gap_before_drop() {
             self.warn("ends", &text);
@@ -405,7 +405,7 @@ impl<'a> ArchiveCheck<'a> {
         let room = ReadBudget::new();
         let checks =
             databases.iter().map(|name| check_backups(destination, name, self.keys, &room));
-        let checked: Vec<_> = stream::iter(checks).buffered(AT_ONCE).collect().await;
+        let checked: Vec<_> = stream::iter(checks).buffered(CONCURRENT_READS).collect().await;
         for errors in checked {
             for (file, error) in errors? {
                 if error.is::<KeyError>() {
@@ -500,7 +500,7 @@ pub(super) async fn one(
 
     let mut found = Vec::new();
     for text in &destinations {
-        check.writes(api, name, text).await;
+        check.check_live_status(api, name, text).await;
         let destination = StoragePath::parse(text).await?;
         let survey = ArchiveSurvey::read_one(&destination, name, &ids).await?;
         let survey = survey.require_directories()?;
@@ -509,18 +509,18 @@ pub(super) async fn one(
     }
     let is_own = |timeline: &Timeline| Some(timeline.cluster()) == cluster.as_deref();
     if found.iter().any(is_own) {
-        past::print_passed_over(found.iter().filter(|timeline| !is_own(timeline)));
+        past::print_skipped(found.iter().filter(|timeline| !is_own(timeline)));
         found.retain(is_own);
     }
     ensure!(!found.is_empty(), "{} has no archive of {database}", destinations.join(" or "));
 
-    check.last_holder(name, &Vec::from_iter(&found));
+    check.check_last_holder(name, &Vec::from_iter(&found));
     for timeline in &found {
         check.warn_if_off(timeline);
     }
     check.timelines(found.iter_mut().collect()).await?;
     if let Some(timeline) = found.last().filter(|timeline| !(is_complete && is_own(timeline))) {
-        note(format_args!("note: {}", past::open_end(timeline)));
+        note(format_args!("note: {}", past::open_end_note(timeline)));
     }
     check.finish(&format!("the archive of {database}"))
 }
@@ -578,14 +578,14 @@ async fn check_destination(
         {
             live.extend(&listed.archives);
             live.retain(|it| it.destination == *destination && !it.is_dropped);
-            is_complete = complete(api, &live, check).await;
+            is_complete = flush_and_check(api, &live, check).await;
             warn_of_others(api, check.set, listed, &live, text).await;
         }
     }
 
     let destination = StoragePath::parse(text).await?;
     let mut survey = history::ArchiveSurvey::read(&destination, None).await?;
-    for error in survey.unread_manifests.values().chain(survey.unread_directories.values()) {
+    for error in survey.unreadable_manifests.values().chain(survey.unreadable_directories.values()) {
         check.fault(format_args!("{error:#}"));
     }
     ensure!(!survey.timelines.is_empty(), "{text} has no archive");
@@ -601,11 +601,11 @@ async fn check_destination(
     let system = live.iter().find(|it| it.database == SYSTEM);
     let has_alarm =
         system.is_some_and(|it| it.alarm.is_some() || has_recent_fork(&survey, confirmed, it));
-    check.usability(&survey, confirmed.filter(|_| !has_alarm));
+    check.check_restorable(&survey, confirmed.filter(|_| !has_alarm));
     check.clusters_without_timelines(&survey, None);
     check.backups(&destination).await?;
     for cluster in survey.manifests.keys().filter(|it| Some(it.as_str()) != confirmed) {
-        check.last_replacement(&survey, cluster).await;
+        check.check_last_replacement(&survey, cluster).await;
     }
 
     let is_wanted =
@@ -645,7 +645,7 @@ async fn check_destination(
         names.retain(|it| check.wants(it) && !is_left_out(it));
         warn_of_unarchived(&names, text);
         if let Some(timeline) = timelines.iter().max_by_key(|timeline| timeline.latest_ms()) {
-            note(format_args!("note: {}", past::open_end(timeline)));
+            note(format_args!("note: {}", past::open_end_note(timeline)));
         }
     }
     Ok(())
@@ -662,7 +662,7 @@ fn has_recent_fork(survey: &ArchiveSurvey, running: Option<&str>, system: &Archi
 }
 
 /// Has the cluster check and flush its archives. Returns false if one of `live` may be behind.
-async fn complete(api: &Api, live: &[&ArchiveStatus], check: &mut ArchiveCheck<'_>) -> bool {
+async fn flush_and_check(api: &Api, live: &[&ArchiveStatus], check: &mut ArchiveCheck<'_>) -> bool {
     let flushed = flush(api, &route_of(check.set)).await;
     // The cluster may have found a loss just now. An archive elsewhere is no fault here.
     let Ok(listed) = ArchiveList::get(api, None).await else { return false };
@@ -693,7 +693,7 @@ async fn warn_of_others(
 
 fn warn_of_unarchived(others: &[&str], destination: &str) {
     if !others.is_empty() {
-        let names = sets::some_of(&Vec::from_iter(others.iter().map(|it| it.to_string())));
+        let names = sets::join_truncated(&Vec::from_iter(others.iter().map(|it| it.to_string())));
         note(format_args!("warning: these databases are not archived to {destination}: {names}"));
     }
 }

@@ -28,8 +28,8 @@ use super::running::TargetCluster;
 use super::source::{RestoreSource, SETTINGS, SavedVersion};
 use crate::api::{Api, UnansweredRequest};
 use crate::backup::brief::lists_each;
-use crate::backup::room::{AT_ONCE, ReadBudget};
-use crate::data::sets::{progress_bar, some_of};
+use crate::backup::room::{CONCURRENT_READS, ReadBudget};
+use crate::data::sets::{progress_bar, join_truncated};
 use crate::data::upload::{UnchangedError, UnknownOutcome, is_interruption};
 use crate::events::erasures::{ErasureSources, UnrepeatedErasures};
 use crate::process::{note, say, unless_interrupted};
@@ -46,10 +46,10 @@ struct RestoreApplier<'a> {
     api: Api,
     client: Client,
     erasures: ErasureSources<'a>,
-    room: ReadBudget,
+    read_budget: ReadBudget,
     uploads: Semaphore,
     /// Set after a signal, or when the cluster is gone. No further database begins then.
-    is_over: Cell<bool>,
+    is_aborted: Cell<bool>,
 }
 
 pub(super) async fn apply(
@@ -69,9 +69,9 @@ pub(super) async fn apply(
         api: request.args.cluster.api(),
         client: request.args.cluster.client()?,
         erasures: ErasureSources::new(&request.args.cluster, keys)?,
-        room: ReadBudget::new(),
+        read_budget: ReadBudget::new(),
         uploads: Semaphore::new(UPLOADS_MAX),
-        is_over: Cell::new(false),
+        is_aborted: Cell::new(false),
     };
 
     // An archive that is on already would write the restored databases without encryption.
@@ -90,7 +90,7 @@ pub(super) async fn apply(
     }
 
     let restored = applier.restore_databases(&steps, &mut report).await;
-    report.print_exceptions();
+    report.print_diagnostics();
     let back = [done, restored?].concat();
     if request.is_all() && !back.is_empty() {
         unless_interrupted(applier.record_predecessors(&mut report)).await?;
@@ -129,7 +129,7 @@ impl RestoreApplier<'_> {
         for group in steps.chunk_by(|a, b| is_gated(a) == is_gated(b)) {
             let restore =
                 async |saved: &'s SavedVersion| (saved, self.restore_database(saved).await);
-            let mut results = stream::iter(group.iter().copied()).map(restore).buffered(AT_ONCE);
+            let mut results = stream::iter(group.iter().copied()).map(restore).buffered(CONCURRENT_READS);
             while let Some((saved, result)) = results.next().await {
                 progress.inc(1);
                 match result {
@@ -147,8 +147,8 @@ impl RestoreApplier<'_> {
                     Err(error) if self.request.is_one() => return Err(error),
                     Err(error) => {
                         let failure = Diagnostic::of_error(&saved.name, &error);
-                        if end.is_none() && self.is_final(&error).await {
-                            self.is_over.set(true);
+                        if end.is_none() && self.is_fatal(&error).await {
+                            self.is_aborted.set(true);
                             end = Some(failure);
                         } else if end.is_some() {
                             // Such an error may name a file with erasures that are still due.
@@ -170,7 +170,7 @@ impl RestoreApplier<'_> {
     }
 
     /// True if each further database would fail too, many only after their time limit.
-    async fn is_final(&self, error: &anyhow::Error) -> bool {
+    async fn is_fatal(&self, error: &anyhow::Error) -> bool {
         if is_interruption(error) {
             return true;
         }
@@ -195,7 +195,7 @@ impl RestoreApplier<'_> {
         // A restore of backups has no settings, and so does not pass on the old cluster's name.
         let lacks_name = identity.name.is_none() && self.source.settings.is_none();
         if let Some(name) = self.source.cluster_name.as_deref().filter(|_| lacks_name) {
-            report.add(Diagnostic::new(DiagnosticKind::Remark, settings::advise_name(name)));
+            report.add(Diagnostic::new(DiagnosticKind::Info, settings::advise_name(name)));
         }
 
         let body = json!({ "predecessors": all });
@@ -204,7 +204,7 @@ impl RestoreApplier<'_> {
                 "this cluster cannot note what it was restored from, so a later restore will ask \
                  which cluster is meant: {error:#}"
             );
-            report.add(Diagnostic::new(DiagnosticKind::Surprise, text));
+            report.add(Diagnostic::new(DiagnosticKind::Warning, text));
         }
         Ok(())
     }
@@ -228,7 +228,7 @@ impl RestoreApplier<'_> {
         match unless_interrupted(async { changes?.finish(&restored, &failed).await }).await {
             Ok(failures) => {
                 for (what, why) in failures {
-                    report.add(Diagnostic::about(what, DiagnosticKind::Lacking, why));
+                    report.add(Diagnostic::about(what, DiagnosticKind::Unrestorable, why));
                 }
             }
             Err(error) if is_interruption(&error) => return Err(error.context(SETTINGS)),
@@ -250,9 +250,9 @@ impl RestoreApplier<'_> {
         }
 
         let verb = if self.request.args.dry_run { "would be restored" } else { "restored" };
-        let left = format!("{} left as they are: {}", names.len(), some_of(&names));
+        let left = format!("{} left as they are: {}", names.len(), join_truncated(&names));
         report.add(Diagnostic::new(
-            DiagnosticKind::Remark,
+            DiagnosticKind::Info,
             format!("{set}: {} {verb}, {left}", back.len()),
         ));
     }

@@ -31,14 +31,14 @@ use super::running::{read_identity, written_names};
 use super::source::{RestoreSource, SavedFiles, SavedVersion, TimelineEnd};
 use crate::api::answers::ArchiveList;
 use crate::api::{Api, unless_refused};
-use crate::backup::history::past::{self, list_readings};
+use crate::backup::history::past::{self, print_alternatives};
 use crate::backup::history::settings::ArchivedSettings;
-use crate::backup::statuses::{SYSTEM, show_keep};
+use crate::backup::statuses::{SYSTEM, show_duration};
 
 /// Most archives that are flushed with a request each.
-const COMPLETED_ALONE_MAX: usize = 20;
+const SINGLE_FLUSHES_MAX: usize = 20;
 
-const UNSEPARATED: &str = "this destination fits several histories, and does not show all that \
+const AMBIGUOUS_FORK: &str = "this destination fits several histories, and does not show all that \
     each copy of the cluster has written or dropped: check each database with `quire history`";
 
 /// The cluster and the timeline that the backups imply. They replace `--from-cluster` and `--line`.
@@ -71,7 +71,7 @@ pub(super) async fn one(
         wanted.choose(&args.cluster.api()).await?;
 
     let mut diagnostics: Vec<_> =
-        notes.into_iter().map(|it| Diagnostic::new(DiagnosticKind::Remark, it)).collect();
+        notes.into_iter().map(|it| Diagnostic::new(DiagnosticKind::Info, it)).collect();
     if request.destination.is_some() && as_of == AsOf::Latest && !timeline.has_manifest() {
         let text = format!(
             "this destination has no list of that cluster's databases, so nothing shows whether it \
@@ -108,7 +108,7 @@ pub(super) fn saved_of(
     let emptied =
         past::why_emptied(timeline).map(|it| Diagnostic::new(DiagnosticKind::BeganEmpty, it));
     let stale = past::why_outdated(timeline).filter(|_| is_end);
-    let stale = stale.map(|it| Diagnostic::new(DiagnosticKind::Ended, it));
+    let stale = stale.map(|it| Diagnostic::new(DiagnosticKind::StaleEnd, it));
     let end = if timeline.is_dropped() {
         TimelineEnd::Dropped
     } else if timeline.is_off() {
@@ -124,7 +124,7 @@ pub(super) fn saved_of(
         lineage: Some(timeline.lineage()),
         version,
         digest: timeline.digest_of(version),
-        mark: format!("{}@{version}", timeline.name),
+        restore_key: format!("{}@{version}", timeline.name),
         is_encrypted: timeline.is_encrypted(),
         end: is_end.then_some(end),
         diagnostics: [renamed, emptied, stale].into_iter().flatten().collect(),
@@ -183,11 +183,11 @@ async fn survey_several(
         may_continue: request.is_all() && !args.replace,
     };
     let explain = |error: anyhow::Error| {
-        let error = if error.is::<AmbiguityError>() { list_readings(error) } else { error };
+        let error = if error.is::<AmbiguityError>() { print_alternatives(error) } else { error };
         anyhow!("{destination}: {error:#}")
     };
 
-    let is_completed = complete_archives(&api, request).await?;
+    let is_completed = flush_archives(&api, request).await?;
     let whole = ArchiveSurvey::read(&destination, None).await?;
     // Never replace a live database with a backup that the operator has not asked for.
     let takes_backups =
@@ -197,7 +197,7 @@ async fn survey_several(
         if takes_backups(&source.cluster) {
             let text =
                 format!("{destination} has no current archive, so no users or settings come back");
-            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Info, text));
             return Ok(source);
         }
     }
@@ -218,7 +218,7 @@ async fn survey_several(
         cluster_name: survey.manifests.get(&plan.cluster).and_then(|it| it.name.clone()),
         predecessors: whole.predecessors(&plan.cluster),
         // After a fork, the running cluster may be the other side.
-        is_completed: is_completed && own.cluster == plan.cluster && copy.is_none(),
+        is_flushed: is_completed && own.cluster == plan.cluster && copy.is_none(),
         is_chosen: copy.is_some(),
         ..RestoreSource::default()
     };
@@ -227,7 +227,7 @@ async fn survey_several(
             let verb = if Arc::ptr_eq(other, copy) { "took" } else { "passed over" };
             let text =
                 format!("{verb} --line {}: {}", other.copy_name(), whole.describe_copy(other));
-            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Info, text));
         }
     }
 
@@ -264,7 +264,7 @@ async fn has_only_backups(
     if survey.is_empty() {
         return Ok(!listing::databases(destination).await?.is_empty());
     }
-    let mut heirs = survey.timelines.iter().map(|it| survey.last_heir(it.cluster()));
+    let mut heirs = survey.timelines.iter().map(|it| survey.last_successor(it.cluster()));
     let last = heirs.next().filter(|first| heirs.all(|it| it == *first));
     let manifest = last.and_then(|it| survey.manifests.get(it)).filter(|it| it.archived.is_empty());
     let Some(manifest) = manifest.filter(|_| !request.accepts_stale()) else { return Ok(false) };
@@ -276,7 +276,7 @@ async fn has_only_backups(
 
 /// Has the running cluster flush its archives at this destination. They may lack the last second,
 /// and an idle archive shows no fork until it is written. Returns true if all were flushed.
-async fn complete_archives(api: &Api, request: &RestoreRequest<'_>) -> Result<bool> {
+async fn flush_archives(api: &Api, request: &RestoreRequest<'_>) -> Result<bool> {
     let Some(listed) = unless_refused(ArchiveList::get(api, None).await)? else { return Ok(false) };
     let destinations = BTreeSet::from_iter(listed.archives.iter().map(|it| &*it.destination));
     let here = request.find_own_destination(&destinations).await;
@@ -288,7 +288,7 @@ async fn complete_archives(api: &Api, request: &RestoreRequest<'_>) -> Result<bo
     live.retain(|it| it.error.is_none());
 
     // One request is much faster for many, but it would also wait for other destinations.
-    if live.len() > COMPLETED_ALONE_MAX
+    if live.len() > SINGLE_FLUSHES_MAX
         && here.len() == destinations.len()
         && api.call(Method::POST, "/archives", Json::Null).await.is_ok()
     {
@@ -296,7 +296,7 @@ async fn complete_archives(api: &Api, request: &RestoreRequest<'_>) -> Result<bo
     }
     for status in live {
         let name = DatabaseName::stored(&status.database)?;
-        if !past::complete(api, &name).await {
+        if !past::try_flush(api, &name).await {
             return Ok(false);
         }
     }
@@ -330,7 +330,7 @@ impl ClusterSurvey<'_> {
         }
 
         self.add_missing(source, archived.as_ref()).await;
-        let passed_on =
+        let reassigned_names =
             if takes_backups { self.add_backups(source).await? } else { BTreeSet::new() };
         source.kept = self.find_kept();
         self.report_ends(source, archived.as_ref());
@@ -338,10 +338,10 @@ impl ClusterSurvey<'_> {
         let system = self.plan.targets.get(SYSTEM);
         if !source.is_chosen && system.is_some_and(|it| it.timeline.is_fork()) {
             let about = "the chosen side of the fork";
-            source.diagnostics.push(Diagnostic::about(about, DiagnosticKind::Lacking, UNSEPARATED));
+            source.diagnostics.push(Diagnostic::about(about, DiagnosticKind::Unrestorable, AMBIGUOUS_FORK));
         }
         if let Some(archived) = archived.filter(|_| self.request.is_all()) {
-            self.add_settings(source, archived, passed_on).await;
+            self.add_settings(source, archived, reassigned_names).await;
         }
         Ok(())
     }
@@ -350,7 +350,7 @@ impl ClusterSurvey<'_> {
     fn report_unused(&self, diagnostics: &mut Vec<Diagnostic>) {
         let ClusterSurvey { survey, plan, .. } = self;
         diagnostics.push(Diagnostic::new(
-            DiagnosticKind::Remark,
+            DiagnosticKind::Info,
             format!("taking the archives of {}", plan.title),
         ));
         let mut clusters: Vec<&str> = survey.timelines.iter().map(Timeline::cluster).collect();
@@ -360,7 +360,7 @@ impl ClusterSurvey<'_> {
                 "passed over --from-cluster {cluster}: {}",
                 survey.describe_cluster(cluster)
             );
-            diagnostics.push(Diagnostic::new(DiagnosticKind::PassedCluster, text));
+            diagnostics.push(Diagnostic::new(DiagnosticKind::SkippedCluster, text));
         }
 
         // Newest first: that is most likely the one that an operator is looking for.
@@ -376,8 +376,8 @@ impl ClusterSurvey<'_> {
             let others = self.timelines_of(choice.timeline.id()).iter();
             for timeline in others.filter(|it| it.name != choice.timeline.name) {
                 diagnostics.push(Diagnostic::new(
-                    DiagnosticKind::PassedTimeline,
-                    past::passed_over(timeline),
+                    DiagnosticKind::SkippedTimeline,
+                    past::skipped_note(timeline),
                 ));
             }
         }
@@ -389,7 +389,7 @@ impl ClusterSurvey<'_> {
             |timeline: &&Timeline| !timeline.is_dropped() && timeline.why_stale().is_none();
         let ends = self.targets().filter(|(_, it)| it.is_open_end()).map(|(_, it)| it.timeline);
         let last = ends.filter(is_open).max_by_key(|timeline| timeline.end_ms());
-        let Some(last) = last.filter(|_| !source.is_completed) else { return };
+        let Some(last) = last.filter(|_| !source.is_flushed) else { return };
 
         let end_ms = self.timelines.values().flatten().map(|it| it.end_ms()).max().unwrap_or(0);
         let interval = self.targets().filter_map(|(name, _)| archived?.interval_of(name)).max();
@@ -399,11 +399,11 @@ impl ClusterSurvey<'_> {
             show_time(end_ms)
         );
         if source.saved.len() == 1 {
-            text = past::open_end(last);
+            text = past::open_end_note(last);
         } else if let Some(seconds) = interval.filter(|seconds| *seconds > 1) {
-            text += &format!(", and those of the {} before", show_keep(seconds));
+            text += &format!(", and those of the {} before", show_duration(seconds));
         }
-        source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
+        source.diagnostics.push(Diagnostic::new(DiagnosticKind::Info, text));
     }
 
     /// Returns the saved databases that `--only-missing` has kept out of the plan.

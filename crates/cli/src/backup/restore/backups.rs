@@ -21,7 +21,7 @@ use super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::source::{RestoreSource, SavedFiles, SavedVersion, UnsavedDatabase};
 use crate::backup::backups::{LAYOUT, names_file};
 use crate::backup::history::is_among;
-use crate::backup::room::AT_ONCE;
+use crate::backup::room::CONCURRENT_READS;
 use choice::choose;
 pub(super) use choice::{BackupCandidate, BackupCandidates};
 pub(super) use lists::Inventories;
@@ -70,7 +70,7 @@ async fn read_file(
     let mut diagnostics = Vec::new();
     if request.args.into.is_none() && database != name.as_str() {
         let text = format!("{file} is a backup of the database {database:?}");
-        diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
+        diagnostics.push(Diagnostic::new(DiagnosticKind::Info, text));
     }
     Ok(RestoreSource {
         cluster: cluster.clone().unwrap_or_default(),
@@ -96,7 +96,7 @@ pub(super) async fn find_all(
     names.retain(|name| request.covers(name.as_str()));
     let searches =
         stream::iter(names.clone()).map(|name| BackupCandidates::find(destination, name));
-    let results: Vec<_> = searches.buffered(AT_ONCE).collect().await;
+    let results: Vec<_> = searches.buffered(CONCURRENT_READS).collect().await;
 
     let mut found = Vec::new();
     let mut unlisted = Vec::new();
@@ -128,12 +128,12 @@ pub(super) fn newest_by_id<'a>(
 
 /// True when this is a later backup by a cluster that may have replaced that of `timeline`.
 pub(super) fn may_succeed(backup: &Backup, header: &Header, timeline: &Timeline) -> bool {
-    let is_namesake =
+    let has_same_name =
         header.cluster_name.as_deref().is_some_and(|it| timeline.cluster_name() == Some(it));
     let is_heir = header.restored_from.iter().any(|it| it.cluster == timeline.cluster());
     // Only clocks can order the files of two clusters.
     header.cluster.as_deref() != Some(timeline.cluster())
-        && (is_namesake || (is_heir && header.cluster_name.is_none()))
+        && (has_same_name || (is_heir && header.cluster_name.is_none()))
         && header.database == timeline.database()
         && backup.taken > UNIX_EPOCH + Duration::from_millis(timeline.end_ms())
         && !timeline.ends_with(header.digest)
@@ -184,7 +184,7 @@ pub(super) async fn several(
                 "that cluster also archived to {elsewhere}, which may have later commits: \
                  restore from there with --as-of latest"
             );
-            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Info, text));
         }
     }
     // A predecessor's backup must not be used for a database whose own backups are lost.
@@ -194,7 +194,7 @@ pub(super) async fn several(
     let is_all_gone = source.saved.is_empty() && source.unsaved.is_empty();
     if is_all_gone && source.diagnostics.iter().any(|it| it.kind == DiagnosticKind::LeftOut) {
         let text = "all were dropped before the last run of backups: restore each by its name";
-        source.diagnostics.push(Diagnostic::about("the databases", DiagnosticKind::Lacking, text));
+        source.diagnostics.push(Diagnostic::about("the databases", DiagnosticKind::Unrestorable, text));
     }
     Ok(source)
 }
@@ -209,7 +209,7 @@ fn find_emptied(request: &RestoreRequest<'_>, backups: &Path) -> Result<Vec<Diag
         let is_empty = path.read_dir().is_ok_and(|mut files| files.next().is_none());
         if request.covers(&name) && (is_empty || path.is_symlink() && !path.exists()) {
             let text = format!("{} has no backup: remove it if you expect none", path.display());
-            diagnostics.push(Diagnostic::about(name, DiagnosticKind::Lacking, text));
+            diagnostics.push(Diagnostic::about(name, DiagnosticKind::Unrestorable, text));
         }
     }
     Ok(diagnostics)
@@ -232,9 +232,9 @@ pub(super) fn add_without_backup(
             continue;
         }
         let (kind, text) = if manifest.archived.contains_key(&known.id) {
-            (DiagnosticKind::Lacking, "it has no backup, but an archive: use `--as-of latest`")
+            (DiagnosticKind::Unrestorable, "it has no backup, but an archive: use `--as-of latest`")
         } else if known.is_empty {
-            (DiagnosticKind::NotKept, "it is not restored, because it was never written")
+            (DiagnosticKind::NothingToRestore, "it is not restored, because it was never written")
         } else {
             (
                 DiagnosticKind::Unarchived,

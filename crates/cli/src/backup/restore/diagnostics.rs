@@ -12,7 +12,7 @@ pub(super) enum DiagnosticKind {
     /// A database has the name, and may not be replaced.
     Exists,
     /// `limits.databases` would stop the restore half way.
-    NoRoom,
+    TooManyDatabases,
     /// The data is from another cluster, and would replace databases of a cluster that has a name.
     OtherCluster,
     /// `--write-to` names a destination that the archived cluster did not use.
@@ -22,12 +22,12 @@ pub(super) enum DiagnosticKind {
     /// A new cluster has got its tokens or roles before its databases.
     GrantsOfNewCluster,
     /// The cluster would write encrypted data out without encryption.
-    PlainCopies,
+    UnencryptedCopies,
 
     /// The database has had later commits than the destination, or may have had.
     Outdated,
     /// The last version of an archive that was turned off would replace a database.
-    ReplacesWithEnded,
+    ReplacesWithStale,
     /// A cluster that may have replaced the archived one has made a later backup.
     LaterBackup,
     /// The destination lacks its list of databases, which would show the loss of other files.
@@ -35,36 +35,36 @@ pub(super) enum DiagnosticKind {
     /// A database existed, and has neither an archive nor a backup.
     Unarchived,
     /// A database or a setting cannot be restored, although it should have been saved.
-    Lacking,
+    Unrestorable,
     /// Its files are encrypted for another key than was given.
     NoKey,
 
     /// A database is not at the destination, but the running cluster still has it.
-    Stays,
+    LeftUnchanged,
     /// An earlier attempt has restored a database, and it was written to since.
     WrittenSince,
     /// The last version of an archive is used, although it is known to be stale.
-    Ended,
+    StaleEnd,
     /// A database began empty after another of its name was dropped.
     BeganEmpty,
     /// Other files were used instead of a damaged one.
     Damaged,
     /// A warning without a topic. It is never summarized with others.
-    Surprise,
+    Warning,
 
     /// A database was left without an archive on purpose, or was never written.
-    NotKept,
+    NothingToRestore,
     /// A database did not exist at the wanted time.
     LeftOut,
     /// A cluster, a timeline or a backup was skipped.
-    PassedCluster,
-    PassedTimeline,
+    SkippedCluster,
+    SkippedTimeline,
     /// A database has had another name since.
     Renamed,
     /// The restore has changed this setting of a database.
     SettingChanged(&'static str),
     /// A note on what was chosen. It is never summarized with others.
-    Remark,
+    Info,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,23 +85,23 @@ impl DiagnosticKind {
 
         let args = request.args;
         match self {
-            Exists | NoRoom | OtherCluster | UnknownDestination => Stop,
+            Exists | TooManyDatabases | OtherCluster | UnknownDestination => Stop,
 
             GrantsOfOthers | GrantsOfNewCluster if args.keep_tokens => None,
-            PlainCopies if args.allow_plain => None,
-            GrantsOfOthers | PlainCopies => Stop,
+            UnencryptedCopies if args.allow_plain => None,
+            GrantsOfOthers | UnencryptedCopies => Stop,
             GrantsOfNewCluster => Note,
 
             Outdated | LaterBackup | NoList if args.allow_stale => None,
             LaterBackup | NoList if request.is_one() => Warn,
             Unarchived if args.allow_unarchived => Note,
-            Outdated | ReplacesWithEnded | Lacking | NoKey if request.is_one() => Stop,
-            Outdated | ReplacesWithEnded | Lacking | NoKey => Fail,
+            Outdated | ReplacesWithStale | Unrestorable | NoKey if request.is_one() => Stop,
+            Outdated | ReplacesWithStale | Unrestorable | NoKey => Fail,
             LaterBackup | NoList | Unarchived => Fail,
 
-            Stays | WrittenSince | Ended | BeganEmpty | Damaged | Surprise => Warn,
-            NotKept | LeftOut | PassedCluster | PassedTimeline | Renamed | SettingChanged(_)
-            | Remark => Note,
+            LeftUnchanged | WrittenSince | StaleEnd | BeganEmpty | Damaged | Warning => Warn,
+            NothingToRestore | LeftOut | SkippedCluster | SkippedTimeline | Renamed | SettingChanged(_)
+            | Info => Note,
         }
     }
 }
@@ -133,7 +133,7 @@ impl Diagnostic {
         // Leave out "nothing was changed": other databases may have been.
         let cause = cause_of(error);
         let kind =
-            if cause.is::<KeyError>() { DiagnosticKind::NoKey } else { DiagnosticKind::Lacking };
+            if cause.is::<KeyError>() { DiagnosticKind::NoKey } else { DiagnosticKind::Unrestorable };
         Diagnostic::about(about, kind, format!("{cause:#}"))
     }
 }

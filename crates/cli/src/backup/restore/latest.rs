@@ -52,12 +52,12 @@ async fn wants_latest(
 }
 
 /// True when `timeline` has a later state of the name than `backup` has.
-fn outruns(timeline: &Timeline, backup: &Header) -> bool {
+fn is_ahead_of(timeline: &Timeline, backup: &Header) -> bool {
     let Some((cluster, id)) = backup.cluster.as_deref().zip(backup.database_id) else {
         return false;
     };
     if timeline.cluster() != cluster {
-        return timeline.is_heir_of(cluster);
+        return timeline.is_derived_from(cluster);
     }
     if timeline.id() == id {
         return timeline.last_version() > backup.version;
@@ -70,11 +70,11 @@ fn outruns(timeline: &Timeline, backup: &Header) -> bool {
 }
 
 /// True when no archive of its name is ahead of `backup`, or still archives its database.
-fn stands_alone(backup: &Header, survey: &ArchiveSurvey) -> bool {
-    let is_passed = |timeline: &Timeline| {
+fn supersedes_archives(backup: &Header, survey: &ArchiveSurvey) -> bool {
+    let is_superseded = |timeline: &Timeline| {
         let goes_on = Some(timeline.id()) == backup.database_id && timeline.why_stale().is_none();
         Some(timeline.cluster()) == backup.cluster.as_deref()
-            && !(goes_on || timeline.is_fork() || outruns(timeline, backup))
+            && !(goes_on || timeline.is_fork() || is_ahead_of(timeline, backup))
     };
     let manifest = backup.cluster.as_ref().and_then(|cluster| survey.manifests.get(cluster));
     let is_outdated = manifest.zip(backup.database_id).is_some_and(|(manifest, id)| {
@@ -82,7 +82,7 @@ fn stands_alone(backup: &Header, survey: &ArchiveSurvey) -> bool {
         manifest.archived.get(&id).is_some_and(|version| *version > backup.version)
             || holders.any(|it| it.id > id && it.until_ms.is_none() && !it.is_empty)
     });
-    survey.timelines.iter().all(is_passed) && survey.unread_directories.is_empty() && !is_outdated
+    survey.timelines.iter().all(is_superseded) && survey.unreadable_directories.is_empty() && !is_outdated
 }
 
 async fn one_from_archive(
@@ -99,7 +99,7 @@ async fn one_from_archive(
     // A backup that cannot be read never stops the restore of an archive.
     let found = listing::survey(&destination, name).await.unwrap_or_default();
     if let Some(ListedBackup { header: Ok(newest), .. }) = found.last()
-        && stands_alone(newest, &ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await?)
+        && supersedes_archives(newest, &ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await?)
         && wants_latest(request, newest.cluster_or_unnamed(), name).await?
     {
         return backups::one(request, name, keys).await;
@@ -121,7 +121,7 @@ async fn one_from_archive(
             source.saved = vec![SavedVersion::of_listed(name.clone(), backup, header)];
         } else {
             let text = format!("the backup {} is later than the archive", backup.file);
-            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Info, text));
         }
     }
     Ok(source)
@@ -144,11 +144,11 @@ async fn one_from_backups(
     // The credentials for a bucket may not allow reading the archives.
     let survey =
         ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await.unwrap_or_default();
-    let cluster = heir_of(request, &survey, header.cluster_or_unnamed());
+    let cluster = successor_of(request, &survey, header.cluster_or_unnamed());
     if !survey
         .timelines
         .iter()
-        .any(|timeline| timeline.cluster() == cluster && outruns(timeline, header))
+        .any(|timeline| timeline.cluster() == cluster && is_ahead_of(timeline, header))
         || !wants_latest(request, cluster, name).await?
     {
         return Ok(source);
@@ -174,7 +174,7 @@ fn continuation<'a>(
     let is_same =
         backup.cluster.as_deref() == Some(cluster) && backup.database_id == Some(last.id());
     let goes_on = is_same || last.origin().is_some_and(DatabaseOrigin::is_deliberate);
-    (goes_on && outruns(last, backup) && last.is_unforked()).then_some(last)
+    (goes_on && is_ahead_of(last, backup) && last.is_unforked()).then_some(last)
 }
 
 async fn several_from_backups(
@@ -189,7 +189,7 @@ async fn several_from_backups(
         return Ok(source);
     }
 
-    let cluster = heir_of(request, &survey, &source.cluster);
+    let cluster = successor_of(request, &survey, &source.cluster);
     let is_own = read_identity(&request.args.cluster.api()).await?.continues(cluster);
     if !is_own && survey.timelines.iter().any(|timeline| timeline.cluster() == cluster) {
         return archives::several(request, AsOf::Latest, Some(cluster), keys).await.context(
@@ -217,11 +217,11 @@ async fn several_from_backups(
 }
 
 /// Returns the last cluster that has replaced `cluster`, unless `--from-cluster` names that.
-fn heir_of<'a>(
+fn successor_of<'a>(
     request: &RestoreRequest<'_>,
     survey: &'a ArchiveSurvey,
     cluster: &'a str,
 ) -> &'a str {
     let is_meant = request.args.from_cluster.as_deref() == Some(cluster);
-    if is_meant { cluster } else { survey.last_heir(cluster) }
+    if is_meant { cluster } else { survey.last_successor(cluster) }
 }

@@ -46,15 +46,15 @@ pub(super) fn make<'a>(
         planner.add_saved(&mut plan, saved);
     }
     for unsaved in &source.unsaved {
-        plan.diagnostics.extend(planner.judge_unsaved(unsaved));
+        plan.diagnostics.extend(planner.diagnose_unsaved(unsaved));
     }
     for (name, id) in &source.kept {
-        plan.diagnostics.extend(planner.judge_kept(name, Some(*id)));
+        plan.diagnostics.extend(planner.diagnose_kept(name, Some(*id)));
     }
     plan.diagnostics.extend(planner.find_left_behind());
     plan.diagnostics.extend(planner.find_unlisted());
     plan.diagnostics.extend(planner.check_cluster());
-    plan.diagnostics.extend(planner.check_room(&plan.steps));
+    plan.diagnostics.extend(planner.check_database_limit(&plan.steps));
     plan.diagnostics.extend(planner.check_grants(&plan.steps));
     plan.diagnostics.extend(planner.describe_access(&plan.steps));
     planner.add_settings(&mut plan);
@@ -77,7 +77,7 @@ impl<'a> RestorePlanner<'a, '_> {
     }
 
     fn is_missing(&self, name: &str) -> bool {
-        self.present(name).is_none_or(TargetDatabase::awaits_data)
+        self.present(name).is_none_or(TargetDatabase::has_no_data)
     }
 
     /// True when `present` is the saved database `id` itself.
@@ -86,14 +86,14 @@ impl<'a> RestorePlanner<'a, '_> {
     }
 
     fn add_saved(&self, plan: &mut RestorePlan<'a>, saved: &'a SavedVersion) {
-        let stays = |it: &&TargetDatabase| !it.awaits_data() || self.is_back(saved, it);
+        let stays = |it: &&TargetDatabase| !it.has_no_data() || self.is_already_restored(saved, it);
         let present = self.present(saved.name.as_str()).filter(stays);
         if let Some(present) = present.filter(|_| !self.request.args.replace) {
             return self.add_existing(plan, saved, present);
         }
 
         let mut diagnostics = saved.diagnostics.clone();
-        diagnostics.extend(self.judge_end(saved));
+        diagnostics.extend(self.diagnose_end(saved));
         let fails = |diagnostic: &Diagnostic| {
             diagnostic.kind.consequence(self.request) == Consequence::Fail
         };
@@ -105,22 +105,22 @@ impl<'a> RestorePlanner<'a, '_> {
         }
     }
 
-    fn judge_unsaved(
+    fn diagnose_unsaved(
         &self,
         UnsavedDatabase { id, diagnostic, may_stay, .. }: &UnsavedDatabase,
     ) -> Option<Diagnostic> {
         let name = &diagnostic.about;
         let Some(present) = self.present(name) else { return Some(diagnostic.clone()) };
-        if self.request.args.only_missing && !present.awaits_data() {
+        if self.request.args.only_missing && !present.has_no_data() {
             return self
-                .judge_kept(name, *id)
-                .filter(|_| diagnostic.kind != DiagnosticKind::NotKept);
+                .diagnose_kept(name, *id)
+                .filter(|_| diagnostic.kind != DiagnosticKind::NothingToRestore);
         }
 
         // Only the original counts. Another database of that name may be empty, even if imported.
         if *may_stay && self.is_original(*id, present) {
             return Some(Diagnostic::new(
-                DiagnosticKind::Stays,
+                DiagnosticKind::LeftUnchanged,
                 format!("{name} stays as it is: {}", diagnostic.text),
             ));
         }
@@ -144,7 +144,7 @@ impl<'a> RestorePlanner<'a, '_> {
                 continue;
             }
             if self.is_newer_than_destination(present) {
-                diagnostics.push(Diagnostic::about(name, DiagnosticKind::Lacking, ends::NEWER));
+                diagnostics.push(Diagnostic::about(name, DiagnosticKind::Unrestorable, ends::NEWER));
             } else if replaces_set && present.version > 0 {
                 let text = "it has no backup there, and stays as it is";
                 diagnostics.push(Diagnostic::about(name, DiagnosticKind::Unarchived, text));
@@ -179,18 +179,18 @@ impl<'a> RestorePlanner<'a, '_> {
             {
                 None
             }
-            _ => Some(Diagnostic::new(DiagnosticKind::Remark, what)),
+            _ => Some(Diagnostic::new(DiagnosticKind::Info, what)),
         }
     }
 
-    fn check_room(&self, steps: &[&SavedVersion]) -> Option<Diagnostic> {
+    fn check_database_limit(&self, steps: &[&SavedVersion]) -> Option<Diagnostic> {
         let new = steps.iter().filter(|it| self.present(it.name.as_str()).is_none()).count();
-        let room = self.running.room.filter(|room| *room < new)?;
+        let room = self.running.databases_left.filter(|room| *room < new)?;
         let text = format!(
             "that makes {new} more databases, but limits.databases allows only {room} more: raise \
              it on every node"
         );
-        Some(Diagnostic::new(DiagnosticKind::NoRoom, text))
+        Some(Diagnostic::new(DiagnosticKind::TooManyDatabases, text))
     }
 
     fn add_settings(&self, plan: &mut RestorePlan<'a>) {
@@ -199,7 +199,7 @@ impl<'a> RestorePlanner<'a, '_> {
 
         // A user who was removed after the end of the archive would come back.
         let is_wanted = (args.with_users || args.with_keys) && !args.allow_stale;
-        let may_be_outdated = self.may_have_later_state() && !self.source.is_completed;
+        let may_be_outdated = self.may_have_later_state() && !self.source.is_flushed;
         if plan.settings.take_if(|it| is_wanted && may_be_outdated && it.is_open_end).is_some() {
             let text = "the running cluster may have changed them since the end of this archive \
                         (--allow-stale restores their last version)";
@@ -209,13 +209,13 @@ impl<'a> RestorePlanner<'a, '_> {
         let is_own = self.running.identity.continues(&self.source.cluster);
         let lacks_keys = !is_own && !self.running.has_keys && !args.allow_plain;
         // Do not turn on encryption for the archives and backups of other databases.
-        let takes_keys = self.request.is_all() || !self.running.makes_copies;
+        let takes_keys = self.request.is_all() || !self.running.makes_backups;
         if takes_keys && self.source.settings.is_none() && lacks_keys {
             plan.keys = &self.source.keys;
         }
 
         let is_exposed =
-            |it: &&&SavedVersion| self.running.copied_in_plain.contains(it.name.as_str());
+            |it: &&&SavedVersion| self.running.saved_unencrypted.contains(it.name.as_str());
         let exposed = plan.steps.iter().filter(|it| it.is_encrypted).find(is_exposed);
         let Some(SavedVersion { name, .. }) = exposed.filter(|_| plan.keys.is_empty()) else {
             return;
@@ -224,7 +224,7 @@ impl<'a> RestorePlanner<'a, '_> {
             "{name} comes from encrypted files, but this cluster would archive it or back it up \
              without encryption: run `quire backup encrypt` first, or give --allow-plain"
         );
-        let diagnostic = Diagnostic::new(DiagnosticKind::PlainCopies, text);
+        let diagnostic = Diagnostic::new(DiagnosticKind::UnencryptedCopies, text);
         let gets_keys =
             |it: &SavedSettings| matches!(&it.keys, ArchivedKeys::Known(keys) if !keys.is_empty());
         if plan.settings.is_some_and(gets_keys) && (!is_own || args.with_keys) && !args.allow_plain

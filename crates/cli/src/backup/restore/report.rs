@@ -9,7 +9,7 @@ use quire_backup::history::{AmbiguityError, show_time};
 use super::RestoreRequest;
 use super::diagnostics::{Consequence, Diagnostic, DiagnosticKind};
 use crate::backup::brief::TopicSummary;
-use crate::data::sets::{self, some_of};
+use crate::data::sets::{self, join_truncated};
 use crate::data::upload::UnchangedError;
 use crate::process::{note, say};
 
@@ -20,7 +20,7 @@ pub(super) struct RestoreReport<'a> {
     request: &'a RestoreRequest<'a>,
     /// Lines without a topic, which are never summarized.
     remarks: Vec<String>,
-    exceptions: TopicSummary<DiagnosticKind>,
+    by_topic: TopicSummary<DiagnosticKind>,
     failures: Vec<Diagnostic>,
     /// The time of each restored version.
     times_ms: Vec<u64>,
@@ -44,7 +44,7 @@ impl<'a> RestoreReport<'a> {
         let mut report = RestoreReport {
             request,
             remarks: Vec::new(),
-            exceptions: TopicSummary::new(request.args.verbose),
+            by_topic: TopicSummary::new(request.args.verbose),
             failures: Vec::new(),
             times_ms: Vec::new(),
             earlier,
@@ -52,7 +52,7 @@ impl<'a> RestoreReport<'a> {
         for diagnostic in diagnostics {
             report.add(diagnostic);
         }
-        report.print_exceptions();
+        report.print_diagnostics();
         Ok(report)
     }
 
@@ -65,8 +65,8 @@ impl<'a> RestoreReport<'a> {
         };
         let line = format!("{level}: {diagnostic}");
         match diagnostic.kind {
-            DiagnosticKind::Remark | DiagnosticKind::Surprise => self.remarks.push(line),
-            kind => self.exceptions.add(kind, line),
+            DiagnosticKind::Info | DiagnosticKind::Warning => self.remarks.push(line),
+            kind => self.by_topic.add(kind, line),
         }
     }
 
@@ -74,8 +74,8 @@ impl<'a> RestoreReport<'a> {
         self.times_ms.push(time_ms);
     }
 
-    pub(super) fn print_exceptions(&mut self) {
-        for line in self.remarks.drain(..).chain(self.exceptions.take()) {
+    pub(super) fn print_diagnostics(&mut self) {
+        for line in self.remarks.drain(..).chain(self.by_topic.take()) {
             note(line);
         }
     }
@@ -104,7 +104,7 @@ impl<'a> RestoreReport<'a> {
     }
 
     pub(super) fn finish(mut self) -> Result<()> {
-        self.print_exceptions();
+        self.print_diagnostics();
         let RestoreRequest { args, .. } = self.request;
         if !self.request.is_one() {
             say(self.summary());
@@ -140,7 +140,7 @@ impl<'a> RestoreReport<'a> {
         let names: Vec<String> = self.failures.iter().map(|it| it.about.clone()).collect();
         let is_cut = is_one_cause || names.len() > shown_max;
         let see = if is_cut { "--verbose names each cause" } else { "see above" };
-        bail!("{count}, but not {} ({see}). {first}", some_of(&names))
+        bail!("{count}, but not {} ({see}). {first}", join_truncated(&names))
     }
 }
 

@@ -22,7 +22,7 @@ use crate::data::sets::{self, SetRoles};
 use crate::data::upload::UnchangedError;
 
 /// Concurrent requests about single databases.
-const QUESTIONS_MAX: usize = 8;
+const REQUESTS_MAX: usize = 8;
 
 /// How the running cluster is related to the saved one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(super) enum Relation {
     Same,
     Recovered,
     /// It has the name of the saved cluster. It may have got that name before its first restore.
-    Namesake,
+    SameName,
 }
 
 #[derive(Default)]
@@ -41,7 +41,7 @@ pub(super) struct TargetCluster {
     pub relation: Relation,
     pub databases: BTreeMap<String, TargetDatabase>,
     /// Number of further databases that it allows.
-    pub room: Option<usize>,
+    pub databases_left: Option<usize>,
     /// The database that nodes migrate at startup, before they serve it (the schema gate).
     pub gated: Option<String>,
 
@@ -57,8 +57,8 @@ pub(super) struct TargetCluster {
     /// These three are read only if encrypted files are restored. For a cluster without keys, the
     /// other two say whether it has any archive or schedule, and which restored names those cover.
     pub has_keys: bool,
-    pub makes_copies: bool,
-    pub copied_in_plain: BTreeSet<String>,
+    pub makes_backups: bool,
+    pub saved_unencrypted: BTreeSet<String>,
 }
 
 /// A database of the running cluster.
@@ -74,8 +74,8 @@ pub(super) struct TargetDatabase {
     pub is_unwritten: bool,
     /// Read only if `--only-missing` keeps it instead of a saved database.
     pub has_rows: Option<bool>,
-    /// If a restore has made it: the `mark` and the `lineage` of that `SavedVersion`.
-    pub mark: Option<String>,
+    /// If a restore has made it: the `restore_key` and the `lineage` of that `SavedVersion`.
+    pub restore_key: Option<String>,
     pub lineage: Option<String>,
 }
 
@@ -92,7 +92,7 @@ impl TargetDatabase {
             is_imported,
             is_unwritten,
             has_rows: None,
-            mark: import.source,
+            restore_key: import.source,
             lineage: import.lineage,
         };
         (name, present)
@@ -104,7 +104,7 @@ impl TargetDatabase {
     }
 
     /// True if it has no commit, or only the migrations of the schema gate.
-    pub(super) fn awaits_data(&self) -> bool {
+    pub(super) fn has_no_data(&self) -> bool {
         self.is_unwritten && (self.version == 0 || !self.is_imported)
     }
 }
@@ -125,7 +125,7 @@ async fn list(
 pub(super) async fn written_names(request: &RestoreRequest<'_>) -> Result<BTreeSet<String>> {
     let (api, client) = (request.args.cluster.api(), request.args.cluster.client()?);
     let listed = list(&api, &client).await?;
-    Ok(listed.filter(|(_, it)| !it.awaits_data()).map(|(name, _)| name).collect())
+    Ok(listed.filter(|(_, it)| !it.has_no_data()).map(|(name, _)| name).collect())
 }
 
 pub(super) async fn read_identity(api: &Api) -> Result<ClusterIdentity> {
@@ -142,7 +142,7 @@ fn relation_of(own: &ClusterIdentity, source: &RestoreSource) -> Relation {
     } else if own.continues(&source.cluster) {
         Relation::Recovered
     } else if own.name.is_some() && own.name == source.cluster_name {
-        Relation::Namesake
+        Relation::SameName
     } else {
         Relation::Unrelated
     }
@@ -190,7 +190,7 @@ impl TargetCluster {
         self.databases.extend(list(api, client).await?);
 
         let page: Option<DatabasePage> = unless_refused(api.get_as("/db?limit=1").await)?;
-        self.room = page.and_then(|page| page.room);
+        self.databases_left = page.and_then(|page| page.room);
         let gate = client.schema().await.ok();
         self.gated = gate.and_then(|gate| gate.database.as_str().map(str::to_owned));
         Ok(())
@@ -204,7 +204,7 @@ impl TargetCluster {
         source: &RestoreSource,
     ) -> Result<()> {
         let wanted: BTreeSet<&str> = source.saved.iter().map(|it| it.name.as_str()).collect();
-        let is_namesake = self.relation == Relation::Namesake;
+        let has_same_name = self.relation == Relation::SameName;
         let ask = async |name: &str, present: &mut TargetDatabase| {
             present.digest = match client.digest(name, false).await {
                 Ok(digest) => Some(digest.value()),
@@ -212,7 +212,7 @@ impl TargetCluster {
                 Err(error) => return Err(error.into()),
             };
             // Only the log records an import under a leader of 0.16.
-            if is_namesake && present.version == 1 && !present.is_imported {
+            if has_same_name && present.version == 1 && !present.is_imported {
                 let path = format!("/cluster/name?database_id={}", present.id);
                 let answer: Option<ClusterIdentity> = unless_refused(api.get_as(&path).await)?;
                 present.is_imported = answer.is_some_and(|it| it.is_imported == Some(true));
@@ -222,7 +222,7 @@ impl TargetCluster {
 
         let targets = self.databases.iter_mut().filter(|(name, _)| wanted.contains(name.as_str()));
         let questions: Vec<_> = targets.map(|(name, present)| ask(name, present)).collect();
-        let mut answers = stream::iter(questions).buffer_unordered(QUESTIONS_MAX);
+        let mut answers = stream::iter(questions).buffer_unordered(REQUESTS_MAX);
         while let Some(answer) = answers.next().await {
             answer?;
         }
@@ -278,12 +278,12 @@ impl TargetCluster {
         let scheduled = schedules.iter().filter_map(|it| it.schedule.database.as_str());
         let archived = archives.archives.iter().map(|it| it.database.as_str());
         let patterns = BTreeSet::from_iter(scheduled.chain(archived));
-        self.makes_copies = !patterns.is_empty();
+        self.makes_backups = !patterns.is_empty();
 
         for name in source.saved.iter().map(|it| it.name.as_str()) {
             let has_pattern = DatabaseSet::patterns_of(name).any(|it| patterns.contains(&*it));
             if has_pattern || archives.rule_for_name(name).is_some() {
-                self.copied_in_plain.insert(name.to_owned());
+                self.saved_unencrypted.insert(name.to_owned());
             }
         }
         Ok(())

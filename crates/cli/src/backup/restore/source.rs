@@ -37,7 +37,7 @@ pub(super) struct RestoreSource {
     /// The ids of all databases in the manifest, if the wanted time may be after that list.
     pub known_ids: Option<BTreeSet<DatabaseId>>,
     /// True if the running cluster flushed its archives here at the start of the survey.
-    pub is_completed: bool,
+    pub is_flushed: bool,
     /// True if the operator has chosen a file, a timeline or a side of a fork, and so wants that
     /// state even if it is stale.
     pub is_chosen: bool,
@@ -56,7 +56,7 @@ pub(super) struct SavedVersion {
     /// `None` for an archived version other than the last.
     pub digest: Option<u128>,
     /// An idempotency key: it identifies this version, so a repeated restore can skip it.
-    pub mark: String,
+    pub restore_key: String,
     pub is_encrypted: bool,
     /// Set if it was chosen only as the last version of an archive, and so may be stale.
     pub end: Option<TimelineEnd>,
@@ -123,7 +123,7 @@ impl SavedVersion {
             name,
             version: header.version,
             digest: Some(header.digest),
-            mark: format!("{:032x}", header.digest),
+            restore_key: format!("{:032x}", header.digest),
             is_encrypted,
             end: None,
             diagnostics: Vec::new(),

@@ -28,12 +28,12 @@ pub(super) struct Amounts {
     like_phones: u64,
     phone_length: usize,
     /// `code` is the first value that would lose digits in any numeric column, `large` the first
-    /// that would in a REAL one, and `shortened` the first that a spreadsheet may have rounded.
+    /// that would in a REAL one, and `rounded` the first that a spreadsheet may have rounded.
     pub code: Option<Example>,
     pub large: Option<Example>,
-    pub shortened: Option<Example>,
+    pub rounded: Option<Example>,
     /// The first value whose fraction is `.10`, `.20` or `.30`. It may be a version, not an amount.
-    pub padded: Option<Example>,
+    pub version_like: Option<Example>,
 }
 
 impl Amounts {
@@ -61,10 +61,10 @@ impl Amounts {
             self.has_one_decimal |= decimals == 1;
             self.has_cents |= decimals > 2 || decimals == 2 && number.fraction > "31";
             if matches!(number.fraction, "10" | "20" | "30") {
-                self.padded.get_or_insert_with(example);
+                self.version_like.get_or_insert_with(example);
             }
-            if value.abs() >= 1e11 && numbers::is_shortened(word) {
-                self.shortened.get_or_insert_with(example);
+            if value.abs() >= 1e11 && numbers::may_be_rounded(word) {
+                self.rounded.get_or_insert_with(example);
             }
         }
 
@@ -101,7 +101,7 @@ impl Amounts {
     }
 
     /// Returns the SQL type that holds all the numbers.
-    pub(super) fn declared(&self) -> &'static str {
+    pub(super) fn sql_type(&self) -> &'static str {
         match (self.has_float, &self.large) {
             (false, _) => "INTEGER",
             (true, None) => "REAL",

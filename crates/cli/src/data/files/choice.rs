@@ -57,7 +57,7 @@ pub(super) fn choose(
     for survey in surveys {
         let mut reader = survey.reader.clone();
         // R also writes NA for missing text. But among uppercase codes, NA may be Namibia.
-        if is_from_r && survey.has_prose && fitting(survey).is_empty() {
+        if is_from_r && survey.has_non_uppercase && fitting(survey).is_empty() {
             reader.column.spelling.null = Some(NA.to_owned());
         }
         let mut choice =
@@ -74,10 +74,10 @@ fn fitting(survey: &ColumnSurvey) -> Vec<&Candidate> {
     // The strings of JSON are not read as numbers, unless the column also has JSON numbers.
     let are_texts = is_inferred && survey.has_only_strings == Some(true);
     let is_possible = |candidate: &&Candidate| match candidate.reading {
-        FieldReading::Numbers(_) if is_inferred && survey.words > 0 => {
+        FieldReading::Numbers(_) if is_inferred && survey.value_count > 0 => {
             !are_texts && !candidate.amounts.are_codes()
         }
-        FieldReading::Dates(_) if survey.words == 0 => {
+        FieldReading::Dates(_) if survey.value_count == 0 => {
             let Column { is_date, sample, .. } = survey.reader.column;
             is_date || sample == FirstValue::Date
         }
@@ -90,13 +90,13 @@ fn fitting(survey: &ColumnSurvey) -> Vec<&Candidate> {
 impl<'a> ColumnChoice<'a> {
     /// `proven` has the decimal marks and date formats that the file's unambiguous columns use.
     fn make(&mut self, proven: &[&str]) {
-        self.check_day_counts();
+        self.check_serial_dates();
         let mut fitting = fitting(self.survey);
         if fitting.is_empty() {
             fitting.extend(self.refuse_misfit());
         }
 
-        let usual = fitting.first().and_then(|it| self.usual_mark(it));
+        let usual = fitting.first().and_then(|it| self.implied_decimal(it));
         let mark = self.options.decimal.or(usual).or(self.reader.column.spelling.decimal);
         let known = Vec::from_iter(mark.map(Decimal::name));
         for names in [&known, proven] {
@@ -112,14 +112,14 @@ impl<'a> ColumnChoice<'a> {
             return self.set_type("TEXT");
         };
         self.reader.reading = first.reading.clone();
-        if let (Some(unclear), 2..) = (&self.survey.unclear, fitting.len()) {
-            self.refuse_unclear(&fitting, unclear);
+        if let (Some(unclear), 2..) = (&self.survey.ambiguous_value, fitting.len()) {
+            self.refuse_ambiguous(&fitting, unclear);
         }
         match first.reading {
-            _ if self.survey.words == 0 && self.survey.has_blob => self.set_type("BLOB"),
-            _ if self.survey.words == 0 => {}
-            FieldReading::Numbers(decimal) => self.take_numbers(first, decimal, fitting.len() == 1),
-            FieldReading::Dates(_) => self.take_dates(first, fitting.len() == 1),
+            _ if self.survey.value_count == 0 && self.survey.has_blob => self.set_type("BLOB"),
+            _ if self.survey.value_count == 0 => {}
+            FieldReading::Numbers(decimal) => self.choose_numbers(first, decimal, fitting.len() == 1),
+            FieldReading::Dates(_) => self.choose_dates(first, fitting.len() == 1),
             FieldReading::Booleans => {
                 self.changes.push("true and false as 1 and 0".into());
                 self.set_type("BOOLEAN");
@@ -130,11 +130,11 @@ impl<'a> ColumnChoice<'a> {
     }
 
     fn finish(mut self) -> ColumnReader {
-        let ColumnSurvey { placeholder: gap, has_marked_text, .. } = self.survey;
-        if let Some((gap, _)) =
-            gap.as_ref().filter(|it| self.reader.is_null(&it.0, it.1, self.options))
+        let ColumnSurvey { placeholder: null_marker, has_marked_text, .. } = self.survey;
+        if let Some((null_marker, _)) =
+            null_marker.as_ref().filter(|it| self.reader.is_null(&it.0, it.1, self.options))
         {
-            self.changes.push(format!("{} as NULL", excerpt(gap)));
+            self.changes.push(format!("{} as NULL", excerpt(null_marker)));
         }
         if *has_marked_text
             && matches!(self.reader.allowed, ReadingRule::Numbers | ReadingRule::Dates)
@@ -151,9 +151,9 @@ impl<'a> ColumnChoice<'a> {
     /// Returns the decimal point if a file with commas as separators implies it. There `1.250` is a
     /// fraction, and `1,250` in an integer column is an integer. The exception is a value such as
     /// `12.500` in an integer column, which is hardly a fraction.
-    fn usual_mark(&self, by_point: &Candidate) -> Option<Decimal> {
+    fn implied_decimal(&self, by_point: &Candidate) -> Option<Decimal> {
         let is_integer = self.reader.column.is_integer;
-        let is_padded = self.survey.unclear.as_ref().is_some_and(|it| it.text.ends_with('0'));
+        let is_padded = self.survey.ambiguous_value.as_ref().is_some_and(|it| it.text.ends_with('0'));
         let is_usual = if by_point.amounts.with_comma.is_some() {
             is_integer
         } else {
@@ -162,10 +162,10 @@ impl<'a> ColumnChoice<'a> {
         (self.separator == b',' && is_usual).then_some(Decimal::Point)
     }
 
-    fn take_numbers(&mut self, candidate: &Candidate, decimal: Decimal, is_sure: bool) {
+    fn choose_numbers(&mut self, candidate: &Candidate, decimal: Decimal, is_unambiguous: bool) {
         let amounts = &candidate.amounts;
         self.check_digits(candidate);
-        if decimal == Decimal::Comma && is_sure {
+        if decimal == Decimal::Comma && is_unambiguous {
             self.changes.push("numbers with a decimal comma".into());
         } else if amounts.is_formatted && amounts.unit.is_none() {
             self.changes.push("formatted numbers".into());
@@ -175,7 +175,7 @@ impl<'a> ColumnChoice<'a> {
         let has_only_short_fractions = !amounts.has_cents && amounts.unit.is_none();
         let may_be_lists =
             self.separator == b',' && decimal == Decimal::Comma && has_only_short_fractions;
-        let is_open = self.reader.column.awaits_type && self.options.decimal.is_none();
+        let is_open = self.reader.column.is_type_pending && self.options.decimal.is_none();
         if let Some(example) = amounts.with_comma.as_ref().filter(|_| may_be_lists && is_open) {
             let advice =
                 format!("use --decimal comma for numbers, or {}", self.option("--type", "TEXT"));
@@ -204,27 +204,27 @@ impl<'a> ColumnChoice<'a> {
         let has_marks = amounts.with_comma.is_some() || amounts.has_fraction;
         let is_unusual =
             self.separator != b',' || amounts.with_comma.is_some() || decimal == Decimal::Comma;
-        if self.reader.column.awaits_type
-            && is_sure
+        if self.reader.column.is_type_pending
+            && is_unambiguous
             && (has_marks || decimal == Decimal::Comma)
             && is_unusual
         {
             self.reader.column.spelling.decimal = Some(decimal);
         }
-        self.set_type(amounts.declared());
+        self.set_type(amounts.sql_type());
     }
 
-    fn take_dates(&mut self, candidate: &Candidate, is_sure: bool) {
+    fn choose_dates(&mut self, candidate: &Candidate, is_unambiguous: bool) {
         let form = candidate.name();
         if !form.is_empty() {
             let what = if form == TIME { "times" } else { "dates" };
             self.changes.push(format!("{what} of the form {form}"));
-            if self.reader.column.awaits_type && is_sure {
+            if self.reader.column.is_type_pending && is_unambiguous {
                 self.reader.column.spelling.date_format = Some(form.to_owned());
             }
         }
         if let Some(example) =
-            candidate.century.as_ref().filter(|_| self.options.first_year.is_none())
+            candidate.ambiguous_year.as_ref().filter(|_| self.options.first_year.is_none())
         {
             let past = dates::this_year() - 99;
             let advice = format!(
@@ -238,7 +238,7 @@ impl<'a> ColumnChoice<'a> {
     /// Sets the column's type, unless it has one already.
     fn set_type(&mut self, declared: &str) {
         let column = &mut self.reader.column;
-        if column.awaits_type {
+        if column.is_type_pending {
             *column = Column { spelling: column.spelling.clone(), ..column.with_type(declared) };
         }
     }
@@ -250,7 +250,7 @@ impl<'a> ColumnChoice<'a> {
         // Mixed decimals, as in `1.9` and `1.10`, suggest version numbers.
         let is_plain = self.separator == b',' && candidate.name() == "point";
         let is_uneven = amounts.has_one_decimal && !amounts.has_cents && amounts.unit.is_none();
-        let may_be_labels = column.is_named_label() || column.awaits_type && is_uneven && !is_plain;
+        let may_be_labels = column.is_named_version() || column.is_type_pending && is_uneven && !is_plain;
         let large = amounts.large.as_ref().filter(|_| column.affinity() == "REAL");
 
         let declared = if column.is_integer {
@@ -261,7 +261,7 @@ impl<'a> ColumnChoice<'a> {
             column.affinity()
         };
         let mut advice = format!("{} to store numbers", self.option("--type", declared));
-        if column.is_bare || column.kind == ColumnKind::Any {
+        if column.is_retypable || column.kind == ColumnKind::Any {
             advice = format!("{} to keep the spelling, or {advice}", self.option("--type", "TEXT"));
         }
         for (kind, cause, example) in [
@@ -273,27 +273,27 @@ impl<'a> ColumnChoice<'a> {
             (
                 "shortened",
                 "a spreadsheet may have rounded a long number",
-                amounts.shortened.as_ref().filter(|_| !amounts.has_fraction),
+                amounts.rounded.as_ref().filter(|_| !amounts.has_fraction),
             ),
             (
                 "same-number",
                 "a value may be a version",
-                amounts.padded.as_ref().filter(|_| may_be_labels),
+                amounts.version_like.as_ref().filter(|_| may_be_labels),
             ),
         ] {
-            if let Some(example) = example.filter(|_| !self.reader.is_given) {
+            if let Some(example) = example.filter(|_| !self.reader.has_explicit_type) {
                 self.refuse(kind, cause, example, &format!("use {advice}"));
             }
         }
     }
 
-    fn check_day_counts(&mut self) {
-        let ColumnReader { column, allowed, is_given, .. } = &self.survey.reader;
+    fn check_serial_dates(&mut self) {
+        let ColumnReader { column, allowed, has_explicit_type: is_given, .. } = &self.survey.reader;
         let may_be_new = matches!(allowed, ReadingRule::NewType | ReadingRule::DatesOrText);
         let is_for_dates =
             *allowed == ReadingRule::Dates || may_be_new && column.is_named_date() && !is_given;
         if let Some(example) =
-            self.survey.day_count.as_ref().filter(|_| is_for_dates && !self.survey.requires_form)
+            self.survey.serial_date.as_ref().filter(|_| is_for_dates && !self.survey.requires_format)
         {
             let dates = self.option("--date-format", SPREADSHEET);
             let advice = format!("use {dates} for dates, or --accept day-count to keep them");
@@ -306,7 +306,7 @@ impl<'a> ColumnChoice<'a> {
         }
     }
 
-    fn refuse_unclear(&mut self, fitting: &[&Candidate], example: &Example) {
+    fn refuse_ambiguous(&mut self, fitting: &[&Candidate], example: &Example) {
         if matches!(self.reader.reading, FieldReading::Numbers(_)) {
             let advice = "use --decimal point for 1,234.5, or --decimal comma for 1.234,5";
             return self.refuse("thousands", "the decimal mark is unclear", example, advice);
@@ -319,13 +319,13 @@ impl<'a> ColumnChoice<'a> {
 
     /// If no candidate fits and the column cannot be text, refuses it. Returns the closest fit.
     fn refuse_misfit(&mut self) -> Option<&'a Candidate> {
-        let ColumnSurvey { reader, candidates, requires_form: is_demanded, .. } = self.survey;
+        let ColumnSurvey { reader, candidates, requires_format: is_format_required, .. } = self.survey;
         let column = &reader.column;
         let is_declared = matches!(
             reader.allowed,
             ReadingRule::Numbers | ReadingRule::Dates | ReadingRule::Bytes
         );
-        if !is_declared && !is_demanded && column.spelling.date_format.is_none() {
+        if !is_declared && !is_format_required && column.spelling.date_format.is_none() {
             return None;
         }
         let best = candidates.iter().rev().max_by_key(|it| it.misfit.as_ref().map(|it| it.line))?;
@@ -336,7 +336,7 @@ impl<'a> ColumnChoice<'a> {
             self.option("--null-in", &shell_word(&example.text))
         );
         let (kind, cause) = match best.reading {
-            FieldReading::Dates(_) if *is_demanded => {
+            FieldReading::Dates(_) if *is_format_required => {
                 ("other-date", format!("a value is no date of the form {}", best.name()))
             }
             FieldReading::Dates(_) => ("other-date", "a value is no date of a known form".into()),
@@ -355,8 +355,8 @@ impl<'a> ColumnChoice<'a> {
 
         // The advice begins with the option that loses no data.
         let may_be_text =
-            column.is_bare || matches!(column.kind, ColumnKind::Any | ColumnKind::Blob);
-        let keep = if may_be_text && !is_demanded && !reader.is_given {
+            column.is_retypable || matches!(column.kind, ColumnKind::Any | ColumnKind::Blob);
+        let keep = if may_be_text && !is_format_required && !reader.has_explicit_type {
             format!("{} to store the column as text", self.option("--type", "TEXT"))
         } else {
             format!("--accept {kind} to store it as it is")

@@ -14,7 +14,7 @@ pub(super) const COLUMNS_MAX: usize = 2000;
 pub enum ColumnKind {
     Number,
     /// A type such as DATE or UUID. Text is usual here, but SQLite converts numeric-looking text.
-    Loose,
+    OtherNumeric,
     Text,
     Blob,
     #[default]
@@ -64,13 +64,13 @@ pub struct Column {
     /// True in a view, where SQLite names a column without a type BLOB.
     pub may_lack_type: bool,
     /// True in an FTS table, which has no types and matches a value by its text.
-    pub is_searched: bool,
+    pub is_fts: bool,
     /// SQL of the default value.
     pub default: Option<String>,
     /// True while the column has no type. The first file with values for it decides the type.
-    pub awaits_type: bool,
+    pub is_type_pending: bool,
     /// True when the definition has only a name and a type, so that an import may change the type.
-    pub is_bare: bool,
+    pub is_retypable: bool,
     pub sample: FirstValue,
     pub spelling: Spelling,
 }
@@ -87,13 +87,13 @@ impl Column {
             _ if has(&["CHAR", "CLOB", "TEXT"]) => ColumnKind::Text,
             _ if has(&["BLOB"]) => ColumnKind::Blob,
             _ if is_real || has(&["NUM", "DEC", "BOOL", "MONEY"]) => ColumnKind::Number,
-            _ => ColumnKind::Loose,
+            _ => ColumnKind::OtherNumeric,
         };
         Column {
             name: name.to_owned(),
             declared: declared.to_owned(),
             kind,
-            is_date: kind == ColumnKind::Loose && has(&["DATE", "TIME"]),
+            is_date: kind == ColumnKind::OtherNumeric && has(&["DATE", "TIME"]),
             is_real,
             is_integer: has(&["INT"]),
             is_boolean: has(&["BOOL"]),
@@ -106,14 +106,14 @@ impl Column {
         Column {
             is_not_null: self.is_not_null,
             default: self.default.clone(),
-            is_bare: self.is_bare,
+            is_retypable: self.is_retypable,
             ..Column::new(&self.name, declared)
         }
     }
 
     /// True when SQLite itself would make a number of this text, in a type such as UUID or DATE.
-    pub(super) fn converts(&self, text: &str) -> bool {
-        self.kind == ColumnKind::Loose
+    pub(super) fn coerces_to_number(&self, text: &str) -> bool {
+        self.kind == ColumnKind::OtherNumeric
             && text.parse::<f64>().is_ok()
             && text.contains(char::is_numeric)
     }
@@ -125,7 +125,7 @@ impl Column {
 
     /// True for a name such as `version`, under which `1.10` is hardly an amount, and `1.2.2020`
     /// hardly a date.
-    pub(super) fn is_named_label(&self) -> bool {
+    pub(super) fn is_named_version(&self) -> bool {
         self.name_ends_with(&["version", "release", "chapter", "section"]) && !self.is_date
     }
 
@@ -138,7 +138,7 @@ impl Column {
     pub fn affinity(&self) -> &'static str {
         match self.kind {
             ColumnKind::Number if self.is_real && !self.is_integer => "REAL",
-            ColumnKind::Number | ColumnKind::Loose => "NUMERIC",
+            ColumnKind::Number | ColumnKind::OtherNumeric => "NUMERIC",
             ColumnKind::Text => "TEXT",
             ColumnKind::Blob | ColumnKind::Any => "BLOB",
         }
@@ -185,13 +185,13 @@ impl ColumnFinder {
 
         // `<5` is not `>5`, `A+` is not `A`, and `q1.11` is not `q11.1`.
         let is_same =
-            telling_marks(name) == telling_marks(other) && numbers(name).eq(numbers(other));
+            significant_marks(name) == significant_marks(other) && numbers(name).eq(numbers(other));
         is_same.then_some(at)
     }
 }
 
 /// Returns the punctuation that changes a name's meaning, such as `<` or a sign.
-fn telling_marks(name: &str) -> String {
+fn significant_marks(name: &str) -> String {
     let name = name.trim();
     let name = name.strip_prefix('<').and_then(|it| it.strip_suffix('>')).unwrap_or(name);
     // Some programs write their header as a comment.

@@ -41,12 +41,12 @@ pub use writer::Writer;
 pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Result<FilePlan> {
     let mut file = CsvFile::new(open, table, options)?;
     let header = CsvHeader::new(&file, table)?;
-    let left_out = file.empty_fields(open, header.spare_fields())?;
+    let left_out = file.empty_fields(open, header.unnamed_fields())?;
     let (fields, columns) = header.columns(&left_out)?;
     let mut surveys: Vec<ColumnSurvey> =
         columns.into_iter().map(|it| ColumnSurvey::new(it, &file.options)).collect();
-    file.quotes_by_habit =
-        fields.iter().zip(&surveys).any(|(at, it)| is_quoted_by_habit(&file, *at, it));
+    file.has_needless_quotes =
+        fields.iter().zip(&surveys).any(|(at, it)| is_quoted_needlessly(&file, *at, it));
 
     let options = &file.options;
     let mut style = CsvStyle::new(file.width);
@@ -99,18 +99,18 @@ pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Resu
 
 /// True when a field of the first row has quotes that `quire export` would not have written. The
 /// file's quotes then do not mark a value as text.
-fn is_quoted_by_habit(file: &CsvFile, at: usize, survey: &ColumnSurvey) -> bool {
+fn is_quoted_needlessly(file: &CsvFile, at: usize, survey: &ColumnSurvey) -> bool {
     let (text, is_quoted) = file.first_data.field(at);
     if file.notation((text, is_quoted)) != Notation::MarkedText {
         return false;
     }
     let reader = &survey.reader;
     if reader.allowed == ReadingRule::Numbers {
-        return numbers::by_any_mark(text).is_some() && text.contains(char::is_numeric);
+        return numbers::parse_any_decimal(text).is_some() && text.contains(char::is_numeric);
     }
     let row = &file.first_data;
     let compared = footer::Sums::default().add(row.texts());
     let may_be_marked = row.used_width() == 1
         || footer::may_have_totals([row.field(0).0, row.field(1).0], "", &compared);
-    !may_be_marked && !writer::is_unusual(text, reader, &file.options)
+    !may_be_marked && !writer::must_quote(text, reader, &file.options)
 }

@@ -21,7 +21,7 @@ const HEAD_BYTES: u64 = 64 << 10;
 const SAVE_AS_CSV: &str = "save the table as CSV";
 
 /// Magic bytes of files that cannot be imported, each with its description and advice.
-const FOREIGN: [(&[u8], &str, &str); 8] = [
+const UNSUPPORTED_FORMATS: [(&[u8], &str, &str); 8] = [
     (&BACKUP_MAGIC, "a backup", "use `quire restore`"),
     (b"PK\x03\x04", "a ZIP archive or a workbook", "unpack it, or save the table as CSV"),
     (b"\xD0\xCF\x11\xE0", "an Excel workbook", SAVE_AS_CSV),
@@ -85,7 +85,7 @@ impl InputFile {
             Ok(input) => input,
             Err(error) => bail!("cannot read {name}: {error}"),
         };
-        if let Some((_, kind, cure)) = FOREIGN.iter().find(|it| input.head.starts_with(it.0)) {
+        if let Some((_, kind, cure)) = UNSUPPORTED_FORMATS.iter().find(|it| input.head.starts_with(it.0)) {
             bail!("{name} is {kind}: {cure}");
         }
         let is_tar = matches!(input.head.get(256..262), Some(b"\0ustar"));
@@ -159,7 +159,7 @@ impl InputFile {
 
     /// Detects the format by the file's extension, or else by its first words.
     pub fn format(&self) -> FileFormat {
-        FileFormat::of_name(&self.path).unwrap_or_else(|| self.format_of_words())
+        FileFormat::of_name(&self.path).unwrap_or_else(|| self.format_of_content())
     }
 
     /// True for an SQLite file that may have commits in a `-wal` file.
@@ -214,7 +214,7 @@ impl InputFile {
         text.trim_start_matches('\u{feff}').trim_start().to_owned()
     }
 
-    pub(crate) fn format_of_words(&self) -> FileFormat {
+    pub(crate) fn format_of_content(&self) -> FileFormat {
         let text = &self.start();
         let mut tokens = lexer::tokens(text);
         let [first, second] = [(); 2].map(|()| tokens.next().unwrap_or_default());

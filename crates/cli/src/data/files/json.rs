@@ -36,7 +36,7 @@ struct ColumnTally {
 /// Makes the first pass. `table` is empty for a new table.
 pub fn survey(open: TextOpener<'_>, table: &[Column], options: &Options) -> Result<FilePlan> {
     let finder = ColumnFinder::new(table);
-    let (options, mut findings) = wrapper::look_inside(&mut *open()?, &finder, options);
+    let (options, mut findings) = wrapper::detect_wrapper(&mut *open()?, &finder, options);
     let mut seen = Vec::<ColumnTally>::new();
     let mut keys = HashMap::<String, usize>::new();
     let mut names = Vec::<String>::new();
@@ -201,7 +201,7 @@ fn parse<'a>(raw: &'a str, column: &Column) -> Result<JsonField<'a>> {
 
 /// True when the column may parse a JSON string as a number or a date.
 fn reads_strings(column: &Column) -> bool {
-    !column.awaits_type && (column.kind == ColumnKind::Number || column.is_date)
+    !column.is_type_pending && (column.kind == ColumnKind::Number || column.is_date)
 }
 
 fn marked_text(json: &str, column: &Column) -> Option<Value> {
@@ -223,12 +223,12 @@ fn bytes(json: &str) -> Option<Value> {
 /// Removes the blanks outside of strings. Numbers and the order of keys stay as they are.
 fn compact(json: &str) -> String {
     let (mut in_string, mut is_escaped) = (false, false);
-    let is_kept = |c: &char| {
+    let round_trips = |c: &char| {
         in_string ^= *c == '"' && !is_escaped;
         is_escaped = *c == '\\' && !is_escaped;
         in_string || !c.is_ascii_whitespace()
     };
-    json.chars().filter(is_kept).collect()
+    json.chars().filter(round_trips).collect()
 }
 
 pub struct Writer {
@@ -251,7 +251,7 @@ impl Writer {
         let quoted = |text: &str| serde_json::Value::from(text);
         let base64 = |bytes: &[u8]| BASE64_STANDARD.encode(bytes);
         for (at, (reader, value)) in self.readers.iter().zip(row).enumerate() {
-            let is_kept = |text: &str| {
+            let round_trips = |text: &str| {
                 let field = RawField { text, notation: Notation::JsonString };
                 !reads_strings(&reader.column) || reader.is_always_text(field, &self.options)
             };
@@ -259,7 +259,7 @@ impl Writer {
                 ValueRef::Integer(integer) => integer.to_string(),
                 ValueRef::Float(float) => float_text(float),
                 ValueRef::Text(bytes) => match str::from_utf8(bytes) {
-                    Ok(text) if is_kept(text) => quoted(text).to_string(),
+                    Ok(text) if round_trips(text) => quoted(text).to_string(),
                     Ok(text) => format!(r#"{{"text":{}}}"#, quoted(text)),
                     Err(_) => format!(r#"{{"base64":"{}","type":"text"}}"#, base64(bytes)),
                 },

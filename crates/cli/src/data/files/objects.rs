@@ -109,7 +109,7 @@ impl Read for PositionTracker<'_> {
             return Err(io::Error::other(format!("the row in line {} is too long", line.number())));
         }
         *first = byte;
-        line.pass(&[byte]);
+        line.advance(&[byte]);
         self.position.line.set(line);
         self.position.row_bytes.set(bytes + 1);
         self.position.last_byte.set(byte);

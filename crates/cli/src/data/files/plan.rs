@@ -180,13 +180,13 @@ impl Options {
     }
 
     /// True when `--date-format` names this column.
-    pub(super) fn names_dates(&self, column: &str) -> bool {
+    pub(super) fn has_date_format_for(&self, column: &str) -> bool {
         let mut names = self.date_format.iter().filter_map(|(name, _)| name.as_deref());
         names.any(|name| name.eq_ignore_ascii_case(column))
     }
 
     /// Returns the `--date-format` values that apply to a column, first those that name it.
-    pub(super) fn date_forms(&self, column: &str) -> impl Iterator<Item = &str> {
+    pub(super) fn date_formats_for(&self, column: &str) -> impl Iterator<Item = &str> {
         let is_meant = move |name: &String| name.eq_ignore_ascii_case(column);
         let all = self.date_format.iter();
         let own = all.clone().filter(move |(name, _)| name.as_ref().is_some_and(is_meant));
@@ -213,7 +213,7 @@ impl Options {
     pub(super) fn new_column(&self, name: &str) -> Column {
         let declared = self.type_of(name).or(self.as_sqlite3.then_some("TEXT"));
         let column = Column::new(name, declared.unwrap_or_default());
-        Column { awaits_type: declared.is_none(), is_bare: true, ..column }
+        Column { is_type_pending: declared.is_none(), is_retypable: true, ..column }
     }
 
     /// Returns a column of the table as `--type` wants it.
@@ -222,14 +222,14 @@ impl Options {
         let wanted = column.with_type(declared);
 
         // BLOB and untyped columns store any value unconverted, so their declared type can stay.
-        if matches!(column.kind, ColumnKind::Any | ColumnKind::Blob) && !column.awaits_type {
+        if matches!(column.kind, ColumnKind::Any | ColumnKind::Blob) && !column.is_type_pending {
             return Ok(Column { declared: column.declared.clone(), ..wanted });
         }
-        if wanted.affinity() == column.affinity() && !column.awaits_type {
+        if wanted.affinity() == column.affinity() && !column.is_type_pending {
             return Ok(column.clone());
         }
         ensure!(
-            column.is_bare,
+            column.is_retypable,
             "--type and --booleans cannot change the {} column {}, because it has a constraint or a \
              default, or is of no ordinary table: import into a new table",
             column.declared,

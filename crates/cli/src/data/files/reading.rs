@@ -6,7 +6,7 @@ use super::column::{Column, ColumnKind, FirstValue};
 use super::field::{self, Notation, RawField};
 use super::plan::Options;
 use super::values::booleans::{self, Booleans};
-use super::values::dates::{self, DateForm, ParsedDate};
+use super::values::dates::{self, DateFormat, ParsedDate};
 use super::values::numbers::{self, Amount, Decimal, NumberStyle};
 use super::values::{is_null_marker, is_placeholder};
 
@@ -28,26 +28,26 @@ pub(super) enum ReadingRule {
 
 impl ReadingRule {
     pub(super) fn of(column: &Column, options: &Options) -> ReadingRule {
-        let is_given = options.type_of(&column.name).is_some();
+        let has_explicit_type = options.type_of(&column.name).is_some();
         // If a column already holds texts such as `31/01/2026` or `t`, new ones are not converted
         // either.
-        let has_own_spelling =
-            column.sample == FirstValue::Text && column.spelling.date_format.is_none() && !is_given;
+        let holds_unconverted_text =
+            column.sample == FirstValue::Text && column.spelling.date_format.is_none() && !has_explicit_type;
         let has_numbers = column.sample == FirstValue::Number;
         match column.kind {
-            _ if column.awaits_type && !options.keeps_text => ReadingRule::NewType,
-            ColumnKind::Text if is_given || options.as_sqlite3 || has_own_spelling => {
+            _ if column.is_type_pending && !options.keeps_text => ReadingRule::NewType,
+            ColumnKind::Text if has_explicit_type || options.as_sqlite3 || holds_unconverted_text => {
                 ReadingRule::Text
             }
             ColumnKind::Text => ReadingRule::DatesOrText,
-            ColumnKind::Number if column.is_boolean && has_own_spelling => ReadingRule::Mixed,
+            ColumnKind::Number if column.is_boolean && holds_unconverted_text => ReadingRule::Mixed,
             ColumnKind::Number => ReadingRule::Numbers,
-            ColumnKind::Loose if column.is_date && !has_own_spelling && !has_numbers => {
+            ColumnKind::OtherNumeric if column.is_date && !holds_unconverted_text && !has_numbers => {
                 ReadingRule::Dates
             }
-            ColumnKind::Loose => ReadingRule::Mixed,
+            ColumnKind::OtherNumeric => ReadingRule::Mixed,
             ColumnKind::Any | ColumnKind::Blob if options.keeps_text => ReadingRule::Text,
-            ColumnKind::Any if column.is_searched || has_own_spelling => ReadingRule::Mixed,
+            ColumnKind::Any if column.is_fts || holds_unconverted_text => ReadingRule::Mixed,
             ColumnKind::Any => ReadingRule::Any,
             ColumnKind::Blob => ReadingRule::Bytes,
         }
@@ -62,7 +62,7 @@ pub(super) enum FieldReading {
     Numbers(Decimal),
     Booleans,
     /// Parsed by the first of these formats that fits. Dates that SQLite can read stay unchanged.
-    Dates(Vec<DateForm>),
+    Dates(Vec<DateFormat>),
     Bytes,
 }
 
@@ -75,7 +75,7 @@ pub(super) enum FieldClass<'a> {
     Empty,
     /// A placeholder such as `NA` or `-`. It is NULL, unless the column is read as text.
     Placeholder(&'a str),
-    Word(&'a str),
+    Unparsed(&'a str),
 }
 
 #[derive(Clone, Debug)]
@@ -84,7 +84,7 @@ pub(super) struct ColumnReader {
     pub allowed: ReadingRule,
     pub reading: FieldReading,
     /// True when the user has given the column's type, and so has accepted its conversions.
-    pub is_given: bool,
+    pub has_explicit_type: bool,
     pub booleans: Vec<Booleans>,
     /// True once a word of `--null` was seen unquoted in this column. Quoted, it is then text.
     pub has_bare_null: bool,
@@ -95,7 +95,7 @@ impl ColumnReader {
         ColumnReader {
             allowed: ReadingRule::of(&column, options),
             reading: FieldReading::Text,
-            is_given: options.type_of(&column.name).is_some(),
+            has_explicit_type: options.type_of(&column.name).is_some(),
             booleans: booleans::given_for(&column, &options.booleans),
             has_bare_null: false,
             column,
@@ -126,7 +126,7 @@ impl ColumnReader {
         } else if is_placeholder(word) {
             FieldClass::Placeholder(word)
         } else {
-            FieldClass::Word(word)
+            FieldClass::Unparsed(word)
         }
     }
 
@@ -134,26 +134,26 @@ impl ColumnReader {
     /// column. But quotes never decide a new column's type, because many programs quote numbers.
     fn is_meant_as_text(&self, word: &str, notation: Notation, options: &Options) -> bool {
         let says_nothing = matches!(notation, Notation::AlwaysQuoted | Notation::JsonValue);
-        if says_nothing || self.is_given || options.names_dates(&self.column.name) {
+        if says_nothing || self.has_explicit_type || options.has_date_format_for(&self.column.name) {
             return false;
         }
 
         let is_marked = notation == Notation::MarkedText;
         let column = &self.column;
-        let is_form = |text: &str| DateForm::new(text, &options.zone).read(word, options).is_some();
+        let fits_format = |text: &str| DateFormat::new(text, &options.zone).read(word, options).is_some();
         match self.allowed {
             ReadingRule::NewType => false,
             ReadingRule::Numbers => {
                 let is_number =
-                    numbers::by_any_mark(word).is_some() && word.contains(char::is_numeric);
+                    numbers::parse_any_decimal(word).is_some() && word.contains(char::is_numeric);
                 is_marked && !word.is_empty() && !is_number
             }
             ReadingRule::DatesOrText if column.spelling.date_format.is_some() => {
                 let is_date = dates::detect(word, options).next().is_some()
-                    || column.spelling.date_format.as_deref().is_some_and(is_form);
+                    || column.spelling.date_format.as_deref().is_some_and(fits_format);
                 !(is_date || word.is_empty() || is_placeholder(word) && !is_marked)
             }
-            _ if options.date_forms(&column.name).any(is_form) => false,
+            _ if options.date_formats_for(&column.name).any(fits_format) => false,
             // JSON quotes all strings. So only non-ISO dates and missing values are converted.
             ReadingRule::Dates if notation == Notation::JsonString => {
                 let is_other_date = !dates::begins_with_iso_date(word) && dates::is_date(word);
@@ -175,7 +175,7 @@ impl ColumnReader {
             FieldClass::Placeholder(word) => {
                 self.is_null(word, field.notation, options).then_some(Value::Null)
             }
-            FieldClass::Word(word) => self.read_word(RawField { text: word, ..field }, options),
+            FieldClass::Unparsed(word) => self.parse_value(RawField { text: word, ..field }, options),
         };
         value.unwrap_or_else(|| field.unguarded(options).into())
     }
@@ -212,7 +212,7 @@ impl ColumnReader {
             | FieldReading::Booleans
             | FieldReading::Dates(_)
             | FieldReading::Bytes => true,
-            _ if self.is_given || options.as_sqlite3 || options.escapes => false,
+            _ if self.has_explicit_type || options.as_sqlite3 || options.escapes => false,
             _ if notation != Notation::Bare => false,
             // In a file that quotes each text, an unquoted placeholder is no text.
             _ => {
@@ -225,23 +225,23 @@ impl ColumnReader {
 
     /// Returns `None` for a text.
     #[inline]
-    fn read_word(&self, field: RawField<'_>, options: &Options) -> Option<Value> {
+    fn parse_value(&self, field: RawField<'_>, options: &Options) -> Option<Value> {
         let word = field.text;
         let number = |decimal| Some(field.number(decimal)?.amount.into());
-        let boolean = || Some(Value::Integer(booleans::usual(word, &self.column)?.into()));
-        let converted = || number(Decimal::Point).filter(|_| self.column.converts(word));
+        let boolean = || Some(Value::Integer(booleans::parse_default(word, &self.column)?.into()));
+        let converted = || number(Decimal::Point).filter(|_| self.column.coerces_to_number(word));
         match &self.reading {
             FieldReading::Text => None,
             FieldReading::Numbers(decimal) => number(*decimal).or_else(boolean),
             FieldReading::Booleans => boolean().or_else(|| number(Decimal::Point)),
             FieldReading::Bytes => field.bytes_or_number(),
-            FieldReading::Dates(forms) => match ColumnReader::read_date(forms, word, options) {
+            FieldReading::Dates(formats) => match ColumnReader::read_date(formats, word, options) {
                 Some(moment) => Some(moment.to_string().into()),
                 None if dates::is_sqlite_date(word) => Some(word.into()),
                 None => converted(),
             },
             // A type such as JSON keeps `true` as it is.
-            FieldReading::Mixed if self.column.kind == ColumnKind::Loose => converted(),
+            FieldReading::Mixed if self.column.kind == ColumnKind::OtherNumeric => converted(),
             FieldReading::Mixed if field.notation == Notation::JsonValue => {
                 let exact = field.number(Decimal::Point).filter(|it| it.style != NumberStyle::Code);
                 exact.map(|number| number.amount.into()).or_else(boolean)
@@ -253,7 +253,7 @@ impl ColumnReader {
     /// Returns `None` if no format fits, or the date stays as it is.
     #[inline]
     pub(super) fn read_date(
-        forms: &[DateForm],
+        formats: &[DateFormat],
         word: &str,
         options: &Options,
     ) -> Option<ParsedDate> {
@@ -261,7 +261,7 @@ impl ColumnReader {
         if options.date_format.is_empty() && dates::is_sqlite_date(word) {
             return None;
         }
-        forms.iter().find_map(|form| form.read(word, options))
+        formats.iter().find_map(|form| form.read(word, options))
     }
 
     /// Parses a number only if no detail of its text is lost, such as a trailing zero.
@@ -270,7 +270,7 @@ impl ColumnReader {
             numbers::parse(word, Decimal::Point).filter(|it| it.style == NumberStyle::Plain)?;
         let is_usual = match number.amount {
             // FTS matches a value by its text, so that must stay the same.
-            Amount::Float(float) if self.column.is_searched => numbers::float_text(float) == word,
+            Amount::Float(float) if self.column.is_fts => numbers::float_text(float) == word,
             // `1.10` may be a code. An export writes only `1.0`, and `1.1250` in TSV.
             Amount::Float(_) => {
                 !number.fraction.ends_with('0') || matches!(number.fraction.len(), 1 | 4)
@@ -284,7 +284,7 @@ impl ColumnReader {
     pub(super) fn is_always_text(&self, field: RawField<'_>, options: &Options) -> bool {
         let word = match self.classify(field, options) {
             FieldClass::Text => return true,
-            FieldClass::Word(word) => word,
+            FieldClass::Unparsed(word) => word,
             FieldClass::Empty => return self.needs_text(),
             FieldClass::Fixed(_) | FieldClass::Placeholder(_) => return false,
         };
@@ -292,10 +292,10 @@ impl ColumnReader {
             if dates::is_sqlite_date(word) {
                 return word != field.text;
             }
-            let is_count = dates::may_be_day_count(word) && self.column.is_named_date();
+            let is_count = dates::may_be_serial_date(word) && self.column.is_named_date();
             is_count || dates::detect(word, options).next().is_some()
         };
-        let is_number = || numbers::by_any_mark(word).is_some();
+        let is_number = || numbers::parse_any_decimal(word).is_some();
         match self.allowed {
             ReadingRule::Text => true,
             ReadingRule::DatesOrText if self.column.spelling.date_format.is_none() => {
@@ -306,7 +306,7 @@ impl ColumnReader {
             }
             ReadingRule::Mixed => !is_number(),
             ReadingRule::Any | ReadingRule::NewType => {
-                !is_number() && !is_rewritten() && booleans::usual(word, &self.column).is_none()
+                !is_number() && !is_rewritten() && booleans::parse_default(word, &self.column).is_none()
             }
             ReadingRule::Numbers | ReadingRule::Bytes => false,
         }

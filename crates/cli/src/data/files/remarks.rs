@@ -48,7 +48,7 @@ pub(crate) const ENCODING: Remark = refusal(
     "the file has UTF-8 characters, which --encoding turns into others",
     "use --accept encoding if that is right, or else correct the lines that are not UTF-8",
 );
-pub const ZEROS: Remark = refusal(
+pub const NUL_BYTES: Remark = refusal(
     "zeros",
     "a row has a run of NUL bytes, as a crash leaves them in place of other rows",
     "use --accept zeros if they are data",
@@ -131,7 +131,7 @@ pub const DAMAGED: Remark = refusal(
     "the dump says that its database was damaged, so rows are missing",
     "sqlite3's `.recover` may find more of them, and --accept damaged stores the rest",
 );
-pub const CUT: Remark = refusal(
+pub const TRUNCATED: Remark = refusal(
     "cut",
     "the last INSERT has no semicolon, so the dump may be cut short",
     "use --accept cut if it is whole",

@@ -54,7 +54,7 @@ pub fn split(
             let passed;
             (passed, rest) = rest.split_at(piece.start + setting.unwrap_or(piece.text.len()));
             visit_comments(&passed[..piece.start], lines, visit)?;
-            lines = pass(passed, lines)?;
+            lines = check_and_count_lines(passed, lines)?;
             if setting.is_none() {
                 visit(DumpPart::Statement(piece))?;
             }
@@ -65,7 +65,7 @@ pub fn split(
         let last = lexer::with_comments(blank).last().filter(|_| !is_end);
         let (passed, rest) = rest.split_at(last.map_or(blank.len(), |it| lexer::offset(rest, it)));
         visit_comments(passed, lines, visit)?;
-        lines = pass(passed, lines)?;
+        lines = check_and_count_lines(passed, lines)?;
         ensure!(rest.len() < STATEMENT_BYTES_MAX, "the statement in line {} has no end", lines + 1);
         text.drain(..text.len() - rest.len());
     }
@@ -91,7 +91,7 @@ fn visit_comments(
 
 /// Fails if SQLite would skip a part of `text`, which follows `lines` line ends. Returns the number
 /// of line ends after it.
-fn pass(text: &str, lines: usize) -> Result<usize> {
+fn check_and_count_lines(text: &str, lines: usize) -> Result<usize> {
     let ends = |text: &str| lines + text.bytes().filter(|byte| *byte == b'\n').count();
     if let Some(at) = text.find('\0') {
         return Err(anyhow!("line {} has a NUL", ends(&text[..at]) + 1));

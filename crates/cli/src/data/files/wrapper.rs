@@ -17,14 +17,14 @@ const PAGE_KEYS: &[&str] = &["data", "rows", "records", "results", "values"];
 
 /// Keys with which an API describes its response. A string under any other key shows that the
 /// object is a row itself, such as an order.
-const ANSWER_KEYS: &[&str] = &[
+const ENVELOPE_KEYS: &[&str] = &[
     "status", "message", "next", "previous", "kind", "type", "object", "version", "url", "href",
     "etag",
 ];
 
 /// Returns the options with `rows_in` detected, and a refusal if the shape is unclear. The first
 /// pass reports any error of the file.
-pub(super) fn look_inside(
+pub(super) fn detect_wrapper(
     input: &mut dyn BufRead,
     table: &ColumnFinder,
     options: &Options,
@@ -62,7 +62,7 @@ pub(super) fn look_inside(
     let has_id =
         first.iter().any(|(key, _)| key.eq_ignore_ascii_case("id") || key.ends_with("_id"));
     let is_own_text =
-        |(key, value): &ObjectEntry| value.get().starts_with('"') && !is_any(key, ANSWER_KEYS);
+        |(key, value): &ObjectEntry| value.get().starts_with('"') && !is_any(key, ENVELOPE_KEYS);
     let is_own = has_id || first.iter().any(is_own_text);
     let has_rows = |entry: &&ObjectEntry| {
         is_list_of_objects(entry) || is_page(&entry.0) && entry.1.get() == "[]"

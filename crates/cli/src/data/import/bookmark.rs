@@ -229,7 +229,7 @@ pub(super) async fn remove(
 }
 
 /// Drops the table of bookmarks in the open transaction, if no import needs it.
-pub(super) async fn tidy(session: &mut Session) -> Result<()> {
+pub(super) async fn drop_table_if_unused(session: &mut Session) -> Result<()> {
     const ANY: &str = "SELECT 1 FROM main.quire_imports LIMIT 1";
     let definitions: Vec<String> = session.query_as(SCHEMA, params![]).await?;
     let is_temporary = definitions.iter().any(|sql| sql.contains(TEMPORARY));

@@ -131,13 +131,13 @@ pub(super) fn show(file: &Connection, checks: bool, out: &mut dyn Write) -> Resu
 pub(super) enum ExistingDatabase {
     Missing,
     /// The node refuses to say if there is one. It will refuse the import too, and give the reason.
-    Hidden(DriverError),
+    AccessDenied(DriverError),
     /// It is damaged.
     Unreadable,
     /// The file has each of its tables and columns, and has rows in the tables that have some now.
-    Covered,
+    LosesNothing,
     /// The file lacks these tables or columns, or all rows of these tables.
-    Larger(String),
+    LosesData(String),
 }
 
 async fn texts(db: &dyn Database, query: Statement) -> Result<Vec<String>, DbError> {
@@ -154,7 +154,7 @@ pub(super) async fn compare(
     match client.databases().await {
         Ok(names) if names.iter().any(|it| it == name) => {}
         Ok(_) => return Ok(ExistingDatabase::Missing),
-        Err(error @ DriverError::Sqlite { .. }) => return Ok(ExistingDatabase::Hidden(error)),
+        Err(error @ DriverError::Sqlite { .. }) => return Ok(ExistingDatabase::AccessDenied(error)),
         Err(error) => return Err(explain(error)),
     }
 
@@ -195,8 +195,8 @@ pub(super) async fn compare(
         lost.push(format!("and {more} more"));
     }
     Ok(if lost.is_empty() {
-        ExistingDatabase::Covered
+        ExistingDatabase::LosesNothing
     } else {
-        ExistingDatabase::Larger(lost.join(", "))
+        ExistingDatabase::LosesData(lost.join(", "))
     })
 }

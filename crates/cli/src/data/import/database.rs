@@ -14,7 +14,7 @@ use crate::data::Functions;
 use crate::data::upload::{UNCHANGED, UnchangedError, upload};
 use crate::events::erasures::{ErasureSources, PendingErasures};
 use crate::output::escape;
-use crate::process::{note, remember_interruption, say, unless_interrupted};
+use crate::process::{note, latch_interruption, say, unless_interrupted};
 use quire_backup::encryption::Identities;
 use quire_base::phrases::NAME_TAKEN;
 use quire_client::ImportTarget;
@@ -35,7 +35,7 @@ struct OpenedImport {
 }
 
 pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()> {
-    remember_interruption()?;
+    latch_interruption()?;
     let name = args.database.as_str();
     let temporary = crate::scratch::new_directory()?;
     let copy = temporary.path().join("copy.db");
@@ -82,7 +82,7 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
     }
 
     // A closed schema gate refuses SQL, so the erasures are applied to the file before the upload.
-    if erasures.may_meet_gate() {
+    if erasures.may_be_gated() {
         let erased = temporary.path().join("erased.db");
         source = with_erasures(source, &erased, &mut erasures, functions)
             .map_err(|error| erasures.abandon(UnchangedError(error).into()))?;
@@ -126,12 +126,12 @@ async fn check_present(args: &ImportArgs, opened: &mut OpenedImport) -> Result<b
     let compared = contents::compare(&client, name, opened.source.sqlite()).await;
     match compared.map_err(|error| anyhow!("{error:#}{UNCHANGED}"))? {
         ExistingDatabase::Missing => return Ok(false),
-        ExistingDatabase::Hidden(error) if args.run.dry_run => return Err(error.into()),
-        ExistingDatabase::Hidden(_) => {}
-        ExistingDatabase::Larger(lost) if args.replace => {
+        ExistingDatabase::AccessDenied(error) if args.run.dry_run => return Err(error.into()),
+        ExistingDatabase::AccessDenied(_) => {}
+        ExistingDatabase::LosesData(lost) if args.replace => {
             opened.findings.push(FileFinding::new(remarks::LOST_TABLES, &lost));
         }
-        ExistingDatabase::Larger(lost) => {
+        ExistingDatabase::LosesData(lost) => {
             let advice = if opened.is_dump {
                 advice_to_add(name, &args.file)
             } else {
@@ -146,7 +146,7 @@ async fn check_present(args: &ImportArgs, opened: &mut OpenedImport) -> Result<b
             let detail = format!("perhaps: {name} cannot be read");
             opened.findings.push(FileFinding::new(remarks::LOST_TABLES, &detail));
         }
-        ExistingDatabase::Unreadable | ExistingDatabase::Covered => ensure!(
+        ExistingDatabase::Unreadable | ExistingDatabase::LosesNothing => ensure!(
             args.replace,
             "the database {name} {NAME_TAKEN}, or use --replace to give up all its present \
              rows{UNCHANGED}"
@@ -189,7 +189,7 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<OpenedIm
 
     if is_dump {
         ensure!(
-            [args.format.unwrap_or(input.format()), input.format_of_words()]
+            [args.format.unwrap_or(input.format()), input.format_of_content()]
                 .contains(&FileFormat::Sql),
             "{name} is neither an SQLite database nor a dump of one: for CSV or JSON, use --table \
              NAME (or is it encrypted?)"

@@ -34,7 +34,7 @@ fn declared(column: &Column) -> String {
 }
 
 fn comment(column: &Column) -> String {
-    if column.awaits_type {
+    if column.is_type_pending {
         return format!(" {NO_VALUES}");
     }
     if column.spelling == Spelling::default() {
@@ -75,10 +75,10 @@ pub(super) fn read(create: &str, columns: &mut [Column]) {
     for definition in definitions(create) {
         // Generated columns are not among `columns`.
         let Some(column) = rest.next_if(|column| column.name == definition.name) else { continue };
-        column.is_bare &= create[definition.rest].trim().eq_ignore_ascii_case(&column.declared);
+        column.is_retypable &= create[definition.rest].trim().eq_ignore_ascii_case(&column.declared);
 
         let comment = create[definition.comment].trim();
-        column.awaits_type = comment == NO_VALUES && column.declared.is_empty() && column.is_bare;
+        column.is_type_pending = comment == NO_VALUES && column.declared.is_empty() && column.is_retypable;
         let json = comment.strip_prefix(IMPORTED_FROM).and_then(|rest| rest.strip_suffix("*/"));
         column.spelling = json.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
     }
@@ -120,7 +120,7 @@ async fn may_retype(
     old: &Column,
     new: &Column,
 ) -> Result<bool> {
-    if new.kind == ColumnKind::Text && !old.awaits_type {
+    if new.kind == ColumnKind::Text && !old.is_type_pending {
         return Ok(true);
     }
     let any =
@@ -129,7 +129,7 @@ async fn may_retype(
 
     // If another program has filled the column meanwhile, it stays without a type.
     ensure!(
-        is_empty || old.awaits_type,
+        is_empty || old.is_type_pending,
         "the {} column {} has values, so --type and --booleans can change it only to TEXT: export \
          the table, and import it into a new one",
         old.declared,

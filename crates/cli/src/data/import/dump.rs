@@ -25,7 +25,7 @@ use crate::data::files::plan::Options;
 use crate::data::files::remarks::{self, FileFinding, Remark, Remarks};
 use crate::data::files::statements::{self, DumpPart};
 
-const CUT: &str = "the dump is cut short: it ends without COMMIT";
+const TRUNCATED: &str = "the dump is cut short: it ends without COMMIT";
 
 /// A longer statement is run in parts if it can be, and is checked before its end has arrived.
 const LONG_BYTES: usize = 32 << 10;
@@ -200,7 +200,7 @@ pub(super) fn load(
         DumpPart::Statement(piece) => {
             reading.check_rollback(piece, &mut remarks)?;
             if !piece.complete && Verb::of(piece.text) == Verb::Insert {
-                remarks.add(remarks::CUT, piece.line as u64, "");
+                remarks.add(remarks::TRUNCATED, piece.line as u64, "");
             }
             if let Some(table) = overwritten_table(&sqlite, piece.text) {
                 remarks.add(remarks::OVERWRITTEN, piece.line as u64, &table);
@@ -242,7 +242,7 @@ pub(super) fn load(
     split.map_err(|error| reading.explain_encoding(error))?;
     drop(inserts);
 
-    ensure!(sqlite.is_autocommit(), CUT);
+    ensure!(sqlite.is_autocommit(), TRUNCATED);
     if sqlite.pragma_query_value(None, "page_count", |row| row.get::<_, u32>(0))? == 0 {
         bail!("the dump creates nothing: it is empty, or it ends with ROLLBACK");
     }
@@ -332,13 +332,13 @@ fn check_start(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
     }
     let start = &piece.text[..piece.text.floor_char_boundary(LONG_BYTES)];
     match sqlite.prepare(start) {
-        Err(error) if is_within(&error, start) => Err(explain(error, piece.line, start)),
+        Err(error) if is_definite_syntax_error(&error, start) => Err(explain(error, piece.line, start)),
         _ => Ok(()),
     }
 }
 
 /// True for a syntax error that more text cannot cure.
-fn is_within(error: &rusqlite::Error, text: &str) -> bool {
+fn is_definite_syntax_error(error: &rusqlite::Error, text: &str) -> bool {
     let rusqlite::Error::SqlInputError { msg, offset, .. } = error else { return false };
     let rest = usize::try_from(*offset).ok().and_then(|at| text.get(at..)).unwrap_or_default();
     (msg.ends_with("syntax error") || msg.starts_with("unrecognized token"))
@@ -378,10 +378,10 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
             return Ok(());
         }
 
-        let is_cut = !piece.complete && !sqlite.is_autocommit() && !is_within(&error, text);
+        let is_cut = !piece.complete && !sqlite.is_autocommit() && !is_definite_syntax_error(&error, text);
         ensure!(
             !is_cut || text.trim_end().ends_with("COMMIT;"),
-            "{CUT}, in the statement of line {line}"
+            "{TRUNCATED}, in the statement of line {line}"
         );
         return Err(explain(error, line, text));
     }

@@ -19,7 +19,7 @@ pub(super) struct ImportPart<'a> {
     columns: &'a [Column],
     /// True if the import begins its own transaction. False within one that the user of the shell
     /// has begun, where a savepoint is used instead.
-    is_own: bool,
+    owns_transaction: bool,
     is_open: bool,
     /// The statement for one row, and what each further row adds.
     first: String,
@@ -35,7 +35,7 @@ impl<'a> ImportPart<'a> {
     pub(super) fn new(
         table: &'a ClusterTable,
         columns: &'a [Column],
-        is_own: bool,
+        owns_transaction: bool,
     ) -> ImportPart<'a> {
         let list = |of: fn(&Column) -> String| columns.iter().map(of).collect::<Vec<_>>().join(",");
         let row =
@@ -44,7 +44,7 @@ impl<'a> ImportPart<'a> {
         ImportPart {
             table,
             columns,
-            is_own,
+            owns_transaction,
             is_open: false,
             first: format!("INSERT INTO {}({names}) VALUES({row})", table.quoted),
             next: format!(",({row})"),
@@ -56,12 +56,12 @@ impl<'a> ImportPart<'a> {
 
     /// The first part creates the table, or changes its columns.
     pub(super) async fn begin(&mut self, session: &mut Session, is_first: bool) -> Result<()> {
-        const OWN_KEYS: &str =
+        const SELF_REFERENCES: &str =
             "SELECT 1 FROM pragma_foreign_key_list(?1) WHERE \"table\" = ?1 COLLATE NOCASE";
         let ClusterTable { name, quoted: target, .. } = self.table;
         self.sent = 0;
         self.stored = 0;
-        let begin = if self.is_own { "BEGIN IMMEDIATE" } else { "SAVEPOINT quire_file" };
+        let begin = if self.owns_transaction { "BEGIN IMMEDIATE" } else { "SAVEPOINT quire_file" };
         session.execute(begin, params![]).await?;
         self.is_open = true;
 
@@ -71,7 +71,7 @@ impl<'a> ImportPart<'a> {
         } else if is_first {
             definition::change(session, self.table, self.columns).await?;
         }
-        if self.is_own && !session.query(OWN_KEYS, params![&**name]).await?.rows.is_empty() {
+        if self.owns_transaction && !session.query(SELF_REFERENCES, params![&**name]).await?.rows.is_empty() {
             // A row may refer to a later one.
             session.execute("PRAGMA defer_foreign_keys = ON", params![]).await?;
         }
@@ -134,7 +134,7 @@ impl<'a> ImportPart<'a> {
     }
 
     pub(super) async fn commit(&mut self, session: &mut Session) -> Result<(), DriverError> {
-        let commit = if self.is_own { "COMMIT" } else { "RELEASE quire_file" };
+        let commit = if self.owns_transaction { "COMMIT" } else { "RELEASE quire_file" };
         session.execute(commit, params![]).await?;
         self.is_open = false;
         Ok(())
@@ -146,7 +146,7 @@ impl<'a> ImportPart<'a> {
             return;
         }
         let undo =
-            if self.is_own { "ROLLBACK" } else { "ROLLBACK TO quire_file; RELEASE quire_file" };
+            if self.owns_transaction { "ROLLBACK" } else { "ROLLBACK TO quire_file; RELEASE quire_file" };
         // This fails only if the whole transaction is lost, which also undoes the rows.
         let _ = session.execute(undo, params![]).await;
     }

@@ -40,7 +40,7 @@ impl Literals {
             self.head.clear();
             return Ok(text.into());
         }
-        if !self.is_mysql && !has_unusual_value(text) {
+        if !self.is_mysql && !may_have_conversion(text) {
             return Ok(text.into());
         }
 
@@ -69,7 +69,7 @@ impl Literals {
                 copied = start + value.len();
                 return;
             }
-            if !is_unusual(value.as_bytes()) {
+            if !may_be_converted(value.as_bytes()) {
                 return;
             }
             line += text[counted..start].matches('\n').count();
@@ -89,14 +89,14 @@ impl Literals {
 }
 
 /// A cheap filter that spares most statements the lexer. Strings can cause false positives.
-fn has_unusual_value(statement: &str) -> bool {
+fn may_have_conversion(statement: &str) -> bool {
     let bytes = statement.as_bytes();
-    (1..bytes.len()).any(|at| matches!(bytes[at - 1], b',' | b'(') && is_unusual(&bytes[at..]))
+    (1..bytes.len()).any(|at| matches!(bytes[at - 1], b',' | b'(') && may_be_converted(&bytes[at..]))
 }
 
 /// False when `text` begins with a value that each column stores unchanged: a word, a date, or a
 /// short number without spare zeros.
-fn is_unusual(text: &[u8]) -> bool {
+fn may_be_converted(text: &[u8]) -> bool {
     let text = text.trim_ascii_start();
     let text = text.strip_prefix(b"'").or(text.strip_prefix(b"\"")).unwrap_or(text);
     let text = text.strip_prefix(b"-").unwrap_or(text);
@@ -222,7 +222,7 @@ fn bytes(digits: &str, column: &Column) -> String {
 fn loses_digits(value: &str, column: &Column, is_mysql: bool) -> bool {
     let is_string = value.starts_with(['\'', '"']);
     let text = value.trim_matches(['\'', '"']);
-    let is_converted = !is_string || matches!(column.kind, ColumnKind::Number | ColumnKind::Loose);
+    let is_converted = !is_string || matches!(column.kind, ColumnKind::Number | ColumnKind::OtherNumeric);
     let number = numbers::parse(text, Decimal::Point).filter(|_| text.parse::<f64>().is_ok());
     let Some(number) = number.filter(|_| is_converted) else { return false };
 
@@ -233,7 +233,7 @@ fn loses_digits(value: &str, column: &Column, is_mysql: bool) -> bool {
         }
         _ if number.style == NumberStyle::Code => true,
         // Another database keeps the text in a type such as UUID or ENUM.
-        _ if is_string && column.kind == ColumnKind::Loose => {
+        _ if is_string && column.kind == ColumnKind::OtherNumeric => {
             number.style == NumberStyle::Ambiguous || is_padded
         }
         // SQLite reads a number first, and then writes its own text for it.

@@ -53,7 +53,7 @@ struct LoadProgress {
     /// Number of rows that this command has stored.
     inserted: u64,
     /// The rows of a commit that has no answer yet.
-    unanswered: Option<PartExtent>,
+    in_doubt: Option<PartExtent>,
 }
 
 /// The rows of one *part*, which is one transaction of the import.
@@ -103,11 +103,11 @@ impl TableLoad {
         let file =
             spawn_blocking(move || RowFile::open(&path, format, &columns, options)).await??;
         let mut findings = file.plan.findings.clone();
-        if table.is_only_index {
+        if table.stores_only_index {
             findings.push(FileFinding::new(remarks::ONLY_INDEX, &table.name));
         }
         let notes =
-            run.judge(findings, &file.options).map_err(|error| refusal(&file.name, &error))?;
+            run.check_findings(findings, &file.options).map_err(|error| refusal(&file.name, &error))?;
 
         let mut load = TableLoad {
             table,
@@ -211,7 +211,7 @@ impl TableLoad {
     fn failure(&self, error: &anyhow::Error, progress: LoadProgress) -> anyhow::Error {
         let name = &self.file.name;
         let committed = progress.committed.rows;
-        match progress.unanswered {
+        match progress.in_doubt {
             Some(PartExtent::Rest) if committed == 0 => anyhow!(
                 "{name}: all rows were imported, or none ({error:#}). The commit may still be on \
                  its way, so count the rows after BEGIN IMMEDIATE, which waits for it"
@@ -307,12 +307,12 @@ impl LoadAttempt<'_> {
         self.move_bookmark(extent).await?;
 
         // Set before the commit, because a signal may cancel the wait for its answer.
-        self.progress.unanswered = Some(extent);
+        self.progress.in_doubt = Some(extent);
         match self.part.commit(self.session).await {
-            Ok(()) => self.progress.unanswered = None,
+            Ok(()) => self.progress.in_doubt = None,
             Err(DriverError::OutcomeUnknown { cause }) => bail!(cause),
             Err(error) => {
-                self.progress.unanswered = None;
+                self.progress.in_doubt = None;
                 bail!(CommitFailed(error));
             }
         }
@@ -342,7 +342,7 @@ impl LoadAttempt<'_> {
         match extent {
             PartExtent::UpTo(end) => bookmark::add(self.session, table, end).await,
             PartExtent::Rest if has_bookmark || !obsolete.is_empty() => {
-                bookmark::tidy(self.session).await
+                bookmark::drop_table_if_unused(self.session).await
             }
             PartExtent::Rest => Ok(()),
         }

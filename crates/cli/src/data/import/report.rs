@@ -43,7 +43,7 @@ pub(crate) struct LoadArgs {
 
 impl LoadArgs {
     /// Fails if a finding is a refusal that the user has not accepted. Otherwise returns the notes.
-    pub(super) fn judge(
+    pub(super) fn check_findings(
         self,
         findings: Vec<FileFinding>,
         options: &Options,
@@ -73,9 +73,9 @@ impl LoadArgs {
         Ok(findings)
     }
 
-    /// Like [`Self::judge`], and prints the notes.
+    /// Like [`Self::check_findings`], and prints the notes.
     pub(super) fn report(self, findings: Vec<FileFinding>, options: &Options) -> Result<()> {
-        print_notes(&self.judge(findings, options)?);
+        print_notes(&self.check_findings(findings, options)?);
         Ok(())
     }
 }

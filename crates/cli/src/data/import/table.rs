@@ -25,7 +25,7 @@ pub(crate) struct ClusterTable {
     /// True when a foreign key may be checked only at the commit.
     pub defers_keys: bool,
     /// True for a contentless or external-content FTS table.
-    pub is_only_index: bool,
+    pub stores_only_index: bool,
 }
 
 impl ClusterTable {
@@ -56,7 +56,7 @@ impl ClusterTable {
                 let column = Column::new(&name, &declared);
                 // NULL in an INTEGER PRIMARY KEY would become a new rowid.
                 let is_not_null = is_not_null || is_key && column.is_integer;
-                table.columns.push(Column { default, is_not_null, is_bare: !is_key, ..column });
+                table.columns.push(Column { default, is_not_null, is_retypable: !is_key, ..column });
             }
             if !table.columns.is_empty() {
                 table.read_definition(session).await?;
@@ -91,24 +91,24 @@ impl ClusterTable {
         }
 
         let module = tokens.iter().skip_while(|token| !is_any(token, &["USING"])).nth(1);
-        let is_searched = module.is_some_and(|it| is_any(it, &["fts3", "fts4", "fts5"]));
-        self.columns.iter_mut().for_each(|column| column.is_searched = is_searched);
-        self.is_only_index =
-            is_searched && tokens.windows(2).any(|it| is_any(it[0], &["content"]) && it[1] == "=");
+        let is_fts = module.is_some_and(|it| is_any(it, &["fts3", "fts4", "fts5"]));
+        self.columns.iter_mut().for_each(|column| column.is_fts = is_fts);
+        self.stores_only_index =
+            is_fts && tokens.windows(2).any(|it| is_any(it[0], &["content"]) && it[1] == "=");
 
         let is_virtual = tokens.get(1).is_some_and(|word| is_any(word, &["VIRTUAL"]));
         let ordinary = definition.filter(|(.., is_main)| *is_main && !is_virtual);
         self.create = ordinary.map(|(_, sql, _)| sql.clone());
         match &self.create {
             Some(create) => definition::read(create, &mut self.columns),
-            None => self.columns.iter_mut().for_each(|column| column.is_bare = false),
+            None => self.columns.iter_mut().for_each(|column| column.is_retypable = false),
         }
 
         // Outside of a STRICT table, ANY is an unknown type: SQLite turns `007` into 7.
         let mut options = tokens.iter().rev().take_while(|token| **token != ")");
         if !options.any(|token| is_any(token, &["STRICT"])) {
             for column in self.columns.iter_mut().filter(|it| is_any(&it.declared, &["ANY"])) {
-                column.kind = ColumnKind::Loose;
+                column.kind = ColumnKind::OtherNumeric;
             }
         }
         Ok(())
@@ -116,12 +116,12 @@ impl ClusterTable {
 
     /// Samples the first stored value of each column whose parsing depends on its content.
     pub(super) async fn read_samples(&mut self, session: &mut Session) -> Result<(), DriverError> {
-        let is_open = |column: &&mut Column| {
-            !column.awaits_type
+        let needs_sample = |column: &&mut Column| {
+            !column.is_type_pending
                 && (column.is_boolean
                     || !matches!(column.kind, ColumnKind::Number | ColumnKind::Blob))
         };
-        let open: Vec<&mut Column> = self.columns.iter_mut().filter(is_open).collect();
+        let open: Vec<&mut Column> = self.columns.iter_mut().filter(needs_sample).collect();
         if open.is_empty() || self.create.is_none() {
             return Ok(());
         }

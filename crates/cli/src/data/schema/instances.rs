@@ -19,7 +19,7 @@ use quire_schema::nodes::{self, NodeRow, OFFLINE_MIN};
 use quire_schema::{DATABASE, Tx, count, with_present_names};
 
 /// Interval at which the heartbeats are polled.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Args)]
 pub struct RemoveArgs {
@@ -81,7 +81,7 @@ pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
     // The age of a heartbeat proves nothing: it is fresh after a crash, and old after an outage.
     let began = Instant::now();
     while !args.force && began.elapsed() < OFFLINE_MIN {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         check_writable(client, database).await?;
         for (before, now) in found.iter().zip(find(client, args).await?) {
             ensure!(
@@ -106,7 +106,7 @@ pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
 /// A missing heartbeat proves nothing while no heartbeat can be written.
 async fn check_writable(client: &Client, database: &str) -> Result<()> {
     let mut session = client.database(database).session();
-    session.query(&format!("PRAGMA busy_timeout = {}", LOOK_EVERY.as_millis()), ()).await?;
+    session.query(&format!("PRAGMA busy_timeout = {}", POLL_INTERVAL.as_millis()), ()).await?;
     session.execute("BEGIN IMMEDIATE", ()).await.with_context(|| {
         format!(
             "nothing was removed, because a running instance could not write its heartbeat to \
@@ -120,7 +120,7 @@ async fn check_writable(client: &Client, database: &str) -> Result<()> {
 /// Refuses to remove the row of a cluster member, which the leader maintains. This runs no SQL,
 /// because the members' gate may be closed.
 async fn check_no_member(client: &Client, args: &RemoveArgs) -> Result<()> {
-    let gate = super::ask(client).await?.filter(|gate| gate.database.to_string() == args.database);
+    let gate = super::fetch_gate_status(client).await?.filter(|gate| gate.database.to_string() == args.database);
     for node in gate.iter().flat_map(|gate| &gate.nodes) {
         let id = node.id;
         let name = node.name.to_string();

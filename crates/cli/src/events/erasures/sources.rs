@@ -108,7 +108,7 @@ impl<'a> ErasureSources<'a> {
             }
             own = &running.identity.cluster;
             let name = DatabaseName::new(&state.name)?;
-            own_destinations = past::completed_destinations(&self.api, &name, &read).await?;
+            own_destinations = past::flushed_destinations(&self.api, &name, &read).await?;
             destinations.extend(own_destinations.iter().cloned());
         }
         destinations.sort_by_key(StoragePath::to_string);
@@ -158,7 +158,7 @@ impl<'a> ErasureSources<'a> {
             let is_imported = import.as_ref().is_some_and(|it| !it.is_copy);
             let lineage = import.as_ref().and_then(|it| it.lineage.as_deref());
             let live = LiveDatabase { name, id: *id, is_imported, lineage };
-            let knowledge = state.known_to(&live, |cluster| running.identity.continues(cluster));
+            let knowledge = state.coverage_in(&live, |cluster| running.identity.continues(cluster));
             if knowledge == ErasureCoverage::Nothing {
                 continue;
             }

@@ -41,7 +41,7 @@ pub(super) struct Checks {
     /// The last node that was found frozen.
     frozen: CheckedNode,
     /// Connection on which the last check was answered.
-    pub(super) kept: Option<Box<Connection>>,
+    pub(super) idle_connection: Option<Box<Connection>>,
 }
 
 enum Liveness {
@@ -83,7 +83,7 @@ impl Leaders {
     }
 
     /// Returns true if `address` was found frozen, and has not become the leader again.
-    pub(crate) fn has_left(&self, address: &Arc<str>) -> bool {
+    pub(crate) fn is_known_frozen(&self, address: &Arc<str>) -> bool {
         let state = self.state.lock();
         time_of(&state.checks.frozen, address).is_some() && state.current.as_ref() != Some(address)
     }
@@ -132,7 +132,7 @@ impl Leaders {
 
     async fn check(&self, suspect: &Arc<str>) -> Liveness {
         let limit = self.options.probe_timeout;
-        let kept = self.state.lock().checks.kept.take().filter(|it| it.address() == suspect);
+        let kept = self.state.lock().checks.idle_connection.take().filter(|it| it.address() == suspect);
         if let Some(mut connection) = kept
             && connection.request(&Request::Leader, Instant::now() + limit / 8).await.is_ok()
         {
@@ -141,7 +141,7 @@ impl Leaders {
         let deadline = Instant::now() + limit;
         let alive = async {
             match self.probe(suspect, None, deadline).await {
-                Probe::Leads(it) | Probe::Names(_, it) | Probe::KnowsNone(it) => Some(it),
+                Probe::Leads(it) | Probe::NamesLeader(_, it) | Probe::KnowsNone(it) => Some(it),
                 Probe::Fails(Outcome::TimedOut(_) | Outcome::Unreachable(_)) => pending().await,
                 // A node that is stopping or full refuses connections, but answers its calls.
                 Probe::Fails(_) => None,
@@ -165,7 +165,7 @@ impl Leaders {
         match verdict {
             Liveness::Alive(connection) => {
                 state.checks.alive = Some((suspect, now));
-                state.checks.kept = connection.filter(|_| !self.closed.load(Ordering::Acquire));
+                state.checks.idle_connection = connection.filter(|_| !self.closed.load(Ordering::Acquire));
                 drop(state);
                 self.close_unused(now);
             }
@@ -191,7 +191,7 @@ impl Leaders {
             let Some(leaders) = leaders.upgrade() else { return };
             let mut state = leaders.state.lock();
             if state.checks.alive.as_ref().is_some_and(|(_, at)| *at == checked) {
-                state.checks.kept = None;
+                state.checks.idle_connection = None;
             }
         });
     }

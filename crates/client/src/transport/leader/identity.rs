@@ -50,7 +50,7 @@ impl Leaders {
                 self.state.lock().search.get_or_insert_with(|| self.clone().start()).clone();
             if let Ok(Either::Right(_)) = timeout_at(deadline, select(chosen, search.clone())).await
             {
-                self.forget(&search);
+                self.clear_search(&search);
             }
         }
         self.cluster.borrow().is_some()

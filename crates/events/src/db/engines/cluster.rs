@@ -36,7 +36,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(200);
 pub struct Cluster {
     database: quire_client::Database,
     signals: Arc<Signals>,
-    feed: SignalTask,
+    signal_task: SignalTask,
     #[cfg(feature = "gate")]
     gate: Option<tokio::sync::watch::Receiver<quire_schema::Gate>>,
 }
@@ -48,7 +48,7 @@ impl Cluster {
         Cluster {
             database,
             signals: Arc::default(),
-            feed: SignalTask::default(),
+            signal_task: SignalTask::default(),
             #[cfg(feature = "gate")]
             gate: None,
         }
@@ -110,7 +110,7 @@ impl Database for Cluster {
 
     fn watch(&self, topic: &str) -> Watch {
         let database = self.database.clone().timeout(WATCH_TIMEOUT);
-        self.feed.start(report_commits(database, self.signals.clone()));
+        self.signal_task.start(report_commits(database, self.signals.clone()));
         self.signals.watch(topic, None)
     }
 

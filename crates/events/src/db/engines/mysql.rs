@@ -11,7 +11,7 @@ use mysql_async::{
 };
 use quire_base::sql::Verb;
 
-use super::pool::{Connection, Connector, is_bad_certificate, judge};
+use super::pool::{Connection, Connector, is_bad_certificate, check_row_count};
 use super::pooled::PooledDatabase;
 use crate::db::dialect::{Dialect, replace_parameters};
 use crate::db::url::take_options;
@@ -23,7 +23,7 @@ const SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
 
 /// MySQL's substitute for `idle_write_transaction_timeout`. It would also close the pool's idle
 /// connections, so it is set only during a write.
-const LIMIT_PAUSES: &str = "SET SESSION wait_timeout = 10";
+const SET_IDLE_TIMEOUT: &str = "SET SESSION wait_timeout = 10";
 
 /// Error of CREATE TRIGGER for a user without SUPER, while the binary log is on.
 const TRIGGER_NEEDS_SUPER: u16 = 1419;
@@ -90,8 +90,8 @@ struct MysqlConnection {
     connection: Conn,
     /// The session's `wait_timeout` outside of writes. MariaDB has `None`, and keeps its value.
     usual_wait: Option<u64>,
-    /// True during a write with [`LIMIT_PAUSES`].
-    limits_pauses: bool,
+    /// True during a write with [`SET_IDLE_TIMEOUT`].
+    has_idle_timeout: bool,
 }
 
 #[async_trait]
@@ -111,24 +111,24 @@ impl Connector for Server {
         connection.query_drop(SETTINGS).await?;
         let wait = "SELECT @@session.wait_timeout FROM DUAL WHERE VERSION() NOT LIKE '%MariaDB%'";
         let usual_wait = connection.query_first(wait).await?;
-        Ok(Box::new(MysqlConnection { connection, usual_wait, limits_pauses: false }))
+        Ok(Box::new(MysqlConnection { connection, usual_wait, has_idle_timeout: false }))
     }
 }
 
 /// Converts the error of a new connection. Wrong settings of TLS are not retried.
 fn connect_error(error: Error) -> DbError {
-    let is_lasting = match &error {
+    let is_permanent = match &error {
         Error::Io(IoError::Io(cause)) => is_bad_certificate(cause),
         Error::Driver(cause) => matches!(cause, DriverError::NoClientSslFlagFromServer),
         #[cfg(feature = "mysql-tls")]
         Error::Io(IoError::Tls(_)) => true,
         _ => false,
     };
-    if is_lasting { DbError::Refused(error.to_string()) } else { error.into() }
+    if is_permanent { DbError::Refused(error.to_string()) } else { error.into() }
 }
 
 /// Returns true for one of this crate's append-only triggers. They only guard against accidents.
-fn is_guard(sql: &str) -> bool {
+fn is_append_only_trigger(sql: &str) -> bool {
     sql.starts_with("CREATE TRIGGER IF NOT EXISTS ev_") && sql.contains("'events are append-only")
 }
 
@@ -143,7 +143,7 @@ async fn execute(
         return match connection.query_drop(&*statement.sql).await {
             Ok(()) => Ok(connection.affected_rows()),
             Err(Error::Server(it))
-                if it.code == TRIGGER_NEEDS_SUPER && is_guard(&statement.sql) =>
+                if it.code == TRIGGER_NEEDS_SUPER && is_append_only_trigger(&statement.sql) =>
             {
                 tracing::warn!(
                     sql = &*statement.sql,
@@ -179,15 +179,15 @@ impl Connection for MysqlConnection {
     }
 
     async fn begin(&mut self, sql: &'static str, access: Access) -> Result<(), DbError> {
-        self.limits_pauses = access == Access::Write && self.usual_wait.is_some();
-        if !self.limits_pauses {
+        self.has_idle_timeout = access == Access::Write && self.usual_wait.is_some();
+        if !self.has_idle_timeout {
             return self.command(sql).await;
         }
-        Ok(self.connection.query_drop(format!("{LIMIT_PAUSES}; {sql}")).await?)
+        Ok(self.connection.query_drop(format!("{SET_IDLE_TIMEOUT}; {sql}")).await?)
     }
 
     async fn end(&mut self, sql: &'static str) -> Result<(), DbError> {
-        let Some(wait) = self.usual_wait.filter(|_| self.limits_pauses) else {
+        let Some(wait) = self.usual_wait.filter(|_| self.has_idle_timeout) else {
             return self.command(sql).await;
         };
         // The SET comes first: if it failed after COMMIT, a committed write would look failed.
@@ -206,7 +206,7 @@ impl Connection for MysqlConnection {
             };
             let changed = execute(&mut self.connection, statement, count).await;
             let result = changed.map(|changed| Done { rows: done.rows.max(changed), ..done });
-            all.push(judge(all.len(), statement.expect, result)?);
+            all.push(check_row_count(all.len(), statement.expect, result)?);
         }
         Ok(all)
     }

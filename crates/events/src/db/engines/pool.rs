@@ -53,7 +53,7 @@ pub(super) trait Connection: Send {
 }
 
 /// Checks a statement's row count against `expect`, and puts its `index` into the error.
-pub(super) fn judge(
+pub(super) fn check_row_count(
     index: usize,
     expect: Option<u64>,
     result: Result<Done, DbError>,
@@ -106,7 +106,7 @@ impl Pool {
         Arc::new(Pool { connector, options, permits, idle: Mutex::default(), closer })
     }
 
-    pub(super) async fn lend(self: &Arc<Pool>) -> Result<PoolGuard, DbError> {
+    pub(super) async fn acquire(self: &Arc<Pool>) -> Result<PoolGuard, DbError> {
         let permit = self.permits.clone().acquire_owned().await;
         let permit = permit.map_err(|closed| DbError::Refused(closed.to_string()))?;
         self.close_old();

@@ -40,16 +40,16 @@ pub(super) struct PooledDatabase {
     pool: Arc<Pool>,
     signals: Arc<Signals>,
     /// SQLite only: a fair lock for writers. SQLite's own busy handler sleeps, and keeps no order.
-    turn: Arc<tokio::sync::Mutex<()>>,
+    writer_lock: Arc<tokio::sync::Mutex<()>>,
     purged: Arc<Mutex<Option<Instant>>>,
 }
 
 struct PooledTx {
-    lent: PoolGuard,
+    pooled: PoolGuard,
     database: PooledDatabase,
     id: Option<WriteId>,
     topics: Vec<String>,
-    _turn: Option<OwnedMutexGuard<()>>,
+    _writer_guard: Option<OwnedMutexGuard<()>>,
 }
 
 /// Returns SQL for the server's time, in seconds since 1970.
@@ -67,7 +67,7 @@ impl PooledDatabase {
         Arc::new(PooledDatabase {
             pool,
             signals: Arc::default(),
-            turn: Arc::default(),
+            writer_lock: Arc::default(),
             purged: Arc::default(),
         })
     }
@@ -82,7 +82,7 @@ impl PooledDatabase {
     }
 
     /// Limits the time of a step.
-    async fn timed<T>(&self, step: impl Future<Output = Result<T, DbError>>) -> Result<T, DbError> {
+    async fn with_timeout<T>(&self, step: impl Future<Output = Result<T, DbError>>) -> Result<T, DbError> {
         let limit = self.pool.options.timeout;
         let late = |_| Err(DbError::Lost(format!("no answer within {limit:?}")));
         let result = tokio::time::timeout(limit, step).await.unwrap_or_else(late);
@@ -93,9 +93,9 @@ impl PooledDatabase {
     }
 
     async fn try_read(&self, query: Statement) -> Result<Vec<Row>, DbError> {
-        let mut lent = self.pool.lend().await?;
-        let rows = lent.connection.read(query).await?;
-        lent.give_back();
+        let mut pooled = self.pool.acquire().await?;
+        let rows = pooled.connection.read(query).await?;
+        pooled.give_back();
         Ok(rows)
     }
 
@@ -114,20 +114,20 @@ impl PooledDatabase {
             }
             (Dialect::MariaDb, Access::Write) => "START TRANSACTION",
         };
-        let turn = match (self.dialect(), access) {
-            (Dialect::Sqlite, Access::Write) => Some(self.turn.clone().lock_owned().await),
+        let writer_lock = match (self.dialect(), access) {
+            (Dialect::Sqlite, Access::Write) => Some(self.writer_lock.clone().lock_owned().await),
             _ => None,
         };
-        let mut lent = self.pool.lend().await?;
-        lent.connection.begin(begin, access).await?;
+        let mut pooled = self.pool.acquire().await?;
+        pooled.connection.begin(begin, access).await?;
         let database = self.clone();
-        Ok(Box::new(PooledTx { lent, database, id: None, topics: Vec::new(), _turn: turn }))
+        Ok(Box::new(PooledTx { pooled, database, id: None, topics: Vec::new(), _writer_guard: writer_lock }))
     }
 
     async fn try_begin_once(&self, id: &WriteId) -> Result<Begun, DbError> {
         let mut tx = self.try_begin(Access::Write).await?;
         let insert = format!("INSERT INTO ev_request(id, at) VALUES(?1, {})", now(self.dialect()));
-        match tx.lent.connection.run(vec![Statement::new(insert).bind(&id.bytes()[..])]).await {
+        match tx.pooled.connection.run(vec![Statement::new(insert).bind(&id.bytes()[..])]).await {
             Ok(_) if id.age() > ID_AGE_MAX => Err(too_old()),
             Ok(_) => {
                 tx.id = Some(*id);
@@ -148,7 +148,7 @@ impl PooledDatabase {
 
     async fn try_write(&self, id: &WriteId, batch: Batch) -> Result<Vec<Done>, DbError> {
         let fingerprint = fingerprint(&batch);
-        match self.timed(self.try_begin_once(id)).await? {
+        match self.with_timeout(self.try_begin_once(id)).await? {
             Begun::Before(answer) => decode(&answer, fingerprint),
             Begun::Open(mut tx) => {
                 let done = tx.run(batch).await?;
@@ -246,7 +246,7 @@ impl Database for PooledDatabase {
 
     async fn read(&self, _: ReadLevel, query: Statement) -> Result<Vec<Row>, DbError> {
         query.check_reads()?;
-        self.retries().run(|| self.timed(self.try_read(query.clone()))).await
+        self.retries().run(|| self.with_timeout(self.try_read(query.clone()))).await
     }
 
     async fn write(&self, id: &WriteId, batch: Batch) -> Result<Vec<Done>, DbError> {
@@ -255,12 +255,12 @@ impl Database for PooledDatabase {
     }
 
     async fn begin(&self, access: Access) -> Result<Tx, DbError> {
-        let tx = self.retries().run(|| self.timed(self.try_begin(access))).await?;
+        let tx = self.retries().run(|| self.with_timeout(self.try_begin(access))).await?;
         Ok(Tx::new(tx, access))
     }
 
     async fn begin_once(&self, id: &WriteId) -> Result<Begun, DbError> {
-        self.retries_of(id).run(|| self.timed(self.try_begin_once(id))).await
+        self.retries_of(id).run(|| self.with_timeout(self.try_begin_once(id))).await
     }
 
     fn watch(&self, topic: &str) -> Watch {
@@ -290,16 +290,16 @@ impl EngineTx for PooledTx {
         self.topics.extend(batch.topics);
         self.topics.sort_unstable();
         self.topics.dedup();
-        self.database.timed(self.lent.connection.run(batch.statements)).await
+        self.database.with_timeout(self.pooled.connection.run(batch.statements)).await
     }
 
     async fn read(&mut self, query: Statement) -> Result<Vec<Row>, DbError> {
         self.check_atomic(&query)?;
-        self.database.timed(self.lent.connection.read(query)).await
+        self.database.with_timeout(self.pooled.connection.read(query)).await
     }
 
     async fn commit(self: Box<Self>, outcome: Vec<u8>) -> Result<(), DbError> {
-        let PooledTx { mut lent, database, id, topics, _turn } = *self;
+        let PooledTx { mut pooled, database, id, topics, _writer_guard } = *self;
         let mut last = Vec::new();
         if let Some(id) = id.filter(|_| !outcome.is_empty()) {
             let store = Statement::new("UPDATE ev_request SET answer = ?1 WHERE id = ?2");
@@ -309,14 +309,14 @@ impl EngineTx for PooledTx {
             let notify = |topic| Statement::new("SELECT pg_notify('ev_commit', ?1)").bind(topic);
             last.extend(topics.iter().map(notify));
         }
-        database.timed(lent.connection.run(last)).await?;
-        let committed = database.timed(lent.connection.end("COMMIT")).await;
+        database.with_timeout(pooled.connection.run(last)).await?;
+        let committed = database.with_timeout(pooled.connection.end("COMMIT")).await;
         topics.iter().for_each(|topic| database.signals.notify(topic));
         committed.map_err(|error| match error {
             DbError::Lost(cause) => DbError::OutcomeUnknown(cause),
             other => other,
         })?;
-        lent.give_back();
+        pooled.give_back();
         if id.is_some() {
             database.purge_if_due();
         }
@@ -325,9 +325,9 @@ impl EngineTx for PooledTx {
 
     async fn rollback(mut self: Box<Self>) {
         // After a timeout, the server may still run a statement. Closing the connection is safe.
-        let rollback = self.lent.connection.end("ROLLBACK");
+        let rollback = self.pooled.connection.end("ROLLBACK");
         if let Ok(Ok(())) = tokio::time::timeout(Duration::from_secs(1), rollback).await {
-            self.lent.give_back();
+            self.pooled.give_back();
         }
     }
 }

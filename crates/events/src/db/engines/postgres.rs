@@ -24,7 +24,7 @@ use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::Type;
 use tokio_postgres::{AsyncMessage, Client, Config, NoTls, RowStream, SimpleQueryMessage, Socket};
 
-use super::pool::{Connection, Connector, is_bad_certificate, judge};
+use super::pool::{Connection, Connector, is_bad_certificate, check_row_count};
 use super::pooled::PooledDatabase;
 use crate::BoxError;
 use crate::db::dialect::{Dialect, replace_parameters};
@@ -124,7 +124,7 @@ where
     };
     let poll_every = options.or_default().poll_every.min(LISTEN_CHECK);
     PooledDatabase::open(
-        Server { dial: Arc::new(dial), feed: SignalTask::default(), poll_every },
+        Server { dial: Arc::new(dial), signal_task: SignalTask::default(), poll_every },
         options,
     )
 }
@@ -135,10 +135,10 @@ fn may_be_due_to_tls(error: &tokio_postgres::Error) -> bool {
 }
 
 fn connect_error(error: tokio_postgres::Error) -> DbError {
-    let is_lasting =
+    let is_permanent =
         error.source().and_then(|why| why.downcast_ref()).is_some_and(is_bad_certificate);
     match error.into() {
-        DbError::Lost(text) if is_lasting => DbError::Refused(text),
+        DbError::Lost(text) if is_permanent => DbError::Refused(text),
         other => other,
     }
 }
@@ -173,7 +173,7 @@ type Dial = dyn Fn(Option<Arc<Signals>>) -> Dialing + Send + Sync;
 
 struct Server {
     dial: Arc<Dial>,
-    feed: SignalTask,
+    signal_task: SignalTask,
     /// Interval of polling behind a pooler.
     poll_every: Duration,
 }
@@ -203,7 +203,7 @@ impl Connector for Server {
 
     fn listen(&self, signals: &Arc<Signals>) -> bool {
         let (dial, signals, poll_every) = (self.dial.clone(), signals.clone(), self.poll_every);
-        self.feed.start(async move {
+        self.signal_task.start(async move {
             loop {
                 if let Err(error) = listen(&*dial, &signals, poll_every).await {
                     tracing::debug!(%error, "watches poll until PostgreSQL notifies again");
@@ -288,7 +288,7 @@ impl PgConnection {
             let sent: Vec<_> =
                 rest.iter().take_while(is_ready).map(|it| self.run_one(it)).collect();
             for (result, statement) in join_all(sent).await.into_iter().zip(rest) {
-                done.push(judge(done.len(), statement.expect, result)?);
+                done.push(check_row_count(done.len(), statement.expect, result)?);
             }
         }
         Ok(done)

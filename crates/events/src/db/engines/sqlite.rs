@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use rusqlite::types::{Null, ValueRef};
 use rusqlite::{ErrorCode, ToSql, ffi, params_from_iter};
 
-use super::pool::{Connection, Connector, judge};
+use super::pool::{Connection, Connector, check_row_count};
 use super::pooled::PooledDatabase;
 use crate::db::{Database, DbError, Dialect, Done, PoolOptions, Row, Statement, Value};
 
@@ -79,7 +79,7 @@ impl Connection for FileConnection {
 
     async fn run(&mut self, statements: Vec<Statement>) -> Result<Vec<Done>, DbError> {
         self.with(move |connection| {
-            let one = |(index, it): (_, &Statement)| judge(index, it.expect, run(connection, it));
+            let one = |(index, it): (_, &Statement)| check_row_count(index, it.expect, run(connection, it));
             statements.iter().enumerate().map(one).collect()
         })
         .await

@@ -55,7 +55,7 @@ impl<S> Drop for PartitionLock<S> {
 struct Store<S> {
     part: Arc<Partition<S>>,
     /// `None` after the store was closed.
-    claim: Arc<RwLock<Option<PartitionLock<S>>>>,
+    partition_lock: Arc<RwLock<Option<PartitionLock<S>>>>,
 }
 
 impl<S: Storage> Stores<S> {
@@ -72,7 +72,7 @@ impl<S: Storage> Stores<S> {
         let part =
             Arc::new(Partition { stores: self.clone(), application: application.to_owned() });
         Ok(Arc::new(Store {
-            claim: Arc::new(RwLock::new(Some(PartitionLock(part.clone())))),
+            partition_lock: Arc::new(RwLock::new(Some(PartitionLock(part.clone())))),
             part,
         }))
     }
@@ -125,7 +125,7 @@ impl<S: Storage> Store<S> {
 #[async_trait]
 impl<S: Storage> DataStore for Store<S> {
     async fn close(&self) -> Result<(), Error> {
-        self.claim.write().await.take().map(drop).ok_or(Error::DataStoreClosed)
+        self.partition_lock.write().await.take().map(drop).ok_or(Error::DataStoreClosed)
     }
 }
 
@@ -133,11 +133,11 @@ impl<S: Storage> DataStore for Store<S> {
 impl<S: Storage> Persister for Store<S> {
     async fn persist(&self, batch: Batch) -> Result<BatchResult, Error> {
         batch.must_validate();
-        let claim = self.claim.clone().read_owned().await;
-        claim.as_ref().ok_or(Error::DataStoreClosed)?;
+        let partition_lock = self.partition_lock.clone().read_owned().await;
+        partition_lock.as_ref().ok_or(Error::DataStoreClosed)?;
         batch.validate(&self.part.application)?;
         let write = move |part: &Partition<S>| {
-            let _claim = claim;
+            let _partition_lock = partition_lock;
             part.stores.storage.write(|map| apply(map, &part.application, &batch))
         };
         self.part.run(write).await

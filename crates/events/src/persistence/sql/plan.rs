@@ -16,11 +16,11 @@ pub(super) struct Planner {
 }
 
 impl Planner {
-    /// Returns the statements of an operation. `later` events follow it in its batch.
+    /// Returns the statements of an operation. `events_after` events follow it in its batch.
     pub(super) fn plan(
         &self,
         operation: &Operation,
-        later: u64,
+        events_after: u64,
     ) -> Result<Vec<Statement>, DbError> {
         let Planner { driver, dialect, app, log } = self;
         Ok(match operation {
@@ -43,7 +43,7 @@ impl Planner {
             Operation::RemoveQueueMessage(it) => {
                 vec![driver.delete_queue_message(app, &it.message)]
             }
-            Operation::SaveEvent(it) => driver.insert_event(log, &it.envelope, later),
+            Operation::SaveEvent(it) => driver.insert_event(log, &it.envelope, events_after),
             Operation::SaveOffset(it) => {
                 let (current, next) = (it.current_offset, it.next_offset);
                 driver.update_offset(*dialect, app, &it.application_key, current, next)?

@@ -81,7 +81,7 @@ impl Provider for SqlProvider {
         let log = LogTable::open(&*db, "persistence", application_key).await?;
         let lease = driver.acquire_lock(db.clone(), application_key, &self.lock).await?;
         let lease = lease.ok_or(Error::DataStoreLocked)?;
-        lease.outlast_outages();
+        lease.survive_outages();
         let sql = Planner { driver, dialect: db.dialect(), app: application_key.to_owned(), log };
         let (sql, fence) = (Arc::new(sql), lease.fence().clone());
         let written = self.driver.is_none().then(Default::default);

@@ -63,10 +63,10 @@ impl GroupCommitter for Writer {
         }
 
         // `causes` has the operation of each statement, to name it in an error.
-        let (mut causes, mut later) = (vec![None; batch.statements.len()], events);
+        let (mut causes, mut events_after) = (vec![None; batch.statements.len()], events);
         for operation in operations {
-            later -= u64::from(event_id(operation).is_some());
-            batch.statements.extend(self.sql.plan(operation, later)?);
+            events_after -= u64::from(event_id(operation).is_some());
+            batch.statements.extend(self.sql.plan(operation, events_after)?);
             causes.resize(batch.statements.len(), Some(operation));
         }
 

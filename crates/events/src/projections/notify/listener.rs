@@ -14,9 +14,9 @@ use tokio::time::sleep;
 
 use crate::feed::{Feed as _, Position, SqlFeed};
 use crate::log;
-use crate::projections::error::{Error, outlast};
+use crate::projections::error::{Error, retry_while_temporary};
 use crate::projections::message::ProjectionNotification;
-use crate::projections::registration::requests;
+use crate::projections::registration::request_counter;
 use crate::projections::store::SqlEventStore;
 
 /// Passes a notification on. `None` asks for a full catch-up.
@@ -77,19 +77,19 @@ impl StreamListener {
     }
 
     /// Returns the new value for `reported`, and the notifications up to it.
-    async fn news(
+    async fn read_notifications(
         &self,
         reported: Option<ReportedHead>,
     ) -> Result<(ReportedHead, Vec<Option<ProjectionNotification>>), Error> {
-        let asked = requests(self.feed.log().id()).load(&*self.feed.db).await?.position;
-        let page = match reported.filter(|(_, seen)| *seen == asked) {
-            Some((last, _)) => match self.feed.outline(last).await {
+        let request_count = request_counter(self.feed.log().id()).load(&*self.feed.db).await?.position;
+        let page = match reported.filter(|(_, seen)| *seen == request_count) {
+            Some((last, _)) => match self.feed.read_without_payloads(last).await {
                 Err(log::Error::BeyondHead { .. }) => None,
                 page => Some(page?),
             },
             None => None,
         };
-        let Some(page) = page else { return Ok(((self.head().await?, asked), vec![None])) };
+        let Some(page) = page else { return Ok(((self.head().await?, request_count), vec![None])) };
         let of_source = |event: log::Event| {
             (event.content.source.map(|source| source.id).unwrap_or_default(), event.position)
         };
@@ -98,7 +98,7 @@ impl StreamListener {
         let notification = |(aggregate_id, no)| ProjectionNotification { no, aggregate_id };
         let mut news: Vec<_> = newest.into_iter().map(notification).collect();
         news.sort_by_key(|notification| notification.no);
-        Ok(((end, asked), news.into_iter().map(Some).collect()))
+        Ok(((end, request_count), news.into_iter().map(Some).collect()))
     }
 }
 
@@ -109,12 +109,12 @@ impl Listener for StreamListener {
             crate::schema::check(&*self.feed.db).await?;
             Ok(self.feed.find().await?)
         };
-        outlast(find).await?;
+        retry_while_temporary(find).await?;
         let watch = self.poll_every.is_none().then(|| self.feed.watch());
         let mut reported = None;
         loop {
             let seen = watch.as_ref().map(|watch| (watch, watch.version()));
-            let (now, news) = outlast(|| self.news(reported)).await?;
+            let (now, news) = retry_while_temporary(|| self.read_notifications(reported)).await?;
             reported = Some(now);
             match (news.is_empty(), seen) {
                 (true, Some((watch, seen))) => watch.changed(seen).await,

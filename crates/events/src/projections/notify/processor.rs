@@ -58,7 +58,7 @@ struct Shared {
 #[derive(Default)]
 struct CatchUp {
     /// Time of the oldest request that no catch-up has begun to serve.
-    asked: Option<Instant>,
+    requested_at: Option<Instant>,
     is_running: bool,
 }
 
@@ -115,7 +115,7 @@ impl Running {
         let mut catch_up = shared.catch_up.subscribe();
         let idle = async {
             loop {
-                let is_busy = |it: &CatchUp| it.asked.is_some() || it.is_running;
+                let is_busy = |it: &CatchUp| it.requested_at.is_some() || it.is_running;
                 let was_busy = is_busy(&catch_up.borrow_and_update());
                 // A worker may ask for a catch-up just before it is done.
                 if !was_busy && shared.queue.is_empty().await? && !is_busy(&catch_up.borrow()) {
@@ -178,7 +178,7 @@ impl Shared {
             Some(notification) if is_retry => self.queue.requeue(notification).await,
             Some(notification) => self.queue.queue(notification).await,
             None => {
-                self.catch_up.send_modify(|it| it.asked = it.asked.or(Some(Instant::now())));
+                self.catch_up.send_modify(|it| it.requested_at = it.requested_at.or(Some(Instant::now())));
                 Ok(())
             }
         }
@@ -213,11 +213,11 @@ impl Shared {
     async fn run_catch_ups(self: Arc<Shared>) -> Result<(), Error> {
         let mut catch_up = self.catch_up.subscribe();
         loop {
-            let asked = async { catch_up.wait_for(|it| it.asked.is_some()).await.ok()?.asked };
+            let asked = async { catch_up.wait_for(|it| it.requested_at.is_some()).await.ok()?.requested_at };
             let Some(Some(since)) = self.stopped.run_until_cancelled(asked).await else {
                 return Ok(());
             };
-            self.catch_up.send_replace(CatchUp { asked: None, is_running: true });
+            self.catch_up.send_replace(CatchUp { requested_at: None, is_running: true });
             self.process(None, since.elapsed()).await;
             self.catch_up.send_modify(|it| it.is_running = false);
         }

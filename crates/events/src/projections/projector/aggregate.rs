@@ -106,7 +106,7 @@ impl<P: Projection> AggregateProjector<P> {
 
     async fn catch_up(&self, stop: &CancellationToken) -> Result<(), Error> {
         self.core.register().await?;
-        let tended = self.core.tend(stop).await;
+        let rebuild_result = self.core.maintain_generations(stop).await;
         let (run, handler) = self.begin(stop);
         let mut workers = self.processor.start(handler);
         workers.trigger()(None).await?;
@@ -116,7 +116,7 @@ impl<P: Projection> AggregateProjector<P> {
         if idle.transpose()?.is_some() {
             self.lag().await?;
         }
-        run.fatal.lock().take().or(run.error.lock().take()).map_or(tended, Err)
+        run.fatal.lock().take().or(run.error.lock().take()).map_or(rebuild_result, Err)
     }
 
     /// Catches up, and then follows the stream until `stop`. An aggregate's errors are logged.
@@ -129,7 +129,7 @@ impl<P: Projection> AggregateProjector<P> {
     }
 
     async fn listen(&self, listener: &dyn Listener, stop: &CancellationToken) -> Result<(), Error> {
-        self.core.register_patiently(stop).await?;
+        self.core.register_with_retries(stop).await?;
         let (run, handler) = self.begin(stop);
         let mut workers = self.processor.start(handler);
         let (queue, core) = (workers.trigger(), self.core.clone());
@@ -148,7 +148,7 @@ impl<P: Projection> AggregateProjector<P> {
             workers.stop().await;
             ended
         };
-        tokio::join!(listen, self.core.tend_when_asked(&run.stop)).0
+        tokio::join!(listen, self.core.maintain_on_request(&run.stop)).0
     }
 
     fn begin(&self, stop: &CancellationToken) -> (Arc<Run<P>>, ProcessHandler) {
@@ -211,26 +211,26 @@ impl<P: Projection> Run<P> {
 
     /// Queues a notification for each aggregate that is behind, and has not failed.
     async fn reconcile(&self, queue: &ProjectionTrigger) -> Result<(), Error> {
-        let (projection, db) = (self.core.storage.registered().await?, &**self.core.storage.db());
+        let (projection, db) = (self.core.storage.find_or_register().await?, &**self.core.storage.db());
         projection.check_positions(db).await?;
         self.reconciled.store(projection.head, Ordering::SeqCst);
-        let (active, mut settled, mut is_current) = (projection.active, None, true);
+        let (active, mut new_watermark, mut is_current) = (projection.active, None, true);
         let head = self.core.storage.check_head(&projection).await?;
-        let from = projection.settled(db, active).await?;
-        for notification in projection.resumed(db, active, from).await? {
+        let from = projection.low_watermark(db, active).await?;
+        for notification in projection.resumed_aggregates(db, active, from).await? {
             queue(Some(notification)).await?;
         }
         for range in projection.ranges(from) {
-            for behind in projection.behind(db, active, range.clone()).await? {
-                is_current &= behind.stop > 0;
+            for behind in projection.lagging_aggregates(db, active, range.clone()).await? {
+                is_current &= behind.stopped_at > 0;
                 if !behind.has_failed {
                     queue(Some(behind.notification)).await?;
                 }
             }
-            settled = if is_current { Some(*range.end()) } else { settled };
+            new_watermark = if is_current { Some(*range.end()) } else { new_watermark };
         }
-        match settled {
-            Some(no) => self.core.settle(&projection, active, no, head).await,
+        match new_watermark {
+            Some(no) => self.core.save_watermark(&projection, active, no, head).await,
             None => Ok(()),
         }
     }

@@ -54,7 +54,7 @@ struct UncommittedWork<S> {
 #[derive(Default)]
 struct RetryHints {
     /// Events up to this number get a commit each.
-    singly_to: u64,
+    unbatched_to: u64,
     /// The pass ends before this event. Its handler is not called twice.
     failed: Option<EventFailure>,
 }
@@ -63,16 +63,16 @@ impl<P: Projection> Job<'_, P> {
     pub(super) async fn run(
         &self,
         tx: &mut ProjectorTransaction<'_>,
-        orders: &OperatorRequests,
+        requests: &OperatorRequests,
     ) -> Result<Option<EventFailure>, Error> {
-        for poison in &orders.due {
+        for poison in &requests.due {
             if poison.part == tx.checkpoint.part {
                 self.retry(tx, poison).await?;
             }
         }
-        let mut care = RetryHints::default();
-        while !self.pass(tx, &orders.skipped, &mut care).await? {}
-        Ok(care.failed)
+        let mut hints = RetryHints::default();
+        while !self.run_pass(tx, &requests.skipped, &mut hints).await? {}
+        Ok(hints.failed)
     }
 
     /// Gives a parked event to the handler again. The checkpoint stays.
@@ -86,15 +86,15 @@ impl<P: Projection> Job<'_, P> {
         let error = match item.filter(|item| item.no == no).and_then(|it| it.message).transpose() {
             Err(error) => error,
             Ok(message) => {
-                let (stored, mut care) = (tx.stored.clone(), RetryHints::default());
+                let (stored, mut hints) = (tx.stored.clone(), RetryHints::default());
                 match self.step(tx, &mut pending, message.as_ref(), no).await {
                     Err(error @ Error::ProjectionHandler(_)) => error,
                     stepped => {
                         stepped?;
                         pending.position = pending.position.max(stored.position);
                         pending.scanned_to = stored.scanned_to;
-                        self.commit(tx, &mut pending, &mut care).await?;
-                        let Some(failure) = care.failed else { return Ok(()) };
+                        self.commit(tx, &mut pending, &mut hints).await?;
+                        let Some(failure) = hints.failed else { return Ok(()) };
                         failure.error
                     }
                 }
@@ -104,11 +104,11 @@ impl<P: Projection> Job<'_, P> {
     }
 
     /// Handles events from the stored state on. Returns false if a batch must be repeated.
-    async fn pass(
+    async fn run_pass(
         &self,
         tx: &mut ProjectorTransaction<'_>,
         skipped: &BTreeSet<u64>,
-        care: &mut RetryHints,
+        hints: &mut RetryHints,
     ) -> Result<bool, Error> {
         let mut pending = UncommittedWork::<P::State>::after(tx)?;
         let wanted = EventRange { after: pending.scanned_to, ..self.wanted };
@@ -118,12 +118,12 @@ impl<P: Projection> Job<'_, P> {
                 Ok(Some(next)) => next,
                 ended => break ended.map(drop),
             };
-            if care.failed.as_ref().is_some_and(|it| no >= it.no) {
+            if hints.failed.as_ref().is_some_and(|it| no >= it.no) {
                 break Ok(());
             }
             if self.stop.is_cancelled() {
                 // Earlier events are still unhandled, so the failed one must not be parked yet.
-                care.failed = None;
+                hints.failed = None;
                 break Ok(());
             }
             if no <= pending.scanned_to {
@@ -132,25 +132,25 @@ impl<P: Projection> Job<'_, P> {
             let message = match message.filter(|_| !skipped.contains(&no)).transpose() {
                 Ok(message) => message,
                 Err(error) => {
-                    care.failed = Some(EventFailure { no, kind, error });
+                    hints.failed = Some(EventFailure { no, kind, error });
                     break Ok(());
                 }
             };
             match self.step(tx, &mut pending, message.as_ref(), no).await {
                 Err(error @ Error::ProjectionHandler(_)) => {
-                    care.failed = Some(EventFailure { no, kind, error });
+                    hints.failed = Some(EventFailure { no, kind, error });
                     return Ok(pending.events == 0);
                 }
                 stepped => stepped?,
             }
             pending.kind = kind;
-            if (no <= care.singly_to || self.is_full(&pending))
-                && !self.commit(tx, &mut pending, care).await?
+            if (no <= hints.unbatched_to || self.is_full(&pending))
+                && !self.commit(tx, &mut pending, hints).await?
             {
                 return Ok(false);
             }
         };
-        Ok(self.commit(tx, &mut pending, care).await? && ended.map(|()| true)?)
+        Ok(self.commit(tx, &mut pending, hints).await? && ended.map(|()| true)?)
     }
 
     async fn step(
@@ -160,7 +160,7 @@ impl<P: Projection> Job<'_, P> {
         message: Option<&Message>,
         no: u64,
     ) -> Result<(), Error> {
-        if tx.is_lost() || self.core.presence.stands_back() {
+        if tx.is_lost() || self.core.presence.is_paused() {
             return Err(Error::ProjectionFailedToLock);
         }
         tx.acquire_state().await?;
@@ -189,7 +189,7 @@ impl<P: Projection> Job<'_, P> {
         &self,
         tx: &mut ProjectorTransaction<'_>,
         pending: &mut UncommittedWork<P::State>,
-        care: &mut RetryHints,
+        hints: &mut RetryHints,
     ) -> Result<bool, Error> {
         let UncommittedWork { position, scanned_to, events, calls, .. } = *pending;
         if events == 0 {
@@ -203,11 +203,11 @@ impl<P: Projection> Job<'_, P> {
         let new = ProjectionRawState { position, scanned_to, state };
         match tx.commit_state(new, effects.statements).await {
             Err(Error::ProjectionHandler(_)) if events > 1 => {
-                care.singly_to = scanned_to;
+                hints.unbatched_to = scanned_to;
                 return Ok(false);
             }
             Err(error @ Error::ProjectionHandler(_)) => {
-                care.failed =
+                hints.failed =
                     Some(EventFailure { no: scanned_to, kind: pending.kind.clone(), error });
                 return Ok(false);
             }

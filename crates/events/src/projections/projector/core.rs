@@ -19,7 +19,7 @@ use crate::db::{DbError, Dialect, Statement};
 use crate::feed::SqlFeed;
 use crate::payload::Registry;
 use crate::poison::{self, FailedAttempt, State};
-use crate::projections::error::{Error, outlast};
+use crate::projections::error::{Error, retry_while_temporary};
 use crate::projections::instances::{Presence, Types};
 use crate::projections::message::ProjectionNotification;
 use crate::projections::notify::delay_or_default;
@@ -58,9 +58,9 @@ pub(super) struct Core<P> {
     /// Held during a run.
     running: Mutex<()>,
     /// Says that an operator may have asked for a reset or a rebuild.
-    asked: Notify,
+    rebuild_requested: Notify,
     /// The active generation of the last attempt.
-    pub(super) attempted: AtomicU64,
+    pub(super) attempted_generation: AtomicU64,
     /// Set when a rebuild has stopped at an ignored error.
     is_interrupted: AtomicBool,
 }
@@ -117,8 +117,8 @@ impl<P: Projection> Core<P> {
             options,
             park_after: 0.into(),
             running,
-            asked,
-            attempted: 1.into(),
+            rebuild_requested: asked,
+            attempted_generation: 1.into(),
             is_interrupted: false.into(),
         }))
     }
@@ -126,10 +126,10 @@ impl<P: Projection> Core<P> {
     /// Registers the projection, this projector, and the types that it handles.
     pub(super) async fn register(&self) -> Result<(), Error> {
         self.storage.create_projection().await?;
-        self.presence.enter().await?;
+        self.presence.register().await?;
         let projection = self.storage.registration().await?;
         let tallies = projection.tallies(projection.active);
-        Ok(tallies.join(&**self.storage.db(), &self.storage.types).await.map(drop)?)
+        Ok(tallies.register_types(&**self.storage.db(), &self.storage.types).await.map(drop)?)
     }
 
     /// Waits for an earlier run to end. Then does `work`, and meanwhile sends heartbeats.
@@ -143,16 +143,16 @@ impl<P: Projection> Core<P> {
         };
         let done = tokio::select! {
             biased;
-            never = self.presence.stay() => match never {},
+            never = self.presence.run_heartbeats() => match never {},
             done = work => done,
         };
-        self.presence.leave().await;
+        self.presence.deregister().await;
         done
     }
 
     /// Like [`Core::register`], but retries during an outage of the database, until `stop`.
-    pub(super) async fn register_patiently(&self, stop: &CancellationToken) -> Result<(), Error> {
-        let register = outlast(|| self.register());
+    pub(super) async fn register_with_retries(&self, stop: &CancellationToken) -> Result<(), Error> {
+        let register = retry_while_temporary(|| self.register());
         stop.run_until_cancelled(register).await.unwrap_or(Ok(()))
     }
 
@@ -197,23 +197,23 @@ impl<P: Projection> Core<P> {
         if stop.is_cancelled() {
             return Ok(ProjectorOutcome::Ignored);
         }
-        let current = self.storage.registered().await?;
+        let current = self.storage.find_or_register().await?;
         if building.is_some_and(|it| it != current.building) {
             return Ok(ProjectorOutcome::Ignored);
         }
         let generation = building.unwrap_or_else(|| {
-            self.attempted.store(current.active, Ordering::SeqCst);
+            self.attempted_generation.store(current.active, Ordering::SeqCst);
             current.active
         });
 
         // The head was read first, so this finds each projector that started before its events.
-        self.presence.look().await?;
-        if self.presence.stands_back() {
+        self.presence.refresh().await?;
+        if self.presence.is_paused() {
             let is_current = self.storage.is_current(&current, generation, notification).await?;
             return Ok(if is_current { ProjectorOutcome::Done } else { ProjectorOutcome::Later });
         }
         let db = &**self.storage.db();
-        let foreign = current.tallies(generation).join(db, &self.storage.types).await?;
+        let foreign = current.tallies(generation).register_types(db, &self.storage.types).await?;
 
         let mut tx = self.storage.acquire_in(generation, current, notification).await?;
         let outcome = self.work(&mut tx, notification, &foreign, stop).await;
@@ -237,18 +237,18 @@ impl<P: Projection> Core<P> {
         let aggregate_type = self.storage.aggregate_type.as_deref();
         let wanted =
             EventRange { notification, aggregate_type, after: 0, last: tx.projection.head };
-        let mut orders = tx.poisons().orders(&**self.storage.db()).await?;
+        let mut requests = tx.poisons().operator_requests(&**self.storage.db()).await?;
         // A parked event of a type that this build lacks stays parked, for a build that handles it.
-        orders.due.retain(|parked| !foreign.contains(&parked.kind));
+        requests.due.retain(|parked| !foreign.contains(&parked.kind));
         let job = Job { core: self, wanted, stop };
-        match job.run(tx, &orders).await? {
+        match job.run(tx, &requests).await? {
             None => Ok(ProjectorOutcome::Done),
-            Some(failure) => self.resolve(tx, failure, notification).await,
+            Some(failure) => self.handle_failure(tx, failure, notification).await,
         }
     }
 
     /// Records an event that has failed, and decides what follows.
-    async fn resolve(
+    async fn handle_failure(
         &self,
         tx: &mut ProjectorTransaction<'_>,
         EventFailure { no, kind, error }: EventFailure,
@@ -257,7 +257,7 @@ impl<P: Projection> Core<P> {
         let (poisons, park_after) = (tx.poisons(), self.park_after.load(Ordering::Relaxed));
         let part = &tx.checkpoint.part;
         let attempt = FailedAttempt { part, position: no, kind: &kind, error: error.reason() };
-        let (poison, will_park) = poisons.judge(&**self.storage.db(), attempt, park_after).await?;
+        let (poison, will_park) = poisons.classify_failure(&**self.storage.db(), attempt, park_after).await?;
         let is_undecoded = !matches!(error, Error::ProjectionHandler(_));
         let action = match &error {
             _ if will_park || poison.state == State::Parked => Some(ProjectionErrorAction::Retry),
@@ -291,7 +291,7 @@ impl<P: Projection> Core<P> {
     }
 
     /// True if the projector must wait for an operator after this error, instead of returning it.
-    pub(super) fn waits_at(&self, error: &Error) -> bool {
+    pub(super) fn needs_operator(&self, error: &Error) -> bool {
         matches!(self.source, EventOrigin::Feed(..))
             && matches!(error, Error::ProjectionHandler(_) | Error::Payload(_))
     }
@@ -321,12 +321,12 @@ impl<P: Projection> Core<P> {
         Err(Error::TooManyRetries)
     }
 
-    /// Counts a listener's notification. Wakes [`Core::tend_when_asked`] if it may be an operator's
+    /// Counts a listener's notification. Wakes [`Core::maintain_on_request`] if it may be an operator's
     /// request, or if an interrupted rebuild can continue.
     pub(super) fn record_notification(&self, notification: Option<&ProjectionNotification>) {
         self.options.metrics.received_notification(notification.is_some());
         if self.is_interrupted.swap(false, Ordering::SeqCst) || notification.is_none() {
-            self.asked.notify_one();
+            self.rebuild_requested.notify_one();
         }
     }
 
@@ -335,12 +335,12 @@ impl<P: Projection> Core<P> {
         stop.run_until_cancelled(tokio::time::sleep(self.options.retry_delay)).await.is_some()
     }
 
-    /// Calls [`Core::tend`] whenever an operator may have asked for something, until the stop.
-    pub(super) async fn tend_when_asked(&self, stop: &CancellationToken) {
-        while stop.run_until_cancelled(self.asked.notified()).await.is_some() {
-            match self.tend(stop).await {
+    /// Calls [`Core::maintain_generations`] whenever an operator may have asked for something, until the stop.
+    pub(super) async fn maintain_on_request(&self, stop: &CancellationToken) {
+        while stop.run_until_cancelled(self.rebuild_requested.notified()).await.is_some() {
+            match self.maintain_generations(stop).await {
                 Err(error) if error.is_temporary() && self.pause(stop).await => {
-                    self.asked.notify_one()
+                    self.rebuild_requested.notify_one()
                 }
                 Err(error) if !error.is_temporary() => {
                     tracing::error!(%error, projection = self.storage.name, "a rebuild has stopped");
@@ -351,12 +351,12 @@ impl<P: Projection> Core<P> {
     }
 
     /// Finishes a rebuild, and removes outdated generations.
-    pub(super) async fn tend(&self, stop: &CancellationToken) -> Result<(), Error> {
-        let before = self.storage.registered().await?;
+    pub(super) async fn maintain_generations(&self, stop: &CancellationToken) -> Result<(), Error> {
+        let before = self.storage.find_or_register().await?;
         let is_built = before.building != 0 && self.build(before.building, stop).await?;
         if is_built {
             let swap = before.set_generations(before.building, 0);
-            ignore_unmet(0, before.request(&**self.storage.db(), swap).await)?;
+            ignore_unmet(0, before.write_and_notify(&**self.storage.db(), swap).await)?;
         }
         let now = if is_built { self.storage.registration().await? } else { before };
         for generation in now.oldest..now.active {
@@ -396,8 +396,8 @@ impl<P: Projection> Core<P> {
     ) -> Result<bool, Error> {
         let (db, mut is_complete) = (&**self.storage.db(), true);
         let head = self.storage.check_head(projection).await?;
-        for range in projection.ranges(projection.settled(db, generation).await?) {
-            let behind = projection.behind(db, generation, range.clone()).await?;
+        for range in projection.ranges(projection.low_watermark(db, generation).await?) {
+            let behind = projection.lagging_aggregates(db, generation, range.clone()).await?;
             let mut attempts = Vec::new();
             for aggregate in &behind {
                 attempts.push(Box::pin(self.repeat(
@@ -416,7 +416,7 @@ impl<P: Projection> Core<P> {
                 return Ok(false);
             }
             if is_complete {
-                self.settle(projection, generation, *range.end(), head.clone()).await?;
+                self.save_watermark(projection, generation, *range.end(), head.clone()).await?;
             }
         }
         Ok(is_complete)
@@ -424,7 +424,7 @@ impl<P: Projection> Core<P> {
 
     /// Records that all aggregates have looked at their events up to `no`, so that later scans
     /// begin there. `head` comes from [`ProjectorStorage::check_head`], before this scan.
-    pub(super) async fn settle(
+    pub(super) async fn save_watermark(
         &self,
         of: &ProjectionRow,
         generation: u64,
@@ -432,8 +432,8 @@ impl<P: Projection> Core<P> {
         head: Statement,
     ) -> Result<(), Error> {
         let db = self.storage.db();
-        let mut batch = vec![of.check_wanted(db.dialect(), generation), head];
-        batch.extend(of.settle(db.dialect(), generation, no));
+        let mut batch = vec![of.check_generation(db.dialect(), generation), head];
+        batch.extend(of.raise_watermark(db.dialect(), generation, no));
         match db.write_new(batch).await {
             // An operator has replaced the generation, or restored the database.
             Ok(_) | Err(DbError::Unmet { .. }) => Ok(()),
@@ -466,7 +466,7 @@ impl<P: Projection> Core<P> {
         }
         let (mut effects, poisons) = (Effects::new(generation), of.poisons(generation));
         let forget = Statement::new("DELETE FROM ev_checkpoint WHERE name IN (?1, ?2, ?3)");
-        let forget = forget.bind(of.settled_past_stops(generation).name);
+        let forget = forget.bind(of.watermark_past_stops(generation).name);
         effects.push(forget.bind(poisons.name(State::Stopped)).bind(poisons.name(State::Parked)));
         self.projection.remove_generation(&mut effects);
         // This statement is last, because it locks a row that the active generation's commits need.

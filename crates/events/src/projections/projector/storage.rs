@@ -31,7 +31,7 @@ use crate::projections::store::SqlEventStore;
 const LEASES: usize = 64;
 
 /// Longest wait for another worker of this process.
-const TURN_WAIT_MAX: Duration = Duration::from_millis(50);
+const MUTEX_WAIT_MAX: Duration = Duration::from_millis(50);
 
 const DIED: &str = "a projector ended while it had the lock field set: check its effects";
 
@@ -63,7 +63,7 @@ pub struct ProjectorStorage {
     options: ProjectorOptions,
     /// A mutex for each lease, so that this process's workers queue instead of failing to take it.
     /// Even and odd generations have separate ones, because a rebuild has its own leases.
-    turns: [[Mutex<()>; LEASES]; 2],
+    lease_mutexes: [[Mutex<()>; LEASES]; 2],
 }
 
 /// The right to move one checkpoint. After a drop without `close`, its lease must expire first.
@@ -74,13 +74,13 @@ pub struct ProjectorTransaction<'a> {
     pub(super) checkpoint: Checkpoint,
     lease: Lease,
     pub(super) stored: ProjectionRawState,
-    /// See [`CommitRange::mark`].
-    mark: u64,
+    /// See [`CommitRange::counted_to`].
+    counted_to: u64,
     /// True if this transaction may have set `locked`: see [`ProjectorOptions::lock_field`].
-    has_marked: bool,
+    has_set_lock_field: bool,
     /// True between a handler's success and its commit. A close then leaves the lock field set.
     pub(super) is_uncommitted: bool,
-    _turn: MutexGuard<'a, ()>,
+    _guard: MutexGuard<'a, ()>,
 }
 
 fn check(what: &'static str, name: &str, bytes_max: usize) -> Result<(), Error> {
@@ -116,7 +116,7 @@ impl ProjectorStorage {
             aggregate_type: aggregate_type.map(str::to_owned),
             can_rebuild: projection.can_rebuild(),
             options: options.clone(),
-            turns: [(); 2].map(|()| std::array::from_fn(|_| Mutex::default())),
+            lease_mutexes: [(); 2].map(|()| std::array::from_fn(|_| Mutex::default())),
         })
     }
 
@@ -165,11 +165,11 @@ impl ProjectorStorage {
     pub async fn load_out_of_sync(&self) -> Result<Vec<ProjectionNotification>, Error> {
         let (projection, db) = (self.registration().await?, &**self.db());
         projection.check_not_dropped()?;
-        let settled = projection.settled(db, projection.active).await?;
-        let resumed = projection.resumed(db, projection.active, settled).await?.into_iter();
+        let low_watermark = projection.low_watermark(db, projection.active).await?;
+        let resumed = projection.resumed_aggregates(db, projection.active, low_watermark).await?.into_iter();
         let mut newest = BTreeMap::from_iter(resumed.map(|it| (it.aggregate_id.clone(), it)));
-        for range in projection.ranges(settled) {
-            let behind = projection.behind(db, projection.active, range).await?.into_iter();
+        for range in projection.ranges(low_watermark) {
+            let behind = projection.lagging_aggregates(db, projection.active, range).await?.into_iter();
             let notifications = behind.filter(|it| !it.has_failed).map(|it| it.notification);
             newest.extend(notifications.map(|it| (it.aggregate_id.clone(), it)));
         }
@@ -197,7 +197,7 @@ impl ProjectorStorage {
 
     /// Like [`ProjectorStorage::registration`], but registers again after a restore has lost the
     /// row.
-    pub(super) async fn registered(&self) -> Result<ProjectionRow, Error> {
+    pub(super) async fn find_or_register(&self) -> Result<ProjectionRow, Error> {
         if let Some(found) = ProjectionRow::find(&**self.db(), &self.name).await? {
             found.check_not_dropped()?;
             return Ok(found);
@@ -227,14 +227,14 @@ impl ProjectorStorage {
         };
         let slot = (xxh3_64(part.as_bytes()) % LEASES as u64) as usize;
         // A slow aggregate must not keep all workers waiting here.
-        let turn = self.turns[(generation % 2) as usize][slot].lock();
-        let _turn = tokio::time::timeout(TURN_WAIT_MAX, turn).await;
-        let _turn = _turn.map_err(|_| Error::ProjectionFailedToLock)?;
+        let locking = self.lease_mutexes[(generation % 2) as usize][slot].lock();
+        let _guard = tokio::time::timeout(MUTEX_WAIT_MAX, locking).await;
+        let _guard = _guard.map_err(|_| Error::ProjectionFailedToLock)?;
         let checkpoint = projection.checkpoint(generation, part);
         // Checks for work first, because taking and releasing the lease costs writes.
-        let (stored, marks) = self.read(&projection, generation, part).await?;
+        let (stored, status) = self.read(&projection, generation, part).await?;
         self.report_lag(&projection, generation, stored.scanned_to);
-        self.check(&stored, &marks, notification)?;
+        self.check(&stored, &status, notification)?;
         if stored.scanned_to == 0
             && !part.is_empty()
             && !projection.has_aggregate(&**self.db(), part).await?
@@ -251,10 +251,10 @@ impl ProjectorStorage {
             checkpoint,
             lease,
             stored,
-            mark: 0,
-            has_marked: false,
+            counted_to: 0,
+            has_set_lock_field: false,
             is_uncommitted: false,
-            _turn,
+            _guard,
         };
         match transaction.read_again(notification).await {
             Ok(()) => Ok(transaction),
@@ -280,8 +280,8 @@ impl ProjectorStorage {
             (Some(_), _) => return Ok(true),
             (None, _) => ("", of.head),
         };
-        let (stored, marks) = self.read(of, generation, part).await?;
-        let waits_for_operator = marks.has_failed && self.aggregate_type.is_some();
+        let (stored, status) = self.read(of, generation, part).await?;
+        let waits_for_operator = status.has_failed && self.aggregate_type.is_some();
         Ok(waits_for_operator || stored.scanned_to.max(of.last_dropped) >= wanted)
     }
 
@@ -309,25 +309,25 @@ impl ProjectorStorage {
         let (position, scanned_to, state) = (row.take(0)?, row.take(1)?, row.take(2)?);
         let has_failed = row.take::<Option<Bytes>>(3)?.is_some();
         let counted_to = row.take::<Option<u64>>(6)?.unwrap_or(scanned_to);
-        let marks = CheckpointStatus {
+        let status = CheckpointStatus {
             has_failed,
             is_locked: row.take::<i64>(4)? != 0,
             head: row.take(5)?,
             counted_to,
         };
-        Ok((ProjectionRawState { position, scanned_to, state }, marks))
+        Ok((ProjectionRawState { position, scanned_to, state }, status))
     }
 
     fn check(
         &self,
         stored: &ProjectionRawState,
-        marks: &CheckpointStatus,
+        status: &CheckpointStatus,
         notification: Option<&ProjectionNotification>,
     ) -> Result<(), Error> {
         let position = stored.position.max(stored.scanned_to);
-        if position > marks.head {
-            Err(Error::PositionBeyondEnd { position, head: marks.head })
-        } else if marks.has_failed && self.aggregate_type.is_some() {
+        if position > status.head {
+            Err(Error::PositionBeyondEnd { position, head: status.head })
+        } else if status.has_failed && self.aggregate_type.is_some() {
             Err(Error::ProjectionPreviouslyLocked)
         } else if notification.is_some_and(|it| it.no <= position) {
             Err(Error::NoProjectionRequired)
@@ -344,14 +344,14 @@ struct CheckpointStatus {
     is_locked: bool,
     /// Head of the stream at the same moment.
     head: u64,
-    /// See [`CommitRange::mark`].
+    /// See [`CommitRange::counted_to`].
     counted_to: u64,
 }
 
 impl ProjectorTransaction<'_> {
     /// Returns the committed progress. With [`ProjectorOptions::lock_field`], sets that field.
     pub async fn acquire_state(&mut self) -> Result<&ProjectionRawState, Error> {
-        if self.storage.options.lock_field && !std::mem::replace(&mut self.has_marked, true) {
+        if self.storage.options.lock_field && !std::mem::replace(&mut self.has_set_lock_field, true) {
             self.write(vec![self.update("locked = 1, failed = NULL")], Vec::new()).await?;
         }
         Ok(&self.stored)
@@ -369,7 +369,7 @@ impl ProjectorTransaction<'_> {
         let update = self.update("position = ?4, scanned_to = ?5, state = ?6, failed = NULL");
         let update = update.bind(new.position).bind(new.scanned_to).bind(new.state.clone());
         let (part, from) = (&self.checkpoint.part, self.stored.scanned_to);
-        let step = CommitRange { part, mark: self.mark, from, to: new.scanned_to };
+        let step = CommitRange { part, counted_to: self.counted_to, from, to: new.scanned_to };
         let tallies = self.projection.tallies(self.generation);
         let mut own = vec![update];
         own.extend(tallies.count(self.storage.db().dialect(), &self.storage.types, &step));
@@ -378,7 +378,7 @@ impl ProjectorTransaction<'_> {
         self.is_uncommitted &= !matches!(written, Ok(()) | Err(Error::ProjectionHandler(_)));
         written?;
         self.storage.report_lag(&self.projection, self.generation, new.scanned_to);
-        self.mark = new.scanned_to;
+        self.counted_to = new.scanned_to;
         self.stored = new;
         Ok(())
     }
@@ -406,7 +406,7 @@ impl ProjectorTransaction<'_> {
     pub async fn close(self) -> Result<(), Error> {
         let dialect = self.storage.db().dialect();
         let mut cleared = Ok(Vec::new());
-        if self.has_marked && !self.is_uncommitted {
+        if self.has_set_lock_field && !self.is_uncommitted {
             let clear = "UPDATE ev_checkpoint SET locked = 0 WHERE name = ?1 AND part = ?2";
             let batch = vec![self.lease.fence().check(dialect), self.checkpoint.bind(clear.into())];
             cleared = self.storage.db().write_new(batch).await;
@@ -428,17 +428,17 @@ impl ProjectorTransaction<'_> {
         &mut self,
         notification: Option<&ProjectionNotification>,
     ) -> Result<(), Error> {
-        let marks;
-        (self.stored, marks) =
+        let status;
+        (self.stored, status) =
             self.storage.read(&self.projection, self.generation, &self.checkpoint.part).await?;
-        self.mark = marks.counted_to;
-        if marks.is_locked {
-            if !marks.has_failed {
+        self.counted_to = status.counted_to;
+        if status.is_locked {
+            if !status.has_failed {
                 self.persist_failure(DIED).await?;
             }
             return Err(Error::ProjectionPreviouslyLocked);
         }
-        self.storage.check(&self.stored, &marks, notification)
+        self.storage.check(&self.stored, &status, notification)
     }
 
     /// Makes an UPDATE of the checkpoint. Its own parameters begin at `?4`.
@@ -453,7 +453,7 @@ impl ProjectorTransaction<'_> {
         let (db, has_effects) = (self.storage.db(), !effects.is_empty());
         let mut statements = vec![
             self.lease.fence().check(db.dialect()),
-            self.projection.check_wanted(db.dialect(), self.generation),
+            self.projection.check_generation(db.dialect(), self.generation),
         ];
         statements
             .extend((self.stored.scanned_to == 0).then(|| self.checkpoint.create(db.dialect())));

@@ -65,8 +65,8 @@ impl<P: Projection> StreamProjector<P> {
     async fn catch_up(&self, stop: &CancellationToken) -> Result<(), Error> {
         self.0.register().await?;
         // A rebuild comes first, because it may be the repair of a generation that fails.
-        let tended = self.0.tend(stop).await;
-        process(&self.0, None, stop).await.and(tended)
+        let rebuild_result = self.0.maintain_generations(stop).await;
+        process(&self.0, None, stop).await.and(rebuild_result)
     }
 
     /// Catches up, and then follows the stream until `stop`, or until an event fails.
@@ -79,7 +79,7 @@ impl<P: Projection> StreamProjector<P> {
     }
 
     async fn listen(&self, listener: &dyn Listener, stop: &CancellationToken) -> Result<(), Error> {
-        self.0.register_patiently(stop).await?;
+        self.0.register_with_retries(stop).await?;
         // Notifications that arrive during the work are coalesced.
         let (sender, mut due) = tokio::sync::watch::channel(DueWork::default());
         let core = self.0.clone();
@@ -95,17 +95,17 @@ impl<P: Projection> StreamProjector<P> {
             ended.unwrap_or(Ok(()))
         };
         let work = async {
-            let (_stop_all, mut catch_ups, mut goes_on) = (stop.clone().drop_guard(), 0, true);
+            let (_stop_all, mut catch_ups, mut is_following) = (stop.clone().drop_guard(), 0, true);
             while stop.run_until_cancelled(due.changed()).await.is_some() {
                 let now = due.borrow_and_update().clone();
                 let is_catch_up = std::mem::replace(&mut catch_ups, now.catch_ups) != now.catch_ups;
-                if goes_on || is_catch_up {
-                    goes_on = self.follow(now.newest.filter(|_| !is_catch_up), stop).await?;
+                if is_following || is_catch_up {
+                    is_following = self.follow(now.newest.filter(|_| !is_catch_up), stop).await?;
                 }
             }
             Ok(())
         };
-        let (listened, worked, ()) = tokio::join!(listen, work, self.0.tend_when_asked(stop));
+        let (listened, worked, ()) = tokio::join!(listen, work, self.0.maintain_on_request(stop));
         worked.and(listened)
     }
 
@@ -117,11 +117,11 @@ impl<P: Projection> StreamProjector<P> {
     ) -> Result<bool, Error> {
         let error = match process(&self.0, notification.as_ref(), stop).await {
             Ok(()) => return Ok(true),
-            Err(error) if self.0.waits_at(&error) => return Ok(false),
+            Err(error) if self.0.needs_operator(&error) => return Ok(false),
             Err(error) => error,
         };
         // The error is not fatal if the failed generation is being rebuilt, or was replaced.
-        let failed = self.0.attempted.load(Ordering::SeqCst);
+        let failed = self.0.attempted_generation.load(Ordering::SeqCst);
         if self
             .0
             .storage

@@ -32,7 +32,7 @@ impl Script<'_> {
                 Some(Condition::Fails) => false,
                 Some(Condition::Query { query, expected }) if !self.is_as_written => {
                     let query = format!("SELECT CAST(({query}\n) AS TEXT) IS ?");
-                    self.number(&query, params![expected]).await? == 1
+                    self.query_integer(&query, params![expected]).await? == 1
                 }
                 Some(Condition::Query { .. }) => true,
                 Some(Condition::Context) => {
@@ -43,7 +43,7 @@ impl Script<'_> {
                 }
             };
             if !holds {
-                self.object(format!(
+                self.raise_objection(format!(
                     "the SQL after {comment:?} would run against this condition of Liquibase: keep \
                      only the SQL that must run"
                 ))?;

@@ -23,7 +23,7 @@ const KEEP_ROWS: &str =
     "to keep them, switch foreign keys off first with PRAGMA foreign_keys = OFF";
 
 impl Script<'_> {
-    pub(super) fn object(&mut self, cause: String) -> Result<(), DatabaseError> {
+    pub(super) fn raise_objection(&mut self, cause: String) -> Result<(), DatabaseError> {
         if self.is_as_written {
             self.warn(cause);
             return Ok(());
@@ -51,7 +51,7 @@ impl Script<'_> {
             && let Some(found) =
                 placeholders::find(text).iter().find(|it| it.need == ValueNeed::Always)
         {
-            self.object(format!(
+            self.raise_objection(format!(
                 "the placeholder {} would stay as it is, because the gate has no value for it: \
                  write the value into the file",
                 found.text.escape_debug()
@@ -61,19 +61,19 @@ impl Script<'_> {
         let has_comment = |part| line_comments(text).any(|comment| comment.contains(part));
         if liquibase::is_changelog(text) && lexer::tokens(text).any(|token| token.contains("${")) {
             let cure = if self.is_migration { "pass --placeholder" } else { "write its value" };
-            self.object(format!("a property of Liquibase would stay text: {cure}"))?;
+            self.raise_objection(format!("a property of Liquibase would stay text: {cure}"))?;
         }
         if has_comment("atlas:txtar") {
-            self.object(
+            self.raise_objection(
                 "all parts of this archive of Atlas would run, whatever its checks find: keep only \
                  the SQL that must run"
                     .to_owned(),
             )?;
         }
         if self.is_released
-            && let Some(line) = foreign_rollback(text)
+            && let Some(line) = unmatched_rollback_line(text)
         {
-            self.object(format!(
+            self.raise_objection(format!(
                 "the ROLLBACK in line {line} names no savepoint of this file, so it could undo an \
                  earlier file"
             ))?;
@@ -81,18 +81,18 @@ impl Script<'_> {
         if self.is_released
             && let Some((function, line)) = inherited_counter(text)
         {
-            self.object(format!(
+            self.raise_objection(format!(
                 "{function}() in line {line} follows no such write in this file, so it would tell \
                  of Quire's own history: use a query instead"
             ))?;
         }
         let is_of_play = has_comment("!Ups");
         if is_of_play && lexer::tokens(text).any(|token| token.contains(";;")) {
-            self.object("Play's escape ;; would stay as it is: write one semicolon".to_owned())?;
+            self.raise_objection("Play's escape ;; would stay as it is: write one semicolon".to_owned())?;
         }
         let is_of_tern = has_comment("create above / drop below");
         if is_of_tern && text.contains("{{") {
-            self.object(
+            self.raise_objection(
                 "tern's template {{ }} would stay as it is: write its result into the file"
                     .to_owned(),
             )?;
@@ -105,7 +105,7 @@ impl Script<'_> {
         if let Err(cause) = sql::check_script(text) {
             let is_unclosed = |token: &&str| token.starts_with("/*") && !sql::is_complete(token);
             if lexer::with_comments(text).find(is_unclosed).is_none_or(may_be_sql) {
-                self.object(cause)?;
+                self.raise_objection(cause)?;
             }
         }
         if let Some((before, after)) = text.split_once('\0') {
@@ -114,7 +114,7 @@ impl Script<'_> {
             if sql::is_blank(&after.replace('\0', " ")) {
                 self.report_no_effect(&cause)?;
             } else {
-                self.object(cause)?;
+                self.raise_objection(cause)?;
             }
         }
         Ok(())
@@ -127,7 +127,7 @@ impl Script<'_> {
         {
             let cause = "this checkpoint of Atlas would repeat the files before it: leave out \
                          either the checkpoint or those files";
-            self.object(cause.to_owned())?;
+            self.raise_objection(cause.to_owned())?;
         }
         Ok(())
     }
@@ -148,7 +148,7 @@ impl Script<'_> {
             return Ok(Vec::new());
         };
         let cure = if self.is_migration { ", or ${NAME} for --placeholder" } else { "" };
-        self.object(format!(
+        self.raise_objection(format!(
             "the parameter {} would be NULL: write its value{cure}",
             name.escape_debug()
         ))?;
@@ -163,7 +163,7 @@ impl Script<'_> {
         number: usize,
         rebuilds: &Rebuilds<'_>,
     ) -> Result<(), DatabaseError> {
-        let is_rebuild = rebuilds.dropped_by(number).is_some();
+        let is_rebuild = rebuilds.drops_for_rebuild(number).is_some();
         for child in foreign_keys::changed_by_drop(self.tx, table).await? {
             let views = refill::views_of(self.tx, &child).await?;
             let has_rows = foreign_keys::has_rows(self.tx, &child).await?;
@@ -196,7 +196,7 @@ impl Script<'_> {
                 // Perhaps no child row refers to the table, so object only if rows change.
                 self.expect_rows(&child, number, cause).await?;
             } else if has_rows || self.is_strict && !self.is_migration {
-                self.object(cause)?;
+                self.raise_objection(cause)?;
             } else {
                 // No row is lost, and a released file must still run on a new database.
                 self.warn(format!("{cause} (here {child} was empty)"));
@@ -220,7 +220,7 @@ impl Script<'_> {
 
     /// Records the child rows that stay, because the statement `number` drops `table` without the
     /// ON DELETE actions. The rest of the file may expect those rows to be gone.
-    pub(super) async fn record_spared(
+    pub(super) async fn record_unemptied_children(
         &mut self,
         table: &str,
         number: usize,
@@ -231,7 +231,7 @@ impl Script<'_> {
                 && foreign_keys::has_rows(self.tx, &child).await?
             {
                 let duplicates_before = refill::count_duplicates(self.tx, &child).await?;
-                self.spared.push(SparedChild { child, due, duplicates_before });
+                self.unemptied_children.push(SparedChild { child, due, duplicates_before });
             }
         }
         Ok(())
@@ -248,7 +248,7 @@ impl Script<'_> {
         let is_refill = |at: &usize| rebuilds.inserts(*at, child);
         let first_refill = (number..due).find(is_refill).unwrap_or(due);
         if rebuilds.is_used_between(number, first_refill, child, views) {
-            self.object(format!(
+            self.raise_objection(format!(
                 "this DROP TABLE deletes the rows of {child}, which the file uses before it puts \
                  them back: {KEEP_ROWS}"
             ))?;
@@ -281,14 +281,14 @@ impl Script<'_> {
         let due: Vec<Refill> = self.refills.extract_if(.., |it| it.due == number).collect();
         for refill in due {
             if !refill.finish(self.tx).await? {
-                self.object(refill.cause)?;
+                self.raise_objection(refill.cause)?;
             }
         }
 
-        let due: Vec<SparedChild> = self.spared.extract_if(.., |it| it.due == number).collect();
+        let due: Vec<SparedChild> = self.unemptied_children.extract_if(.., |it| it.due == number).collect();
         for SparedChild { child, duplicates_before, .. } in due {
             if refill::count_duplicates(self.tx, &child).await? > duplicates_before {
-                self.object(format!(
+                self.raise_objection(format!(
                     "a rebuild has kept the rows of {child}, and the file inserts some of them \
                      again: leave that out, or write PRAGMA foreign_keys = OFF first if the \
                      duplicates are meant"
@@ -315,7 +315,7 @@ fn may_be_sql(comment: &str) -> bool {
 }
 
 /// Returns the line of the first ROLLBACK TO that names no open savepoint of `text`.
-fn foreign_rollback(text: &str) -> Option<usize> {
+fn unmatched_rollback_line(text: &str) -> Option<usize> {
     let mut open = Vec::new();
     for piece in sql::pieces(text) {
         match sql::control(piece.text) {

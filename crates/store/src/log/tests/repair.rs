@@ -64,7 +64,7 @@ fn open_repaired(disk: &FakeDisk, model: &Model) -> Option<Log> {
                 match examine(disk, segment, offset).unwrap() {
                     RepairVerdict::Done(restored) => assert!(disk.exists(&restored.kept).unwrap()),
                     RepairVerdict::Needs(gap) => {
-                        gap.repair(disk, &peer(model, gap.needs())).unwrap()?;
+                        gap.repair(disk, &peer(model, gap.missing_indices())).unwrap()?;
                     }
                     RepairVerdict::Unprovable => return None,
                 }
@@ -146,7 +146,7 @@ fn what_does_not_fit_the_chain_is_not_taken() {
     let RepairVerdict::Needs(gap) = examine(&disk, segment, offset).unwrap() else {
         panic!("not a gap")
     };
-    assert_eq!(gap.needs(), 2..3);
+    assert_eq!(gap.missing_indices(), 2..3);
     let mut other = entry(1, 2, 600);
     other.payload = vec![1; 600].into();
     for wrong in [

@@ -100,7 +100,7 @@ impl Store {
     /// Pins the applied version as the target of a checkpoint.
     pub(crate) fn begin_checkpoint(self: &Arc<Store>) -> DatabaseCheckpoint {
         let mut state = self.state.lock();
-        let point = if planted(Bug::FoldOfHead) { state.head } else { state.applied };
+        let point = if planted(Bug::CheckpointOfHead) { state.head } else { state.applied };
         let position = DatabasePosition { point, log_position: state.log_position };
         state.pin(position.point.version);
         DatabaseCheckpoint { store: self.clone(), position }
@@ -119,7 +119,7 @@ impl Store {
         }
 
         let is_applied = point.version <= self.applied().version;
-        assert!(is_applied || planted(Bug::FoldOfHead), "a checkpoint writes no pending page");
+        assert!(is_applied || planted(Bug::CheckpointOfHead), "a checkpoint writes no pending page");
         let mut pages = self.overlay.read().newest_up_to(point.version);
         pages.retain(|(page, _)| *page <= point.page_count);
 
@@ -147,7 +147,7 @@ impl Store {
 
     /// Removes `NAME.ckpt` (step 6), after the checkpoint record is durable. If only some pages
     /// were copied into the base, `NAME.ckpt` is still needed and stays.
-    pub(crate) fn forget_ckpt(&self) -> io::Result<()> {
+    pub(crate) fn remove_ckpt(&self) -> io::Result<()> {
         if self.half_copied.load(Ordering::Acquire) || !self.has_ckpt.load(Ordering::Acquire) {
             return Ok(());
         }
@@ -206,7 +206,7 @@ impl Store {
         self.write_back_count.fetch_add(1, Ordering::AcqRel);
         let mut buffer = vec![0; self.page_size()];
         self.half_copied.store(true, Ordering::Release);
-        let mut copying = base.copying();
+        let mut copying = base.writer();
         let written = pages
             .iter()
             .try_for_each(|(page, image)| {
@@ -239,7 +239,7 @@ impl Store {
         base_before: Point,
         pages: &[(PageNo, Image)],
     ) -> Result<(), PagesError> {
-        if planted(Bug::FoldOverReaders) {
+        if planted(Bug::CheckpointOverReaders) {
             return Ok(());
         }
         let mut readers = self.state.lock().versions_in_use();
@@ -256,7 +256,7 @@ impl Store {
             if kept_bytes > limits::PRESERVED_BYTES_MAX || self.spill().room().is_short() {
                 tracing::warn!(database = %self.name(), oldest_version = readers[0],
                     "closed old snapshots, because a checkpoint has no space to keep their pages");
-                self.give_up_below(point.version);
+                self.invalidate_below(point.version);
                 return Ok(());
             }
             if !self.overlay.read().is_base_read(page, &readers) {
@@ -265,12 +265,12 @@ impl Store {
             let hash = match self.read_base(page, &mut content) {
                 // The old page is damaged and cannot be kept, so older snapshots become invalid.
                 Err(PagesError::Damaged { .. }) if self.damage().is_none() => {
-                    self.give_up_below(point.version);
+                    self.invalidate_below(point.version);
                     return Ok(());
                 }
                 read => read?,
             };
-            let image = Image { body: self.spill().keep_preserved(&content), hash };
+            let image = Image { body: self.spill().spill_preserved(&content), hash };
             kept_bytes += content.len() as u64;
             self.overlay.write().preserve(page, image);
         }
@@ -278,7 +278,7 @@ impl Store {
     }
 
     /// Makes snapshots below `version` invalid. No images are kept for them from now on.
-    pub(crate) fn give_up_below(&self, version: u64) {
+    pub(crate) fn invalidate_below(&self, version: u64) {
         let mut state = self.state.lock();
         state.oldest_readable = state.oldest_readable.max(version);
         self.oldest_readable.store(state.oldest_readable, Ordering::Release);
@@ -365,7 +365,7 @@ impl<'a> CheckpointFile<'a> {
         if usize::try_from(size) != Ok(page_size) || file.len()? != end + 4 {
             return Ok(None);
         }
-        let is_usable = matches_checksum(file, end)? || written.adds_up(base)?;
+        let is_usable = matches_checksum(file, end)? || written.matches_digest(base)?;
         Ok(is_usable.then_some(written))
     }
 
@@ -385,7 +385,7 @@ impl<'a> CheckpointFile<'a> {
     /// True when the hashes in this file, with the base's hashes of all other pages, give the
     /// digest in the header. Then page numbers and hashes are intact, and any damage is in page
     /// contents.
-    fn adds_up(&self, base: &BaseFile) -> io::Result<bool> {
+    fn matches_digest(&self, base: &BaseFile) -> io::Result<bool> {
         let Point { page_count, digest, .. } = self.position.point;
         let (mut next, mut sum) = (1, 0);
         for at in 0..self.count {
@@ -404,7 +404,7 @@ impl<'a> CheckpointFile<'a> {
     /// right content. Otherwise it is written, and reads of it find the damage.
     fn copy_into(&self, base: &BaseFile, name: &str) -> io::Result<()> {
         let page_count = self.position.point.page_count;
-        let mut copying = base.copying();
+        let mut copying = base.writer();
         let (mut content, mut there) = (vec![0; self.page_size], vec![0; self.page_size]);
         for at in 0..self.count {
             if (u64::from(at) * self.page_size as u64).is_multiple_of(REDO_PROGRESS_BYTES) {

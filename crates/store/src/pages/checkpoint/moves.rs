@@ -35,7 +35,7 @@ pub(crate) struct StoreMove {
 }
 
 impl StoreMove {
-    pub(crate) fn recorded(&self) -> FileMove {
+    pub(crate) fn to_file_move(&self) -> FileMove {
         FileMove { from: self.store.stem(), to: self.to.clone() }
     }
 
@@ -48,12 +48,12 @@ impl StoreMove {
             Some(to) => {
                 let paths = [pages_path(to.as_str()), sums_path(to.as_str())];
                 store.base.rename(paths, |from, to| rename(disk, from, to))?;
-                self.recorded().make(disk)?;
+                self.to_file_move().make(disk)?;
                 *store.stem.lock() = to.clone();
             }
             None => {
-                store.give_up_files();
-                self.recorded().make(disk)?;
+                store.prepare_file_removal();
+                self.to_file_move().make(disk)?;
             }
         }
         Ok(())

@@ -62,12 +62,12 @@ pub(crate) fn read_record(disk: &dyn Disk) -> Result<CheckpointRecord, PagesErro
         Err(error) => Err(error.into()),
     };
     let (record, copy) = (read(RECORD_PATH), read(COPY_PATH));
-    let age = |record: &CheckpointRecord| {
+    let recency = |record: &CheckpointRecord| {
         let versions = record.databases.iter().map(|database| database.position.point.version);
         (record.applied.last, record.last_change, versions.fold(0, u64::wrapping_add))
     };
     match (record, copy) {
-        (Ok(Some(record)), Ok(Some(copy))) if age(&record) < age(&copy) => Ok(copy),
+        (Ok(Some(record)), Ok(Some(copy))) if recency(&record) < recency(&copy) => Ok(copy),
         (Ok(Some(record)), _) => Ok(record),
         (record, Ok(Some(copy))) => {
             let why = record.err().map_or("it is missing".to_owned(), |error| error.to_string());
@@ -87,7 +87,7 @@ pub(crate) fn write_record(disk: &dyn Disk, record: &CheckpointRecord) -> io::Re
 
 /// Makes `record` durable in both files. A start calls this before it makes the record's moves,
 /// because an earlier record does not fit the moved files.
-pub(crate) fn settle_record(disk: &dyn Disk, record: &CheckpointRecord) -> io::Result<()> {
+pub(crate) fn make_record_durable(disk: &dyn Disk, record: &CheckpointRecord) -> io::Result<()> {
     let bytes = encode_record(record);
     let has_it = |path| quire_disk::read_all(disk, path).is_ok_and(|found| found == bytes);
     if has_it(COPY_PATH) && has_it(RECORD_PATH) {

@@ -121,7 +121,7 @@ impl Store {
     /// deltas. Never waits: if another thread holds a lock, changes nothing and returns `false`.
     /// Also returns `false` for deltas that were sent in parts, because dropping their parts may
     /// close a file, which can block.
-    pub fn advance_own_at_once(&self, deltas: &[DeltaHeader], index: u64) -> bool {
+    pub fn try_advance_own(&self, deltas: &[DeltaHeader], index: u64) -> bool {
         if self.damage().is_some() || self.stage.try_lock().is_none_or(|stage| stage.is_some()) {
             return false;
         }
@@ -187,7 +187,7 @@ impl Store {
     /// [`Store::apply_committed_part`] still needs it.
     fn is_skipping(&self) -> bool {
         let skips = self.damage().is_some();
-        if skips && !self.awaits_catching_up() {
+        if skips && !self.is_catching_up() {
             *self.stage.lock() = None;
         }
         skips
@@ -270,7 +270,7 @@ impl Store {
 
     fn gather(&self, stage: &mut Stage, part: &DeltaPart<'_>) -> Result<(), PagesError> {
         if let StagedPages::Own(parts) = &stage.gathered {
-            if is_front(&self.state.lock(), part.id) {
+            if is_oldest_pending(&self.state.lock(), part.id) {
                 return Ok(());
             }
             // A rewind has dropped the pending delta and its page images. The earlier parts were
@@ -365,7 +365,7 @@ impl Store {
             changed.patch(&mut content).map_err(malformed)?;
             let hash = page_hash(page, &content);
             patch.digest ^= hash;
-            let body = patch.spill.keep_committed(&content);
+            let body = patch.spill.store_committed(&content);
             patch.images.push((page, Image { body, hash }));
         }
         Ok(())
@@ -406,7 +406,7 @@ impl Store {
             digest,
             delta: header.id,
         };
-        self.link_applied(point, images, position);
+        self.install_applied(point, images, position);
         Ok(())
     }
 }
@@ -421,7 +421,7 @@ fn own_parts(state: &State, header: &DeltaHeader) -> Option<Arc<DeltaParts>> {
     }
 }
 
-fn is_front(state: &State, id: DeltaId) -> bool {
+fn is_oldest_pending(state: &State, id: DeltaId) -> bool {
     state.pending.front().is_some_and(|pending| pending.point.delta == id)
 }
 

@@ -70,7 +70,7 @@ impl DeltaParts {
     }
 }
 
-/// Collects the changed pages of a delta. [`PagesWriter::stamp`] adds the header at the end.
+/// Collects the changed pages of a delta. [`PagesWriter::with_header`] adds the header at the end.
 pub(crate) struct PagesWriter {
     space: Arc<SpillSpace>,
     /// While `file` is `None`: space for the header, then all pages so far. Afterwards: only the
@@ -142,7 +142,7 @@ impl PagesWriter {
     }
 
     /// Puts the header before the pages. Must follow [`PagesWriter::end`].
-    pub(crate) fn stamp(mut self, header: &DeltaHeader) -> EncodedDelta {
+    pub(crate) fn with_header(mut self, header: &DeltaHeader) -> EncodedDelta {
         let mut encoded = Vec::with_capacity(DeltaHeader::BYTES);
         header.encode(&mut encoded);
         let Some(file) = self.file else {

@@ -22,7 +22,7 @@ use crate::pages::store::snapshot::{Snapshot, StillValid};
 use crate::pages::{EndOnPanic, PagesError, Point, Store};
 
 /// Free space is checked each time a transaction has grown by this many bytes.
-const ROOM_LOOK_BYTES: u64 = 1 << 20;
+const SPACE_CHECK_BYTES: u64 = 1 << 20;
 
 /// Disk space that a commit may need, as a multiple of the transaction's size. Covers the delta in
 /// the log, the pages in a checkpoint file, and the growth of the base.
@@ -69,13 +69,13 @@ impl DirtyPages {
         }
         let before = self.bytes;
         self.bytes += content.len() as u64;
-        if before / ROOM_LOOK_BYTES != self.bytes / ROOM_LOOK_BYTES
-            && self.store.spill().room().beyond_bytes() < self.bytes * ROOM_FACTOR
+        if before / SPACE_CHECK_BYTES != self.bytes / SPACE_CHECK_BYTES
+            && self.store.spill().room().bytes_above_reserve() < self.bytes * ROOM_FACTOR
         {
             let what = "the disk has too little free space for this transaction";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
-        self.pages.insert(page, self.spill.keep(content)?);
+        self.pages.insert(page, self.spill.store_uncommitted(content)?);
         Ok(())
     }
 
@@ -187,7 +187,7 @@ impl Store {
         if out.has_parts() {
             self.move_to_file(&mut images);
         }
-        self.stamp(snapshot, DeltaContent { page_count, digest, pages: out, images }).map(Some)
+        self.assign_id(snapshot, DeltaContent { page_count, digest, pages: out, images }).map(Some)
     }
 
     /// Moves the page images of a large delta from memory to a temporary file, as a follower does.
@@ -196,14 +196,14 @@ impl Store {
     fn move_to_file(&self, images: &mut [(PageNo, Image)]) {
         for (_, image) in images {
             if let PageBody::Heap(content) = &image.body {
-                image.body = self.spill().keep_waiting(content);
+                image.body = self.spill().spill_until_checkpoint(content);
             }
         }
     }
 
     /// Takes the publish permit and gives the delta its id. Fails if `snapshot` is no longer the
     /// head.
-    fn stamp(&self, snapshot: &Snapshot, built: DeltaContent) -> Result<FrozenDelta, PagesError> {
+    fn assign_id(&self, snapshot: &Snapshot, built: DeltaContent) -> Result<FrozenDelta, PagesError> {
         let DeltaContent { page_count, digest, pages, images } = built;
         let changed_count = u32::try_from(images.len())
             .map_err(|_| PagesError::Refused("too many pages in one transaction"))?;
@@ -221,7 +221,7 @@ impl Store {
             changed_count,
         };
         let point = Point { version: before.version + 1, page_count, digest, delta: id };
-        Ok(FrozenDelta { permit, point, images, encoded: pages.stamp(&header) })
+        Ok(FrozenDelta { permit, point, images, encoded: pages.with_header(&header) })
     }
 
     fn check_first_page(&self, page: &[u8], page_count: u32) -> Result<(), PagesError> {

@@ -18,9 +18,9 @@ impl Store {
     }
 
     /// True if this copy is in use, and needs no check or repair.
-    pub(in crate::pages) fn is_sound(&self) -> bool {
+    pub(in crate::pages) fn is_healthy(&self) -> bool {
         self.check_damage().is_ok()
-            && !self.is_partial()
+            && !self.serves_undamaged_pages()
             && !self.maybe_diverged.load(Ordering::Acquire)
     }
 
@@ -55,8 +55,8 @@ impl Store {
 
     /// Returns the error for a damaged page, and marks the whole copy as damaged. After
     /// [`Store::serve_undamaged_pages`] it does not mark the copy, so only this read fails.
-    pub(in crate::pages) fn cannot_read(&self, what: String) -> PagesError {
-        if !self.is_partial() || self.damaged.load(Ordering::Acquire) {
+    pub(in crate::pages) fn report_damaged_page(&self, what: String) -> PagesError {
+        if !self.serves_undamaged_pages() || self.damaged.load(Ordering::Acquire) {
             return self.set_damaged(what);
         }
         PagesError::Damaged { database: self.name().to_string(), what }
@@ -70,7 +70,7 @@ impl Store {
     }
 
     /// True after [`Store::serve_undamaged_pages`].
-    pub fn is_partial(&self) -> bool {
+    pub fn serves_undamaged_pages(&self) -> bool {
         self.partial.load(Ordering::Acquire)
     }
 
@@ -86,7 +86,7 @@ impl Store {
     }
 
     /// True while a repaired copy has not yet applied the log entries that it missed.
-    pub fn awaits_catching_up(&self) -> bool {
+    pub fn is_catching_up(&self) -> bool {
         self.catching_up.load(Ordering::Acquire)
     }
 
@@ -101,7 +101,7 @@ impl Store {
     /// delta id is used twice.
     ///
     /// Raft may still commit deltas of `old`, so the write slot must stay closed until leadership
-    /// is confirmed again. But a new store is in epoch 0, where [`Store::open_new`] opens the slot
+    /// is confirmed again. But a new store is in epoch 0, where [`Store::open_slot_if_new`] opens the slot
     /// without that confirmation. So this method also begins a new epoch.
     pub(in crate::pages) fn continue_ids_of(&self, old: Option<&Store>) {
         let _permit = self.take_permit();
@@ -111,9 +111,9 @@ impl Store {
     }
 
     /// Invalidates all snapshots and closes the files, which another store is about to use. Blocks.
-    pub(in crate::pages) fn leave_files(&self) {
-        self.give_up_below(u64::MAX);
-        self.base.end();
+    pub(in crate::pages) fn release_files(&self) {
+        self.invalidate_below(u64::MAX);
+        self.base.close_permanently();
     }
 
     /// Marks this store as replaced or dropped. Only its current readers still use it.
@@ -122,7 +122,7 @@ impl Store {
         let permit = self.take_permit();
         self.rewind_locked(None);
         drop(permit);
-        self.free_if_unread();
+        self.free_if_no_readers();
     }
 
     /// True when another store has replaced this one, or the database was dropped.

@@ -24,8 +24,8 @@ impl Store {
     /// Returns a counter that grows when the database is renamed or dropped. Running statements
     /// must then stop. After a replacement they may finish their reads, so the counter stays.
     #[inline]
-    pub fn names_lost(&self) -> u64 {
-        self.names_lost.load(Ordering::Acquire)
+    pub fn name_changes(&self) -> u64 {
+        self.name_changes.load(Ordering::Acquire)
     }
 
     pub fn removal(&self) -> Option<Removal> {
@@ -34,14 +34,14 @@ impl Store {
 
     pub(in crate::pages) fn set_name(&self, name: DatabaseName) {
         *self.name.write() = name;
-        self.names_lost.fetch_add(1, Ordering::AcqRel);
+        self.name_changes.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Retires the store after a log entry has removed it from the catalog.
     pub(in crate::pages) fn mark_removed(&self, removal: Removal) {
         self.removal.set(removal).expect("a store leaves the catalog only once");
         if removal == Removal::Dropped {
-            self.names_lost.fetch_add(1, Ordering::AcqRel);
+            self.name_changes.fetch_add(1, Ordering::AcqRel);
         }
         *self.stage.lock() = None;
         self.retired.store(true, Ordering::Release);
@@ -53,22 +53,22 @@ impl Store {
 
     /// Prepares for the removal of the files. Running readers of a replaced database keep the files
     /// open. Readers of a dropped database fail.
-    pub(in crate::pages) fn give_up_files(&self) {
+    pub(in crate::pages) fn prepare_file_removal(&self) {
         if self.removal() == Some(Removal::Dropped) {
-            self.base.replace();
+            self.base.mark_replaced();
             return self.free();
         }
         if !self.state.lock().readers.is_empty() {
             // After an error the readers fail at their next read of the base.
             let _ = self.base.open();
         }
-        self.base.replace();
-        self.free_if_unread();
+        self.base.mark_replaced();
+        self.free_if_no_readers();
     }
 
     /// Frees the page images and closes the files, if this store is no longer needed. Idle sessions
     /// can hold a retired store for a long time, so dropping the store would be too late.
-    pub(in crate::pages) fn free_if_unread(&self) {
+    pub(in crate::pages) fn free_if_no_readers(&self) {
         if self.is_retired() && self.base.is_replaced() && self.state.lock().readers.is_empty() {
             self.free();
         }
@@ -76,7 +76,7 @@ impl Store {
 
     fn free(&self) {
         // Makes all snapshots invalid first, also one that is just being taken.
-        self.give_up_below(u64::MAX);
+        self.invalidate_below(u64::MAX);
         let empty = Overlay::new(self.applied().version);
         let images = std::mem::replace(&mut *self.overlay.write(), empty);
         drop(images);

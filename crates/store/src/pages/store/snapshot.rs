@@ -29,7 +29,7 @@ impl Store {
         let mut state = self.state.lock();
         let (point, epoch) = (state.applied, state.epoch);
         state.pin(point.version);
-        Ok(Snapshot { store: self.clone(), point, epoch, of_applied: true })
+        Ok(Snapshot { store: self.clone(), point, epoch, was_applied: true })
     }
 
     /// Returns a snapshot of the head. An answer that was read from this snapshot must not be sent
@@ -39,8 +39,8 @@ impl Store {
         let mut state = self.state.lock();
         let (point, epoch) = (state.head, state.epoch);
         state.pin(point.version);
-        let of_applied = state.pending.is_empty();
-        Ok(Snapshot { store: self.clone(), point, epoch, of_applied })
+        let was_applied = state.pending.is_empty();
+        Ok(Snapshot { store: self.clone(), point, epoch, was_applied })
     }
 
     /// Reads every page of the applied version and checks the hashes and the digest. A mismatch is
@@ -58,7 +58,7 @@ impl Store {
         }
         if digest != snapshot.point.digest {
             let what = "the digest of its pages differs from the recorded one";
-            return Err(self.cannot_read(what.to_owned()));
+            return Err(self.report_damaged_page(what.to_owned()));
         }
         Ok(snapshot.point)
     }
@@ -101,7 +101,7 @@ impl Store {
             if let Some(found) = self.find_image(page, version, out) {
                 return found;
             }
-            let (base, edition) = (self.base()?, self.hash_edition.load(Ordering::Acquire));
+            let (base, edition) = (self.base()?, self.hash_cache_key.load(Ordering::Acquire));
             let expected = self.node.hashes.hash(&base, edition, page)?;
             let read = match expected {
                 Some(hash) if ahead.read(&base, page, hash, out)? => BaseRead::Good(hash),
@@ -115,7 +115,7 @@ impl Store {
                 BaseRead::Good(hash) => Ok(hash),
                 BaseRead::Mismatch => {
                     still_valid()?;
-                    Err(self.cannot_read(format!("page {page} does not match its hash")))
+                    Err(self.report_damaged_page(format!("page {page} does not match its hash")))
                 }
             };
         }
@@ -123,7 +123,7 @@ impl Store {
 
     /// Invalidates this database's cached hashes, so that the next reads load them from `NAME.sum`.
     pub(in crate::pages) fn forget_cached_hashes(&self) {
-        self.hash_edition.store(self.node.hashes.new_edition(), Ordering::Release);
+        self.hash_cache_key.store(self.node.hashes.new_cache_key(), Ordering::Release);
     }
 
     /// Like [`Store::read_page`], for bytes from `offset` on. Each transaction reads SQLite's
@@ -161,7 +161,7 @@ impl Store {
         match self.base()?.read(page, out)? {
             BaseRead::Good(hash) => Ok(hash),
             BaseRead::Mismatch => {
-                Err(self.cannot_read(format!("page {page} does not match its hash")))
+                Err(self.report_damaged_page(format!("page {page} does not match its hash")))
             }
         }
     }
@@ -184,7 +184,7 @@ impl Store {
         drop(overlay);
         Some(match image.body.read(0, out) {
             Ok(()) if page_hash(page, out) == image.hash => Ok(image.hash),
-            Ok(()) => Err(self.cannot_read(format!(
+            Ok(()) => Err(self.report_damaged_page(format!(
                 "the temporary image of page {page} does not match its hash"
             ))),
             Err(error) => Err(error.into()),
@@ -211,7 +211,7 @@ impl Store {
                 still_valid()?;
             }
             return hash
-                .ok_or_else(|| self.cannot_read(format!("the hash of page {page} is missing")));
+                .ok_or_else(|| self.report_damaged_page(format!("the hash of page {page} is missing")));
         }
     }
 }
@@ -223,7 +223,7 @@ pub struct Snapshot {
     pub(super) point: Point,
     pub(super) epoch: u64,
     /// True when the version was applied before this snapshot began. No rewind drops that version.
-    pub(super) of_applied: bool,
+    pub(super) was_applied: bool,
 }
 
 impl Snapshot {
@@ -292,7 +292,7 @@ impl Snapshot {
     }
 
     /// True if it is known that no later version, applied or pending, has written `page`.
-    pub fn has_newest(&self, page: PageNo) -> bool {
+    pub fn is_page_current(&self, page: PageNo) -> bool {
         self.store.overlay.read().is_unchanged(page, self.point.version)
     }
 
@@ -309,7 +309,7 @@ impl Snapshot {
 
     /// Fails if a rewind dropped the version, or if its pages are no longer kept.
     pub fn check(&self) -> Result<(), PagesError> {
-        if !self.of_applied && !self.store.survives(self.epoch, self.point.version) {
+        if !self.was_applied && !self.store.survives(self.epoch, self.point.version) {
             return Err(PagesError::Rewound);
         }
         if self.point.version < self.store.oldest_readable.load(Ordering::Acquire) {
@@ -322,6 +322,6 @@ impl Snapshot {
 impl Drop for Snapshot {
     fn drop(&mut self) {
         self.store.state.lock().unpin(self.point.version);
-        self.store.free_if_unread();
+        self.store.free_if_no_readers();
     }
 }

@@ -107,7 +107,7 @@ impl Script {
 
     /// Applies the missed deltas to the repaired copies of `member`, and serves them again.
     fn readmit(&self, member: &Member) {
-        for store in member.catalog.all().iter().filter(|store| store.awaits_catching_up()) {
+        for store in member.catalog.all().iter().filter(|store| store.is_catching_up()) {
             for (event, index) in self.entries[..member.applied_count()].iter().zip(1..) {
                 let Event::Delta(bytes) = event else { continue };
                 let header = DeltaHeader::decode(&mut Reader::new(bytes)).unwrap();
@@ -179,7 +179,7 @@ fn a_drop_ends_the_readers_and_frees_the_files() {
     script.entries.push(Event::Delta(late));
     script.replay(&script.leader, 3..4);
     script.feed(&follower);
-    assert_eq!((old.removal(), old.names_lost()), (Some(Removal::Dropped), 1));
+    assert_eq!((old.removal(), old.name_changes()), (Some(Removal::Dropped), 1));
     assert!(old.snapshot_applied().is_err() && follower.catalog.has_files_to_remove());
     script.check(&follower);
     assert!(second_page(&reader).is_err());
@@ -198,7 +198,7 @@ fn a_reader_of_a_replaced_database_reads_to_its_end() {
     let hidden = script.add(None, 7);
     script.rename(&hidden, "a");
     script.feed(&follower);
-    assert_eq!((old.removal(), old.names_lost()), (Some(Removal::Replaced), 0));
+    assert_eq!((old.removal(), old.name_changes()), (Some(Removal::Replaced), 0));
     follower.catalog.node.close_bases(0);
     script.check(&follower);
     assert_eq!(second_page(&reader).unwrap(), 1);
@@ -274,7 +274,7 @@ fn names_that_differ_in_case_move_in_different_rounds() {
 #[test]
 fn a_replay_skips_the_changes_that_the_record_includes() {
     let (mut script, follower) = cluster(&["a", "b", "hurt"], FakeDisk::unrecorded());
-    let recorded = follower.catalog.recorded();
+    let recorded = follower.catalog.checkpointed();
     follower.damage("hurt");
     script.create("brief");
     script.remove("brief");
@@ -284,7 +284,7 @@ fn a_replay_skips_the_changes_that_the_record_includes() {
     script.feed(&follower);
     assert_eq!(follower.catalog.checkpoint().unwrap(), recorded);
     let again = Member::new(follower.disk);
-    assert!(again.catalog.last_change() > again.catalog.recorded().last);
+    assert!(again.catalog.last_change() > again.catalog.checkpointed().last);
     script.check(&again);
 }
 
@@ -411,7 +411,7 @@ fn changes_follow_a_disk_error_at_every_call_of_a_repair() {
         script.feed(&follower);
         let covered = follower.catalog.checkpoint().unwrap();
         let again = Member::new(follower.disk.cut(PowerCut::from_seed(1)));
-        assert_eq!(again.catalog.recorded(), covered);
+        assert_eq!(again.catalog.checkpointed(), covered);
         script.check(&again);
         if installed.is_ok() {
             break;
@@ -495,7 +495,7 @@ impl Model {
         if self.member.catalog.installed_at_start().is_some() {
             self.member.catalog.forget_install().unwrap();
         }
-        assert!(self.member.catalog.recorded().last >= self.purged);
+        assert!(self.member.catalog.checkpointed().last >= self.purged);
         self.member.state();
     }
 
@@ -521,7 +521,7 @@ impl Model {
         let done = self.member.catalog.install(ready, |_| Ok(()));
         self.member.disk.heal();
         match done {
-            Ok(_) => self.purged = self.member.catalog.recorded().last,
+            Ok(_) => self.purged = self.member.catalog.checkpointed().last,
             Err(_) => self.cut_power(),
         }
     }

@@ -149,7 +149,7 @@ fn files_that_move_during_the_transfer_fail_it() {
 fn no_checkpoint_moves_kept_files_before_the_install() {
     for is_installed in [true, false] {
         let (script, follower, known) = before_two_renames();
-        let recorded = follower.catalog.recorded();
+        let recorded = follower.catalog.checkpointed();
         let view = script.leader.catalog.view(None).unwrap();
         let ready = receive_all(&view, &follower).unwrap();
         script.replay(&follower, known..known + 1);

@@ -43,7 +43,7 @@ fn waiting_images_of_all_databases_share_a_file() {
 
     let expected = script_of_many().leader.state();
     for member in [&script.leader, &follower] {
-        assert_eq!(member.catalog.overlay_held(), (0, (NAMES.len() * 3 * PAGE) as u64));
+        assert_eq!(member.catalog.overlay_usage(), (0, (NAMES.len() * 3 * PAGE) as u64));
         assert_eq!(member.disk.open_files(), 1);
         assert_eq!(member.state(), expected);
 
@@ -147,7 +147,7 @@ fn before_overlapping_checkpoints() -> (Script, Member) {
 /// Starts a member on `disk`. With the entries after its record, it must reach the leader's state.
 fn check_replay(script: &Script, disk: FakeDisk, what: &str) {
     let member = Member::new(disk);
-    let covered = member.catalog.recorded().last.unwrap().index as usize;
+    let covered = member.catalog.checkpointed().last.unwrap().index as usize;
     script.replay(&member, covered..script.entries.len());
     assert_eq!(member.state(), script.leader.state(), "{what}: it lacks what the record covers");
 }
@@ -173,10 +173,10 @@ fn one_failed_checkpoint_among_overlapping_ones_keeps_the_record_back() {
     for (threads, skip) in [1, 4].into_iter().flat_map(|it| (0..80).map(move |skip| (it, skip))) {
         let (script, follower) = before_overlapping_checkpoints();
         follower.disk.allow_syncs(threads);
-        let recorded = follower.catalog.recorded();
+        let recorded = follower.catalog.checkpointed();
         follower.disk.fail_call(follower.disk.calls() + skip, DiskFault::Io);
         assert!(follower.catalog.checkpoint().is_err(), "call {skip}");
-        assert_eq!(follower.catalog.recorded(), recorded);
+        assert_eq!(follower.catalog.checkpointed(), recorded);
         let cut = || follower.disk.after_cut(follower.disk.calls(), 0);
         check_replay(&script, cut(), &format!("call {skip}"));
 

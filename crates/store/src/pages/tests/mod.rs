@@ -218,7 +218,7 @@ fn install(follower: &Member, ready: ReadyTransfer) {
         Ok(())
     });
     done.unwrap();
-    assert_eq!(covered, follower.catalog.recorded().last);
+    assert_eq!(covered, follower.catalog.checkpointed().last);
 }
 
 /// Returns a view without the databases `names`, as if the leader had dropped them.
@@ -433,7 +433,7 @@ fn a_missing_file_is_damage_of_its_database_alone() {
         assert!(matches!(damaged, Err(PagesError::Damaged { .. })), "{damaged:?}");
         follower.store("equal").verify().unwrap();
         script.replay(&follower, known..script.entries.len());
-        let recorded = follower.catalog.recorded();
+        let recorded = follower.catalog.checkpointed();
         assert_eq!(follower.catalog.checkpoint().unwrap(), recorded, "the log is kept for it");
 
         // The repair from another member works, although a file of the local copy is missing.
@@ -569,7 +569,7 @@ fn a_lost_checkpoint_record_has_a_copy() {
     for hurt in 0..4 {
         let follower = follower_of(&script, known, FakeDisk::new());
         let (disk, state) = (follower.disk.clone(), follower.state());
-        let recorded = follower.catalog.recorded();
+        let recorded = follower.catalog.checkpointed();
         match hurt {
             0 => disk.flip("checkpoint", 30, &[1]).unwrap(),
             1 => disk.truncate("checkpoint", 0).unwrap(),
@@ -577,7 +577,7 @@ fn a_lost_checkpoint_record_has_a_copy() {
             _ => disk.flip("checkpoint.copy", 30, &[1]).unwrap(),
         }
         let again = Member::new(disk.clone());
-        assert_eq!((again.catalog.recorded(), again.state()), (recorded, state));
+        assert_eq!((again.catalog.checkpointed(), again.state()), (recorded, state));
         script.replay(&again, known..script.entries.len());
         again.catalog.checkpoint().unwrap();
         assert_eq!(disk.bytes("checkpoint").unwrap(), disk.bytes("checkpoint.copy").unwrap());
@@ -601,15 +601,15 @@ fn damaged_hashes_are_computed_again() {
         let again = Member::new(disk);
         let store = again.store("changed");
         assert!(store.verify().is_err());
-        assert_eq!(store.remake_hashes().unwrap(), hurt < 3);
+        assert_eq!(store.rebuild_hashes().unwrap(), hurt < 3);
         let reopened = again.catalog.reopen(&store).unwrap();
-        assert!(reopened.awaits_catching_up() && store.snapshot_applied().is_err());
+        assert!(reopened.is_catching_up() && store.snapshot_applied().is_err());
         reopened.finish_catching_up();
         match hurt {
             3 => assert!(reopened.verify().is_err()),
             _ => assert_eq!(again.state(), state),
         }
-        assert!(!reopened.remake_hashes().unwrap(), "once is enough");
+        assert!(!reopened.rebuild_hashes().unwrap(), "once is enough");
     }
 }
 
@@ -664,7 +664,7 @@ fn a_part_survives_errors_of_the_disk() {
         follower.disk.heal();
         assert_eq!(traffic.pages, 0, "nothing was damaged after all");
         // The next checkpoint finishes the install, and records the same log entry as before.
-        let recorded = follower.catalog.recorded();
+        let recorded = follower.catalog.checkpointed();
         assert_eq!(follower.catalog.checkpoint().unwrap(), recorded);
         let again = Member::new(follower.disk.clone());
         assert_eq!(again.state(), script.leader.state());
@@ -721,7 +721,7 @@ fn a_damaged_page_is_repaired_from_a_peer() {
     assert!(store.verify().is_err());
     assert!(store.damage().unwrap().contains("page 7"));
     // The damaged database skips new entries, and the checkpoint record does not cover them.
-    let recorded = follower.catalog.recorded();
+    let recorded = follower.catalog.checkpointed();
     script.replay(&follower, known..script.entries.len());
     assert_eq!(follower.catalog.checkpoint().unwrap(), recorded);
     // Other members cannot copy the damaged database from here.

@@ -89,7 +89,7 @@ impl TransferClaim {
     }
 
     /// Locks out all other transfers while the guard lives. Fails if a newer transfer has begun.
-    pub(super) fn enter(&self) -> io::Result<MutexGuard<'_, ClaimState>> {
+    pub(super) fn lock_if_newest(&self) -> io::Result<MutexGuard<'_, ClaimState>> {
         let state = self.claims.state.lock();
         if state.newest == self.number {
             Ok(state)

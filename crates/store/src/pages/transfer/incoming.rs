@@ -107,10 +107,10 @@ impl IncomingTransfer {
     ) -> Result<IncomingTransfer, PagesError> {
         let whole = scope != TransferScope::Part;
         let claim = TransferClaim::take(&catalog.claims, whole)?;
-        let entered = claim.enter()?;
+        let entered = claim.lock_if_newest()?;
         // An install that stopped at a disk error must finish first. It still needs its install
         // record and its received files, and this transfer would remove or overwrite them.
-        if catalog.unfinished.lock().is_some() {
+        if catalog.unfinished_install.lock().is_some() {
             let _no_checkpoint = catalog.checkpointing.lock();
             catalog.finish_install()?;
         }
@@ -154,7 +154,7 @@ impl IncomingTransfer {
         first: PageNo,
         hashes: &[u128],
     ) -> Result<Vec<PageNo>, PagesError> {
-        let _entered = self.claim.enter()?;
+        let _entered = self.claim.lock_if_newest()?;
         let receiving = self
             .databases
             .get_mut(&database)
@@ -190,7 +190,7 @@ impl IncomingTransfer {
         first: PageNo,
         pages: &[u8],
     ) -> Result<(), PagesError> {
-        let _entered = self.claim.enter()?;
+        let _entered = self.claim.lock_if_newest()?;
         let receiving = self
             .databases
             .get_mut(&database)
@@ -224,7 +224,7 @@ impl IncomingTransfer {
     /// `databases/`, so that an install needs only renames within one directory.
     pub fn finish(self) -> Result<ReadyTransfer, PagesError> {
         let IncomingTransfer { claim, disk, scope, databases, kept, .. } = self;
-        let mut entered = claim.enter()?;
+        let mut entered = claim.lock_if_newest()?;
         for receiving in databases.values() {
             let point = receiving.description.position.point;
             if receiving.next != point.page_count + 1 || !receiving.awaited.is_empty() {

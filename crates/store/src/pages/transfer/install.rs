@@ -147,7 +147,7 @@ fn put_in_place(disk: &dyn Disk, from: &str, to: &str) -> io::Result<()> {
     disk.rename(from, to)
 }
 
-fn forget(disk: &dyn Disk) -> io::Result<()> {
+fn remove_install_record(disk: &dyn Disk) -> io::Result<()> {
     remove(disk, &record_path())?;
     // Without this sync, a power cut could bring the install record back. The next start would then
     // overwrite the checkpoint record with the outdated one in the install record.
@@ -168,19 +168,19 @@ pub(crate) fn recover(disk: &dyn Disk) -> Result<Option<LogId>, PagesError> {
         // The install record stays until the log is purged.
         return Ok(plan.record.applied.last);
     }
-    forget(disk)?;
+    remove_install_record(disk)?;
     Ok(None)
 }
 
 impl Catalog {
     /// Puts received databases in place and returns their new stores. Blocks. The databases of a
-    /// whole snapshot are served at once. For a whole snapshot, `covered` is called with the last
+    /// whole snapshot are served at once. For a whole snapshot, `purge_log` is called with the last
     /// log entry that the snapshot covers, and must purge the log up to that entry. The databases
     /// of a [`TransferScope::Part`] are not served until [`Store::finish_catching_up`].
     pub fn install(
         &self,
         ready: ReadyTransfer,
-        covered: impl FnOnce(LogId) -> io::Result<()>,
+        purge_log: impl FnOnce(LogId) -> io::Result<()>,
     ) -> Result<Vec<Arc<Store>>, PagesError> {
         let _guard = EndOnPanic(self.node_end());
         let _no_checkpoint = self.checkpointing.lock();
@@ -195,9 +195,9 @@ impl Catalog {
             return Err(PagesError::Refused(REMOVED));
         };
         // Even a failed write may leave the install record, so the plan is saved first.
-        *self.unfinished.lock() = Some(plan.clone());
-        let stores = self.carry_out(&plan, covered)?;
-        *self.unfinished.lock() = None;
+        *self.unfinished_install.lock() = Some(plan.clone());
+        let stores = self.carry_out(&plan, purge_log)?;
+        *self.unfinished_install.lock() = None;
         Ok(stores)
     }
 
@@ -205,24 +205,24 @@ impl Catalog {
     fn carry_out(
         &self,
         plan: &InstallPlan,
-        covered: impl FnOnce(LogId) -> io::Result<()>,
+        purge_log: impl FnOnce(LogId) -> io::Result<()>,
     ) -> Result<Vec<Arc<Store>>, PagesError> {
         quire_disk::replace(&**self.disk(), &record_path(), &plan.encode())?;
         let mut old = self.all();
         old.extend(self.databases.read().removed.iter().cloned());
         old.retain(|store| plan.replaces(store.id()));
         // The old stores must not open their files again, because the new files get the same names.
-        old.iter().for_each(|store| store.base.replace());
+        old.iter().for_each(|store| store.base.mark_replaced());
         for kept in plan.kept().filter_map(|id| self.by_id(id)) {
-            kept.leave_files();
+            kept.release_files();
         }
         plan.carry_out(&**self.disk())?;
         let stores = self.open_installed(plan);
-        self.enter(plan, &stores);
+        self.swap_stores(plan, &stores);
         if let (true, Some(last)) = (plan.whole, plan.record.applied.last) {
-            covered(last)?;
+            purge_log(last)?;
         }
-        forget(&**self.disk())?;
+        remove_install_record(&**self.disk())?;
         Ok(stores)
     }
 
@@ -235,14 +235,14 @@ impl Catalog {
     /// would overwrite the new checkpoint record with the older one in the install record.
     pub(crate) fn finish_install(&self) -> Result<(), PagesError> {
         self.finish_moves()?;
-        let Some(plan) = self.unfinished.lock().clone() else { return Ok(()) };
+        let Some(plan) = self.unfinished_install.lock().clone() else { return Ok(()) };
         if plan.whole {
             return Err(PagesError::Refused(
                 "installing a snapshot failed: restart the node to finish it",
             ));
         }
         self.carry_out(&plan, |_| Ok(()))?;
-        *self.unfinished.lock() = None;
+        *self.unfinished_install.lock() = None;
         Ok(())
     }
 
@@ -275,7 +275,7 @@ impl Catalog {
         // The record no longer lists the removed databases, so it must name their files.
         let removal = |store: &Arc<Store>| StoreMove { store: store.clone(), to: None };
         let removals: Vec<StoreMove> = listing.removed.iter().map(removal).collect();
-        let mut record = listing.record(self.recorded(), &removals);
+        let mut record = listing.record(self.checkpointed(), &removals);
         for received in &ready.databases {
             record.databases.iter_mut().find(|it| it.id == received.id)?.position =
                 received.position;
@@ -298,7 +298,7 @@ impl Catalog {
     }
 
     /// Replaces the old stores in one step, under the lock of the applied state.
-    fn enter(&self, plan: &InstallPlan, stores: &[Arc<Store>]) {
+    fn swap_stores(&self, plan: &InstallPlan, stores: &[Arc<Store>]) {
         let mut applied = self.applied();
         let mut databases = self.databases.write();
         let mut old = Vec::new();
@@ -306,7 +306,7 @@ impl Catalog {
             old.extend(databases.take());
             databases.last_change = plan.record.last_change;
             *applied = plan.record.applied.clone();
-            *self.recorded.lock() = plan.record.applied.clone();
+            *self.checkpointed.lock() = plan.record.applied.clone();
         }
         for store in stores {
             if plan.whole {
@@ -332,7 +332,7 @@ impl Catalog {
         let store = Store::open(&self.node, old.description(), old.stem());
         store.continue_ids_of(Some(old));
         store.begin_catching_up("it is catching up");
-        old.leave_files();
+        old.release_files();
         let _applied = self.applied();
         let unused = self.databases.write().exchange(store.clone());
         unused.retire();
@@ -349,7 +349,7 @@ impl Catalog {
     /// Removes the install record after the log is purged.
     pub fn forget_install(&self) -> io::Result<()> {
         *self.installed_at_start.lock() = None;
-        forget(&**self.disk())
+        remove_install_record(&**self.disk())
     }
 }
 

@@ -72,7 +72,7 @@ const CHANGED: PagesError = PagesError::Refused("a database has changed during t
 impl Store {
     /// True if this copy is undamaged, and its files are those of `offered`.
     fn has_files_of(&self, offered: &DatabaseDescription) -> bool {
-        self.is_sound() && self.applied() == offered.position.point && self.has_base_of(offered)
+        self.is_healthy() && self.applied() == offered.position.point && self.has_base_of(offered)
     }
 
     /// True if the base file has the offered version and name. Versions in the overlay do not

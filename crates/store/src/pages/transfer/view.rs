@@ -122,7 +122,7 @@ impl Store {
     /// Computes the page hashes again from the pages of the base file. Writes them to `NAME.sum` if
     /// they match the base's digest and differ from the stored hashes. Returns true if it wrote
     /// them.
-    pub fn remake_hashes(&self) -> Result<bool, PagesError> {
+    pub fn rebuild_hashes(&self) -> Result<bool, PagesError> {
         // The lock keeps a checkpoint from renaming or removing the files meanwhile.
         let _files_stay = self.checkpointing.lock();
         let (DatabaseDescription { page_size, position, .. }, stem) =
@@ -132,7 +132,7 @@ impl Store {
             return Ok(false);
         }
         let base = BaseFile::open(&*self.node.disk, stem.as_str(), page_size)?;
-        Ok(base.remake_hashes(position.point.page_count, position.point.digest)?)
+        Ok(base.rebuild_hashes(position.point.page_count, position.point.digest)?)
     }
 
     /// Reads a page into `out` (one page long). Returns true if the content has the hash `wanted`.

@@ -227,7 +227,7 @@ impl PushAttempt<'_> {
         let mut named = push.changes_tables().then(NamedColumns::default);
         for (sql, stmt) in &push.changes {
             if let Some(named) = &mut named {
-                let followed = named.follow(&mut self.run.stream.session, sql).await;
+                let followed = named.track(&mut self.run.stream.session, sql).await;
                 self.explain(followed)?;
             }
             let ran = self.change(sql, stmt).await?;

@@ -19,7 +19,7 @@ pub(super) struct NamedColumns(BTreeSet<(String, String)>);
 
 impl NamedColumns {
     /// Call it before each change. Fails if it drops a column that precedes one named earlier.
-    pub(super) async fn follow(
+    pub(super) async fn track(
         &mut self,
         session: &mut JsonSession,
         sql: &str,

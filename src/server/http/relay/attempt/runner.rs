@@ -67,7 +67,7 @@ pub(crate) struct AttemptRunner {
     running: Arc<RunningAttempt>,
     stage: Stage,
     /// True for a first attempt in a database that has no page yet.
-    finds_no_page: bool,
+    is_database_empty: bool,
     /// Hash of the body, stored before the answers. It detects a client's reuse of its key.
     fingerprint: Option<[u8; 16]>,
 }
@@ -76,12 +76,12 @@ impl AttemptRunner {
     /// Returns `None` unless the request has an id of a follower.
     pub(crate) fn of(call: &HttpRequest, session: &JsonSession) -> Option<Box<AttemptRunner>> {
         let running = call.running_attempt()?;
-        let once = running.attempt.key.once(call, session.session.database_id()).ok();
+        let request_id = running.attempt.key.request_id(call, session.session.database_id()).ok();
         let database = call.database().ok().and_then(|name| call.member().find_database(&name));
         let is_empty = database.is_some_and(|it| it.store().head().page_count == 0);
-        let finds_no_page = is_empty && !running.attempt.is_repeat;
-        let stage = Stage::Unused(once);
-        Some(Box::new(AttemptRunner { running, stage, finds_no_page, fingerprint: None }))
+        let is_database_empty = is_empty && !running.attempt.is_repeat;
+        let stage = Stage::Unused(request_id);
+        Some(Box::new(AttemptRunner { running, stage, is_database_empty, fingerprint: None }))
     }
 
     pub(crate) fn of_key(
@@ -91,14 +91,14 @@ impl AttemptRunner {
     ) -> Box<AttemptRunner> {
         Box::new(AttemptRunner {
             running: RunningAttempt::new(RelayAttempt { key, is_repeat: call.is_repeat() }),
-            stage: Stage::Unused(key.once(call, session.session.database_id()).ok()),
-            finds_no_page: false,
+            stage: Stage::Unused(key.request_id(call, session.session.database_id()).ok()),
+            is_database_empty: false,
             fingerprint: Some(call.fingerprint()),
         })
     }
 
     pub(crate) fn has_committed(&self) -> bool {
-        *self.running.verdict.lock() == AttemptStatus::Committed
+        *self.running.status.lock() == AttemptStatus::Committed
     }
 
     fn outcome_head(&self) -> &[u8] {
@@ -122,22 +122,22 @@ impl AttemptRunner {
             (_, SqlEffect::Setting | SqlEffect::Rollback) => {
                 session.start_into(sql, params, sink).await
             }
-            (Stage::Unused(once), SqlEffect::Write | SqlEffect::Begin) => {
+            (Stage::Unused(request_id), SqlEffect::Write | SqlEffect::Begin) => {
                 // Storing the id must not write the first page, because that page fixes
                 // `auto_vacuum`. The follower then sends the request without an id.
-                let once = once.filter(|_| !self.finds_no_page || writes_first_page(sql));
+                let request_id = request_id.filter(|_| !self.is_database_empty || writes_first_page(sql));
                 self.stage = Stage::Spent;
-                let answer = match once {
-                    Some(once) if effect == SqlEffect::Begin => {
-                        self.begin(session, once, sql, sink).await
+                let answer = match request_id {
+                    Some(request_id) if effect == SqlEffect::Begin => {
+                        self.begin(session, request_id, sql, sink).await
                     }
-                    Some(once) => self.write(session, once, sql, params, sink).await,
+                    Some(request_id) => self.write(session, request_id, sql, params, sink).await,
                     None => Err(forgotten()),
                 };
                 if matches!(&answer, Err(ClientError::Failed(Failure::Sql(error)))
                     if error.code == OnceRequest::FORGOTTEN)
                 {
-                    *self.running.verdict.lock() = AttemptStatus::Forgotten;
+                    *self.running.status.lock() = AttemptStatus::Forgotten;
                 }
                 answer
             }
@@ -173,30 +173,30 @@ impl AttemptRunner {
     async fn write(
         &self,
         session: &mut JsonSession,
-        once: ClientRequestId,
+        request_id: ClientRequestId,
         sql: &str,
         params: Vec<Value>,
         mut sink: JsonSink,
     ) -> NextRows {
         // The client has not asked for an id, so the limit of stored results must not fail it.
         sink.needs_stored_rows = false;
-        session.once = Some(once);
+        session.request_id = Some(request_id);
         let answer = session.start_into(sql, params, sink).await?;
-        *self.running.verdict.lock() = AttemptStatus::Committed;
+        *self.running.status.lock() = AttemptStatus::Committed;
         Ok(answer)
     }
 
     async fn begin(
         &mut self,
         session: &mut JsonSession,
-        once: ClientRequestId,
+        request_id: ClientRequestId,
         sql: &str,
         sink: JsonSink,
     ) -> NextRows {
         // With the write slot, no other attempt can commit between the lookup and the snapshot.
         let may_write = session.session.permission() > Permission::Read;
         let begin = if may_write { "BEGIN IMMEDIATE" } else { sql };
-        session.once = Some(once);
+        session.request_id = Some(request_id);
         match session.start_into(begin, Vec::new(), sink).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 let lines = outcome.strip_prefix(self.outcome_head());
@@ -239,7 +239,7 @@ impl AttemptRunner {
             _ => return Err(forgotten()),
         }
         let answer = session.start_into(sql, Vec::new(), sink).await?;
-        *self.running.verdict.lock() = AttemptStatus::Committed;
+        *self.running.status.lock() = AttemptStatus::Committed;
         Ok(answer)
     }
 }

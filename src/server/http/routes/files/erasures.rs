@@ -34,7 +34,7 @@ pub(super) struct UploadErasures {
     has_key_table: bool,
     subjects: Vec<String>,
     /// Why `subjects` may be incomplete.
-    unread: Option<String>,
+    why_incomplete: Option<String>,
 }
 
 impl UploadErasures {
@@ -44,8 +44,8 @@ impl UploadErasures {
         replaces: bool,
         state: SavedState,
     ) -> UploadErasures {
-        let (subjects, unread) = (Vec::new(), None);
-        UploadErasures { client, name, replaces, state, has_key_table: false, subjects, unread }
+        let (subjects, why_incomplete) = (Vec::new(), None);
+        UploadErasures { client, name, replaces, state, has_key_table: false, subjects, why_incomplete }
     }
 
     pub(super) fn inspect(&mut self, pages: &[u8]) {
@@ -79,13 +79,13 @@ impl UploadErasures {
         // First ask the live databases: the replaced one, and those that may know later erasures.
         let mut read: Vec<DatabaseId> = Vec::new();
         let mut is_complete = false;
-        self.unread = self.replaces.then(|| "it was missing".to_owned());
+        self.why_incomplete = self.replaces.then(|| "it was missing".to_owned());
         for store in member.catalog().all().into_iter().filter(|it| !it.name().is_hidden()) {
             let (name, id) = (store.name(), store.id());
             let is_imported = imports.get(&id).is_some_and(|it| !it.is_copy);
             let lineage = imports.get(&id).and_then(|it| it.lineage.as_deref());
             let live = LiveDatabase { name: name.as_str(), id, is_imported, lineage };
-            let knowledge = self.state.known_to(&live, is_own);
+            let knowledge = self.state.coverage_in(&live, is_own);
             let is_replaced = self.replaces && live.name == self.name;
             if !is_replaced && (knowledge == ErasureCoverage::Nothing || !self.has_key_table) {
                 continue;
@@ -102,7 +102,7 @@ impl UploadErasures {
                 is_complete |= knowledge == ErasureCoverage::All;
             }
             if is_replaced {
-                self.unread = damage;
+                self.why_incomplete = damage;
             }
         }
 
@@ -117,14 +117,14 @@ impl UploadErasures {
                 history::erasures::read(member, self.state.clone(), archived, read).await?;
             self.subjects.extend(subjects);
         }
-        self.unread.take_if(|_| is_complete || !self.has_key_table);
+        self.why_incomplete.take_if(|_| is_complete || !self.has_key_table);
         Ok(())
     }
 
     /// Erases the keys of `subjects` in the uploaded database, and reports the result in `answer`.
     pub(super) async fn repeat(self, answer: &mut ImportSummary) {
         let name = &self.name;
-        if let Some(why) = &self.unread
+        if let Some(why) = &self.why_incomplete
             && self.may_have_keys().await
         {
             answer.warn(format!(

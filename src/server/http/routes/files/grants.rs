@@ -10,7 +10,7 @@ use quire_backup::owner::cluster_name;
 use quire_base::DatabaseName;
 
 /// True if the tokens and roles of `name` were given for the database of `backup`.
-pub(super) async fn are_for(
+pub(super) async fn match_backup(
     member: &Arc<Member>,
     name: &DatabaseName,
     backup: &Header,

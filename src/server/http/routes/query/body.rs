@@ -169,7 +169,7 @@ impl<'a> StatementCollector<'a> {
             }
             let values = bind(piece.text, &mut positional, &named)?;
             self.items += 1 + values.len();
-            self.call.hold_items(self.items)?;
+            self.call.charge_items(self.items)?;
             let sql = piece.text.to_owned();
             self.all.push(BoundStatement { sql, values, expected: ExpectedChanges::default() });
         }

@@ -63,12 +63,12 @@ type GenerationSlot = tokio::sync::Mutex<Option<Generation>>;
 pub(crate) struct Generations {
     slots: Mutex<BTreeMap<DatabaseName, Arc<GenerationSlot>>>,
     /// One permit for each copied page.
-    room: Arc<Semaphore>,
+    copy_permits: Arc<Semaphore>,
 }
 
 impl Default for Generations {
     fn default() -> Generations {
-        Generations { slots: Mutex::default(), room: Arc::new(Semaphore::new(COPIED_PAGES_MAX)) }
+        Generations { slots: Mutex::default(), copy_permits: Arc::new(Semaphore::new(COPIED_PAGES_MAX)) }
     }
 }
 
@@ -91,8 +91,8 @@ impl Generations {
         slot.lock_owned().await
     }
 
-    pub(super) fn room_for(&self, pages: u32) -> Option<OwnedSemaphorePermit> {
-        self.room.clone().try_acquire_many_owned(pages).ok()
+    pub(super) fn reserve_copies(&self, pages: u32) -> Option<OwnedSemaphorePermit> {
+        self.copy_permits.clone().try_acquire_many_owned(pages).ok()
     }
 }
 
@@ -130,7 +130,7 @@ impl Generation {
         now: &ReplicaSource,
     ) -> Result<&'a mut Generation, Failure> {
         let term = now.member().leading_term()?;
-        if !known.as_ref().is_some_and(|it| it.lasts(term, now)) {
+        if !known.as_ref().is_some_and(|it| it.is_still_valid(term, now)) {
             // The next number may get stored even if this request fails. Then the old generation
             // must not be used.
             let before = known.take();
@@ -143,7 +143,7 @@ impl Generation {
         known.as_mut().ok_or(Failure::NotLeader)
     }
 
-    fn lasts(&self, term: u64, now: &ReplicaSource) -> bool {
+    fn is_still_valid(&self, term: u64, now: &ReplicaSource) -> bool {
         let frames_max = now.page_count.saturating_mul(2).saturating_add(FRAMES_EXTRA);
         self.term == term
             && self.history == now.revision.history
@@ -202,12 +202,12 @@ impl Generation {
         (self.first..=self.current).contains(&number)
     }
 
-    /// Returns what a replica lacks, if it has `has` frames of the generation `number`. After
+    /// Returns what a replica lacks, if it has `frame_count` frames of the generation `number`. After
     /// [`FrameGap::Forgotten`] this generation is over.
     pub(super) fn missing(
         &mut self,
         number: u32,
-        has: u32,
+        frame_count: u32,
         now: &ReplicaSource,
         connection: ConnectionId,
     ) -> FrameGap {
@@ -216,18 +216,18 @@ impl Generation {
         }
         let Some(log) = self.logs.get_mut(&number) else { return FrameGap::Nothing };
         let is_bridge = number != self.current;
-        if is_bridge && has > 0 {
+        if is_bridge && frame_count > 0 {
             // One answer is enough to cross a bridge.
-            log.record_stored(has);
+            log.record_stored(frame_count);
             return FrameGap::Nothing;
         }
 
         let has_stopped_here = is_bridge && !log.receive_replica();
-        let missing = log.missing(has, now.revision.version, connection);
+        let missing = log.missing(frame_count, now.revision.version, connection);
         let pause = PAUSE_PER_PAGE * now.page_count;
         let has_paused = |last: Option<Instant>| last.is_none_or(|at| at.elapsed() >= pause);
         self.ending = match missing {
-            FrameGap::Frames(_) if log.is_stuck(has) && has_paused(self.repaired) => {
+            FrameGap::Frames(_) if log.is_stuck(frame_count) && has_paused(self.repaired) => {
                 Some(GenerationEnd::Repair)
             }
             FrameGap::Frames(_) if has_stopped_here && has_paused(self.detoured) => {
@@ -240,7 +240,7 @@ impl Generation {
     }
 
     /// Records that a replica gets no frames of the generation `number`, and so moves to the next.
-    pub(super) fn send_on(&mut self, number: u32) {
+    pub(super) fn record_advance(&mut self, number: u32) {
         if let Some(next) = self.logs.get_mut(&number.saturating_add(1)) {
             next.expect_replica();
         }

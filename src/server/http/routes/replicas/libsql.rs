@@ -101,7 +101,7 @@ pub(in crate::server::http) async fn sync(call: HttpRequest) -> HttpResult {
 
 enum SyncPlan {
     /// No frames: the replica advances, one generation at a time, until it is in `current`.
-    GoOn {
+    Advance {
         current: u32,
     },
     Frames {
@@ -111,32 +111,32 @@ enum SyncPlan {
     },
 }
 
-/// Plans the answer for a replica with `has` frames of the generation `number`.
+/// Plans the answer for a replica with `frame_count` frames of the generation `number`.
 async fn plan(
     call: &HttpRequest,
     name: &DatabaseName,
     number: u32,
-    has: u32,
+    frame_count: u32,
 ) -> Result<SyncPlan, Problem> {
     let mut known = call.services().generations.lock(call.member(), name).await;
     let source = ReplicaSource::now(call, name)?;
     check_page_size(&source)?;
     let generation = Generation::current(&mut known, &source).await?;
 
-    let go_on = |generation: &mut Generation| {
-        generation.send_on(number);
-        SyncPlan::GoOn { current: generation.current }
+    let advance = |generation: &mut Generation| {
+        generation.record_advance(number);
+        SyncPlan::Advance { current: generation.current }
     };
-    let round = match generation.missing(number, has, &source, call.client_connection()) {
+    let round = match generation.missing(number, frame_count, &source, call.client_connection()) {
         FrameGap::Unknown => return Err(unknown()),
-        FrameGap::Nothing => return Ok(go_on(generation)),
-        FrameGap::Forgotten => return Ok(go_on(Generation::current(&mut known, &source).await?)),
+        FrameGap::Nothing => return Ok(advance(generation)),
+        FrameGap::Forgotten => return Ok(advance(Generation::current(&mut known, &source).await?)),
         FrameGap::Frames(round) => round,
     };
 
     let log = generation.log(number).ok_or_else(unknown)?;
     let part = source.part_after(log.version()).await?;
-    let (parts, end) = log.append(part, has, round);
+    let (parts, end) = log.append(part, frame_count, round);
     Ok(SyncPlan::Frames { source, parts, end })
 }
 
@@ -166,12 +166,12 @@ async fn send_frames(call: HttpRequest) -> HttpResult {
     let name = catch_up(&call).await?;
     let role = role_for_pages(&call, &name).await?;
     let number = number_in_path(&call, "generation")?;
-    let has = number_in_path(&call, "from")?.checked_sub(1).ok_or_else(unknown)?;
+    let frame_count = number_in_path(&call, "from")?.checked_sub(1).ok_or_else(unknown)?;
     // The answer has whole transactions, so it ignores where the range ends.
     number_in_path(&call, "to")?;
-    let (source, parts, end) = match plan(&call, &name, number, has).await? {
+    let (source, parts, end) = match plan(&call, &name, number, frame_count).await? {
         SyncPlan::Frames { source, parts, end } => (source, parts, end),
-        SyncPlan::GoOn { current } => {
+        SyncPlan::Advance { current } => {
             let body = json(&json!({ "generation": current }));
             return Ok((StatusCode::BAD_REQUEST, body).into_response());
         }

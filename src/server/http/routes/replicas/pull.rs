@@ -45,7 +45,7 @@ async fn answer(call: &HttpRequest, known: Option<Revision>, deadline: Instant) 
         (ReplicaSource::now(call, &name)?, role_for_pages(call, &name).await?);
     if known == Some(source.revision) && Instant::now() < deadline {
         drop(source);
-        call.unless_ended(wait_for_change(call, &name, known, deadline)).await??;
+        call.unless_terminated(wait_for_change(call, &name, known, deadline)).await??;
         (source, role) = (ReplicaSource::now(call, &name)?, role_for_pages(call, &name).await?);
     }
     let version = source.version_of(known);

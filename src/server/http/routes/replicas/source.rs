@@ -136,7 +136,7 @@ impl ReplicaSource {
         let pages = self.pages_after(version).await?;
         let is_small = pages.count() <= COPIED_PAGES_MAX;
         let generations = &self.call.services().generations;
-        let room = if is_small { generations.room_for(pages.count()) } else { None };
+        let room = if is_small { generations.reserve_copies(pages.count()) } else { None };
 
         let is_whole = matches!(pages, PageSelection::All(_));
         let pages: Vec<PageNo> = pages.numbers().collect();
@@ -173,7 +173,7 @@ impl ReplicaSource {
 
         let mut content = vec![0; self.page_size];
         for (page, copy) in part.pages.iter().zip(bytes.chunks(self.page_size)) {
-            self.make_room(role, out).await?;
+            self.check_role_and_flush(role, out).await?;
             content.copy_from_slice(copy);
             put(*page, &mut content, &mut out.bytes);
         }
@@ -191,14 +191,14 @@ impl ReplicaSource {
         mut put: impl FnMut(PageNo, &mut [u8], &mut Vec<u8>),
     ) -> Result<(), Problem> {
         let page_size = self.page_size;
-        let mut held = self.member().memory().open_account().hold_nothing();
+        let mut held = self.member().memory().open_account().empty_reservation();
         loop {
             let group: Vec<PageNo> = pages.by_ref().take(GROUP_BYTES / page_size).collect();
             if group.is_empty() {
                 return Ok(());
             }
             held.resize(held.bytes().max((3 * group.len() * page_size) as u64))?;
-            self.make_room(role, out).await?;
+            self.check_role_and_flush(role, out).await?;
 
             let mut bytes = self.read(snapshot, group.clone()).await?;
             for (page, content) in group.into_iter().zip(bytes.chunks_mut(page_size)) {
@@ -208,10 +208,10 @@ impl ReplicaSource {
     }
 
     /// Sends the output if it is large. Fails if the caller has lost its role.
-    async fn make_room(&self, role: Permission, out: &mut Output) -> Result<(), Problem> {
+    async fn check_role_and_flush(&self, role: Permission, out: &mut Output) -> Result<(), Problem> {
         self.call.client.check(AccessNeed::On(self.call.database_text(), role))?;
         if out.is_full() {
-            self.call.unless_ended(out.flush()).await??;
+            self.call.unless_terminated(out.flush()).await??;
         }
         Ok(())
     }

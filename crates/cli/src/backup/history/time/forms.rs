@@ -12,7 +12,7 @@ use super::FORMS;
 use super::zone::{self, LocalZone};
 
 /// Formats of the date. They are matched against the text in lower case.
-const DAYS: [&str; 14] = [
+const DATE_FORMATS: [&str; 14] = [
     "",
     "today",
     "yesterday",
@@ -30,12 +30,12 @@ const DAYS: [&str; 14] = [
 ];
 
 /// Formats of the time of day. `date` and `git log` print the year after it.
-const CLOCKS: [&str; 7] = ["", "%R", "%T%.f", "%T %Y", "%I:%M %p", "%I:%M:%S %p", "%I:%M:%S %p %Y"];
+const TIME_FORMATS: [&str; 7] = ["", "%R", "%T%.f", "%T %Y", "%I:%M %p", "%I:%M:%S %p", "%I:%M:%S %p %Y"];
 
 /// A time without its zone.
 struct WrittenTime {
-    /// The entry of [`DAYS`] that fits.
-    day_form: &'static str,
+    /// The entry of [`DATE_FORMATS`] that fits.
+    date_format: &'static str,
     fields: BrokenDownTime,
 }
 
@@ -66,7 +66,7 @@ pub(super) fn parse(text: &str, now: Timestamp, local: &LocalZone) -> Result<Tim
         },
     };
 
-    let has_day = !written.day_form.is_empty();
+    let has_day = !written.date_format.is_empty();
     let clock = written.date(zone.to_datetime(now).date())?.to_datetime(time_of_day);
     let time = zone.to_ambiguous_timestamp(clock).unambiguous().map_err(|_| {
         anyhow!("the clocks were changed at that time: add the offset, such as +01:00")
@@ -101,13 +101,13 @@ fn calendar_date(fields: &BrokenDownTime) -> Result<Date> {
 impl WrittenTime {
     fn parse(text: &str) -> Option<WrittenTime> {
         let text = text.to_lowercase().replace("noon", "12:00").replace("midnight", "00:00");
-        for day_form in DAYS {
-            for clock_form in CLOCKS {
-                let form = format!("{day_form} {clock_form}");
+        for date_format in DATE_FORMATS {
+            for time_format in TIME_FORMATS {
+                let form = format!("{date_format} {time_format}");
                 let Ok(fields) = BrokenDownTime::parse(&form, &text) else { continue };
                 // jiff takes 26 for the year 26.
                 if !text.is_empty() && fields.year().is_none_or(|year| year >= 1000) {
-                    return Some(WrittenTime { day_form, fields });
+                    return Some(WrittenTime { date_format, fields });
                 }
             }
         }
@@ -126,7 +126,7 @@ impl WrittenTime {
         ensure!(self.fields.year().is_none(), FORMS);
 
         // `nth_weekday` excludes the day on which it starts.
-        let date = match (self.day_form, self.fields.weekday()) {
+        let date = match (self.date_format, self.fields.weekday()) {
             ("last %A", Some(weekday)) => today.nth_weekday(-1, weekday)?,
             (_, Some(weekday)) => today.tomorrow()?.nth_weekday(-1, weekday)?,
             ("yesterday", None) => today.yesterday()?,

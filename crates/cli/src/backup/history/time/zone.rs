@@ -77,7 +77,7 @@ fn uses(zone: &TimeZone, name: &str, time: Timestamp) -> bool {
 
 /// Returns the moment at which `zone` shows `clock` with the abbreviation `name`. The name
 /// disambiguates the hour that repeats when summer time ends.
-fn showing(zone: &TimeZone, name: &str, clock: DateTime) -> Option<Timestamp> {
+fn resolve_in_zone(zone: &TimeZone, name: &str, clock: DateTime) -> Option<Timestamp> {
     let found = zone.to_ambiguous_timestamp(clock);
     let mut passes = [found.earlier(), found.later()].into_iter().flatten();
     passes.find(|time| zone.to_datetime(*time) == clock && is_called(zone, name, *time))
@@ -90,7 +90,7 @@ pub(super) fn locate_abbreviated(
     local: &LocalZone,
 ) -> Result<Timestamp> {
     // What `date` prints on this machine means this machine's zone.
-    if let Some(time) = local.get().ok().and_then(|zone| showing(zone, name, clock)) {
+    if let Some(time) = local.get().ok().and_then(|zone| resolve_in_zone(zone, name, clock)) {
         return Ok(time);
     }
 
@@ -99,7 +99,7 @@ pub(super) fn locate_abbreviated(
     let around = Offset::UTC.to_timestamp(clock)?;
     let zones = tz::db().available().filter_map(|zone| TimeZone::get(zone.as_str()).ok());
     let zones = zones.filter(|zone| uses(zone, name, around));
-    let mut readings = zones.map(|zone| showing(&zone, name, clock));
+    let mut readings = zones.map(|zone| resolve_in_zone(&zone, name, clock));
     let first = readings.next().with_context(|| {
         format!("{name} is no known time zone, such as +01:00 or Europe/Berlin: {FORMS}")
     })?;

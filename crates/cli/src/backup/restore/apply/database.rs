@@ -88,8 +88,8 @@ impl RestoreApplier<'_> {
         saved: &SavedVersion,
     ) -> Result<Option<RestoreOutcome>> {
         let args = self.request.args;
-        let _room = self.room.wait_for(saved.bytes()).await?;
-        if self.is_over.get() {
+        let _room = self.read_budget.wait_for(saved.bytes()).await?;
+        if self.is_aborted.get() {
             return Ok(None);
         }
         let (content, mut outcome) = unless_interrupted(self.open(saved)).await?;
@@ -106,7 +106,7 @@ impl RestoreApplier<'_> {
             }
             None => {
                 let _upload = self.uploads.acquire().await?;
-                if self.is_over.get() {
+                if self.is_aborted.get() {
                     return Ok(None);
                 }
                 let what = content.describe();
@@ -141,7 +141,7 @@ impl RestoreApplier<'_> {
     }
 
     /// Returns what is needed to find the erasures of personal data after the saved version.
-    fn found(saved: &SavedVersion, content: &SavedPages) -> LocatedState {
+    fn locate_state(saved: &SavedVersion, content: &SavedPages) -> LocatedState {
         match (&saved.files, content) {
             (SavedFiles::Timeline { timeline, .. }, _) => LocatedState {
                 state: SavedState::of_timeline(timeline, saved.version),
@@ -164,7 +164,7 @@ impl RestoreApplier<'_> {
         content: SavedPages,
         path: &Path,
     ) -> Result<NamedTempFile> {
-        let found = Self::found(saved, &content);
+        let found = Self::locate_state(saved, &content);
         let cannot_write = || format!("cannot write {}", path.display());
         let file = match content {
             SavedPages::Rebuilt(rebuilt, _) => rebuilt.file,
@@ -202,11 +202,11 @@ impl RestoreApplier<'_> {
 
         let name = saved.name.as_str();
         let mut erasures = PendingErasures::new(&args.cluster, name, &args.repeat, args.replace)?;
-        let found = Self::found(saved, &content);
+        let found = Self::locate_state(saved, &content);
         while let Some(pages) = content.next().await? {
-            erasures.follow(Some(&pages), &self.erasures, &found).await?;
+            erasures.scan_pages(Some(&pages), &self.erasures, &found).await?;
         }
-        erasures.follow(None, &self.erasures, &found).await?;
+        erasures.scan_pages(None, &self.erasures, &found).await?;
         erasures.discard();
         Ok(match self.running.databases.get(name) {
             Some(present) => format!(
@@ -228,19 +228,19 @@ impl RestoreApplier<'_> {
         let settings_before = self.read_replaced_settings(name).await;
         // Even if nothing is replaced, the restored state may predate an erasure of personal data.
         let mut erasures = PendingErasures::new(&args.cluster, name, &args.repeat, true)?;
-        let found = Self::found(saved, &content);
+        let found = Self::locate_state(saved, &content);
 
         let (page_size, pages, digest) = content.shape();
         let check = !args.no_check;
         let target =
             ImportTarget { name: name.into(), page_size, pages, replace: args.replace, check };
-        let mark = Self::mark_of(saved);
+        let mark = Self::import_name_suffix(saved);
         let restored =
             RestoreUpload { digest, name_suffix: &mark, shows_progress: self.request.is_one() };
         // The check comes after the last page, just before the database is replaced.
         let next = async || {
             let pages = content.next().await?;
-            erasures.follow(pages.as_deref(), &self.erasures, &found).await?;
+            erasures.scan_pages(pages.as_deref(), &self.erasures, &found).await?;
             if pages.is_none() {
                 self.check_holder(name).await?;
             }
@@ -257,22 +257,22 @@ impl RestoreApplier<'_> {
             let about = format!("the erasures of {name}");
             diagnostics.push(Diagnostic::about(
                 about,
-                DiagnosticKind::Lacking,
+                DiagnosticKind::Unrestorable,
                 format!("{error:#}"),
             ));
         }
         if args.with_tokens {
-            diagnostics.extend(self.bring_grants_back(name).await);
+            diagnostics.extend(self.restore_dropped_grants(name).await);
         }
         if let Some(before) = settings_before {
-            diagnostics.extend(self.name_changed_settings(name, &before).await);
+            diagnostics.extend(self.report_changed_settings(name, &before).await);
         }
         Ok(diagnostics)
     }
 
     /// Returns the suffix of the import's name that gives the leader `saved.mark` and its lineage.
-    fn mark_of(saved: &SavedVersion) -> String {
-        format!("?restore={},{}", saved.mark, saved.lineage.as_deref().unwrap_or_default())
+    fn import_name_suffix(saved: &SavedVersion) -> String {
+        format!("?restore={},{}", saved.restore_key, saved.lineage.as_deref().unwrap_or_default())
     }
 
     /// Fails if the database `name` was dropped, created or renamed since the plan was made. The
@@ -297,11 +297,11 @@ impl RestoreApplier<'_> {
         Ok(())
     }
 
-    async fn bring_grants_back(&self, name: &str) -> Option<Diagnostic> {
+    async fn restore_dropped_grants(&self, name: &str) -> Option<Diagnostic> {
         let path = format!("/db/{name}/dropped-grants");
         match unless_interrupted(self.api.call_as(Method::POST, &path, Json::Null)).await {
             Ok(RestoredGrants { count: 0 }) if self.request.is_one() => Some(Diagnostic::new(
-                DiagnosticKind::Surprise,
+                DiagnosticKind::Warning,
                 format!("this cluster has kept no roles or tokens from a drop of {name}"),
             )),
             Ok(_) => None,
@@ -317,7 +317,7 @@ impl RestoreApplier<'_> {
         unless_interrupted(SettingsInfo::read(&self.api, name)).await.ok()
     }
 
-    async fn name_changed_settings(&self, name: &str, before: &SettingsInfo) -> Vec<Diagnostic> {
+    async fn report_changed_settings(&self, name: &str, before: &SettingsInfo) -> Vec<Diagnostic> {
         let Some(now) = self.read_replaced_settings(name).await else { return Vec::new() };
         let describe = |(setting, old, new)| {
             let text = format!(

@@ -26,9 +26,9 @@ use crate::api::answers::{ArchiveList, ClusterIdentity};
 use crate::backup::brief::TopicSummary;
 use crate::backup::history::is_among;
 use crate::backup::history::settings::{ArchivedKeys, SavedArchive, SavedRule};
-use crate::backup::statuses::{route_of, show_keep};
+use crate::backup::statuses::{route_of, show_duration};
 use crate::data::database::explain;
-use crate::data::sets::some_of;
+use crate::data::sets::join_truncated;
 use crate::process::{note, say, shell_word};
 
 /// Returns the advice for a restored cluster that has not got the name of the lost one.
@@ -110,7 +110,7 @@ impl<'a> SettingsChanges<'a> {
         let accounts: AccountsBody = serde_json::from_value(self.api.get("/accounts").await?)?;
         let is_same_cluster = self.is_same_cluster();
         let has_own_users =
-            self.identity.has_revoked || accounts.has_own_users(&self.saved.archived.accounts);
+            self.identity.has_revoked || accounts.has_manual_users(&self.saved.archived.accounts);
         let is_new = !is_same_cluster && !self.had_own_keys && !has_own_users;
 
         if self.is_encryption_sound && !args.no_archives {
@@ -123,8 +123,8 @@ impl<'a> SettingsChanges<'a> {
             // Reviving a schedule that was removed since would delete backups of the replaced
             // state. That also holds for a cluster that an earlier restore has set up.
             let has_archives = !present.archives.is_empty();
-            let goes_back = is_same_cluster || (args.replace && has_archives);
-            let allowed = if goes_back { write_to } else { &with_source };
+            let is_rollback = is_same_cluster || (args.replace && has_archives);
+            let allowed = if is_rollback { write_to } else { &with_source };
             self.restore_schedules(allowed, restored, failed).await?;
         }
         if self.identity.name.is_none() && !is_same_cluster && !args.no_archives {
@@ -183,7 +183,7 @@ impl<'a> SettingsChanges<'a> {
     /// Warns that a setting stays off, because the operator has not named its destination. A copied
     /// destination has settings that point to the original, which must not get this cluster's
     /// files. And a cluster that is rolled back may have turned the setting off on purpose.
-    fn warn_unnamed(&mut self, topic: &'static str, what: &str, command: &str) {
+    fn warn_stays_off(&mut self, topic: &'static str, what: &str, command: &str) {
         let warning = format!(
             "warning: {what} stays off, because --write-to does not name that destination. If this \
              cluster should write there, run `quire {command}`"
@@ -300,7 +300,7 @@ impl<'a> SettingsChanges<'a> {
             self.put("archives", what, &format!("/db/{name}/archive"), body).await;
         } else {
             let command = self.command_for(name, destination, *keep_seconds);
-            self.warn_unnamed("archives", &what, &command);
+            self.warn_stays_off("archives", &what, &command);
         }
     }
 
@@ -329,7 +329,7 @@ impl<'a> SettingsChanges<'a> {
             return false;
         }
         if !is_among(destination, allowed).await {
-            self.warn_unnamed("rules", &what, &command);
+            self.warn_stays_off("rules", &what, &command);
             return true;
         }
 
@@ -344,9 +344,9 @@ impl<'a> SettingsChanges<'a> {
     }
 
     fn describe_times(&self, pattern: &str, keep_seconds: u64) -> String {
-        let keep = show_keep(keep_seconds);
+        let keep = show_duration(keep_seconds);
         match self.saved.archived.interval_of(pattern) {
-            Some(seconds) => format!("every {}, for {keep}", show_keep(seconds)),
+            Some(seconds) => format!("every {}, for {keep}", show_duration(seconds)),
             None => format!("for {keep}"),
         }
     }
@@ -363,7 +363,7 @@ impl<'a> SettingsChanges<'a> {
     /// Returns the command that is equivalent to the request of `body_for`.
     fn command_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> String {
         let which = if pattern == "*" { "--all".to_owned() } else { shell_word(pattern) };
-        let time = |seconds| shell_word(&show_keep(seconds));
+        let time = |seconds| shell_word(&show_duration(seconds));
         let every =
             self.saved.archived.interval_of(pattern).map(|it| format!(" --every {}", time(it)));
         let destination = shell_word(destination);
@@ -412,7 +412,7 @@ impl<'a> SettingsChanges<'a> {
                 let command = format!(
                     "backup schedule add {which} {destination} --every {every} --keep {keep}"
                 );
-                self.warn_unnamed("schedules", &what, &command);
+                self.warn_stays_off("schedules", &what, &command);
             }
         }
         Ok(())
@@ -452,7 +452,7 @@ impl<'a> SettingsChanges<'a> {
         let with_readers = restored.iter().map(|(name, _)| name);
         let with_readers = with_readers.filter(|name| archived.readers.contains(name.as_str()));
 
-        for name in present.unknown_to(&archived.accounts) {
+        for name in present.users_missing_from(&archived.accounts) {
             let text =
                 format!("note: the user {name} stays, although the archive does not have it");
             self.notes.add("other users", text);
@@ -477,7 +477,7 @@ impl<'a> SettingsChanges<'a> {
         }
 
         if !without_grants.is_empty() {
-            let what = format!("the tokens and roles of {}", some_of(&without_grants));
+            let what = format!("the tokens and roles of {}", join_truncated(&without_grants));
             let why = "they may have been those of another database with that name: make new ones, \
                        or restore with --keep-tokens";
             self.failures.push((what, why.to_owned()));

@@ -141,7 +141,7 @@ impl ClusterSurvey<'_> {
             all.push((saved, seen));
         }
 
-        let mut passed_on = self.assign_names(source, all)?;
+        let mut reassigned_names = self.assign_names(source, all)?;
         lists.add_lacking(self.request, source, |list, listed| {
             let is_known = manifest.is_some_and(|it| it.database(listed.id).is_some());
             is_known || list.inventory.log_index <= listed_index || !self.wants(&listed.name)
@@ -153,9 +153,9 @@ impl ClusterSurvey<'_> {
         };
         // An import keeps the tokens of the database that it replaces.
         for saved in source.saved.iter().filter(|it| is_replacement(it)) {
-            passed_on.remove(saved.name.as_str());
+            reassigned_names.remove(saved.name.as_str());
         }
-        Ok(passed_on)
+        Ok(reassigned_names)
     }
 
     /// Gives each name to the database that was last seen with it. Returns the names that a
@@ -184,7 +184,7 @@ impl ClusterSurvey<'_> {
             }
             if let Some(earlier) = holders.remove(&name) {
                 lost.insert(name.clone());
-                saved.diagnostics.push(diagnose_namesake(&name, &earlier, &saved));
+                saved.diagnostics.push(diagnose_reused_name(&name, &earlier, &saved));
             }
             saved.rename(DatabaseName::new(&name)?);
             holders.insert(name, saved);
@@ -203,7 +203,7 @@ impl ClusterSurvey<'_> {
 
     /// Reports later backups by a cluster that was restored from this one, and may have no archive.
     fn diagnose_successors(&self, source: &mut RestoreSource, found: &[BackupCandidates]) {
-        if source.is_completed || self.request.accepts_stale() {
+        if source.is_flushed || self.request.accepts_stale() {
             return;
         }
         for candidates in found.iter().filter(|it| self.wants(it.name.as_str())) {
@@ -234,7 +234,7 @@ const GONE: &str = "was dropped or replaced";
 
 /// Reports two databases with one name. Any client can recreate a dropped database, and the
 /// operator may want the dropped one.
-fn diagnose_namesake(name: &str, earlier: &SavedVersion, later: &SavedVersion) -> Diagnostic {
+fn diagnose_reused_name(name: &str, earlier: &SavedVersion, later: &SavedVersion) -> Diagnostic {
     match &later.files {
         SavedFiles::Backup { header, file, .. } if !header.is_imported && later.id > earlier.id => {
             let text = format!(
@@ -242,8 +242,8 @@ fn diagnose_namesake(name: &str, earlier: &SavedVersion, later: &SavedVersion) -
                  mistake: restore it alone, with --as-of {} or from the file {file}",
                 earlier.version
             );
-            Diagnostic::about(name, DiagnosticKind::Lacking, text)
+            Diagnostic::about(name, DiagnosticKind::Unrestorable, text)
         }
-        _ => Diagnostic::new(DiagnosticKind::PassedTimeline, format!("an earlier {name} {GONE}")),
+        _ => Diagnostic::new(DiagnosticKind::SkippedTimeline, format!("an earlier {name} {GONE}")),
     }
 }

@@ -44,7 +44,7 @@ pub(super) async fn await_files(
     for later in source.unsaved.iter_mut().filter(|it| it.is_awaited && !first.contains(&it.id)) {
         let text = "it is not restored, because it was made or dropped during this restore";
         later.diagnostic =
-            Diagnostic::about(&later.diagnostic.about, DiagnosticKind::NotKept, text);
+            Diagnostic::about(&later.diagnostic.about, DiagnosticKind::NothingToRestore, text);
     }
     Ok(source)
 }

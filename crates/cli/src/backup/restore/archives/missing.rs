@@ -46,7 +46,7 @@ impl ClusterSurvey<'_> {
         source: &mut RestoreSource,
         archived: Option<&ArchivedSettings>,
     ) {
-        source.diagnostics.extend(self.check_list(archived));
+        source.diagnostics.extend(self.check_manifest(archived));
         let destinations = archived.map(ArchivedSettings::archive_destinations).unwrap_or_default();
         let here = self.request.find_own_destination(&destinations).await;
         let elsewhere = &destinations - &here;
@@ -54,7 +54,7 @@ impl ClusterSurvey<'_> {
         for absent in self.find_absent(archived) {
             if self.may_be_wanted(&absent) {
                 let unsaved = self.explain(&absent, archived, &elsewhere);
-                let is_awaited = unsaved.diagnostic.kind != DiagnosticKind::NotKept
+                let is_awaited = unsaved.diagnostic.kind != DiagnosticKind::NothingToRestore
                     && self.is_awaited(&absent, archived, &elsewhere);
                 source.unsaved.push(UnsavedDatabase { is_awaited, ..unsaved });
             }
@@ -69,7 +69,7 @@ impl ClusterSurvey<'_> {
             && !self.survey.timelines.iter().any(|it| stays(it.database()))
         {
             let text = "this destination has no database that had such a name at that time";
-            source.diagnostics.push(Diagnostic::about(set, DiagnosticKind::Lacking, text));
+            source.diagnostics.push(Diagnostic::about(set, DiagnosticKind::Unrestorable, text));
         }
     }
 
@@ -88,16 +88,16 @@ impl ClusterSurvey<'_> {
         left.into_iter().map(diagnostic).collect()
     }
 
-    fn check_list(&self, archived: Option<&ArchivedSettings>) -> Vec<Diagnostic> {
+    fn check_manifest(&self, archived: Option<&ArchivedSettings>) -> Vec<Diagnostic> {
         let cluster = &self.plan.cluster;
         let mut diagnostics = Vec::new();
         // The file that cannot be read may be the newest, or from another side of a fork.
-        if let Some(error) = self.survey.unread_manifests.get(cluster) {
+        if let Some(error) = self.survey.unreadable_manifests.get(cluster) {
             diagnostics.push(Diagnostic::of_error(LIST, error));
         } else if self.current_manifest().is_none() {
             let text = "the destination has no list of this cluster's databases from its last \
                         leader, so those without an archive cannot be named";
-            diagnostics.push(Diagnostic::new(DiagnosticKind::Surprise, text));
+            diagnostics.push(Diagnostic::new(DiagnosticKind::Warning, text));
         }
 
         if let Some((archived, system)) = archived.zip(self.plan.targets.get(SYSTEM))
@@ -148,7 +148,7 @@ impl ClusterSurvey<'_> {
         let Some(manifest) = self.current_manifest().filter(|_| self.as_of == AsOf::Latest) else {
             return false;
         };
-        match &absent.lack {
+        match &absent.cause {
             MissingCause::Files => {
                 let destination = archived.and_then(|it| it.destination_for(&absent.database));
                 let is_new = manifest.database(absent.id).is_none_or(|it| is_fresh(it.since_ms));
@@ -178,7 +178,7 @@ impl ClusterSurvey<'_> {
         archived: Option<&ArchivedSettings>,
         elsewhere: &BTreeSet<&str>,
     ) -> UnsavedDatabase {
-        let MissingDatabase { database: name, why, lack, .. } = absent;
+        let MissingDatabase { database: name, why, cause: lack, .. } = absent;
         let id = absent.id;
         let version_min = Some(self.last_known_version(id));
         let unsaved = |diagnostic| UnsavedDatabase {
@@ -190,10 +190,10 @@ impl ClusterSurvey<'_> {
             let text = format!("it is not restored, because {why}");
             UnsavedDatabase {
                 id: None,
-                ..unsaved(Diagnostic::about(name, DiagnosticKind::NotKept, text))
+                ..unsaved(Diagnostic::about(name, DiagnosticKind::NothingToRestore, text))
             }
         };
-        let lacking = || unsaved(Diagnostic::about(name, DiagnosticKind::Lacking, why));
+        let lacking = || unsaved(Diagnostic::about(name, DiagnosticKind::Unrestorable, why));
 
         let known = self.current_manifest().and_then(|manifest| manifest.database(id));
         if matches!(lack, MissingCause::Files) && known.is_some_and(|it| it.is_empty) {
@@ -235,7 +235,7 @@ impl ClusterSurvey<'_> {
                 UnsavedDatabase {
                     may_stay,
                     version_min,
-                    ..unsaved(Diagnostic::about(name, DiagnosticKind::Lacking, text))
+                    ..unsaved(Diagnostic::about(name, DiagnosticKind::Unrestorable, text))
                 }
             }
             _ => lacking(),

@@ -43,12 +43,12 @@ impl ClusterSurvey<'_> {
         read.ok()
     }
 
-    /// `passed_on` has the names that other databases have got since the end of the archives.
+    /// `forwarded` has the names that other databases have got since the end of the archives.
     pub(super) async fn add_settings(
         &self,
         source: &mut RestoreSource,
         archived: ArchivedSettings,
-        passed_on: BTreeSet<String>,
+        reassigned_names: BTreeSet<String>,
     ) {
         let Some(system) = self.plan.targets.get(SYSTEM) else { return };
         if self.request.args.past.as_of.is_none() {
@@ -56,18 +56,18 @@ impl ClusterSurvey<'_> {
                 source.keys = keys;
             }
             let text = format!("`--as-of latest` would bring back {SETTINGS} too");
-            return source.diagnostics.push(Diagnostic::new(DiagnosticKind::Remark, text));
+            return source.diagnostics.push(Diagnostic::new(DiagnosticKind::Info, text));
         }
 
         source.diagnostics.extend(self.check_write_to(&archived).await);
         if let Some(why) = system.timeline.why_stale().filter(|_| system.is_open_end()) {
             let text = format!("{SETTINGS} may be outdated, because {why}");
-            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Surprise, text));
+            source.diagnostics.push(Diagnostic::new(DiagnosticKind::Warning, text));
         }
         source.settings = Some(SavedSettings {
             keys: self.newest_keys(system, &archived).await,
             is_open_end: system.is_open_end(),
-            ambiguous_names: &self.ambiguous_names(&archived) | &passed_on,
+            ambiguous_names: &self.ambiguous_names(&archived) | &reassigned_names,
             archived,
         });
     }
@@ -139,7 +139,7 @@ impl ClusterSurvey<'_> {
         }
 
         let unsettled =
-            self.plan.missing.iter().filter(|it| matches!(it.lack, MissingCause::Choice(_)));
+            self.plan.missing.iter().filter(|it| matches!(it.cause, MissingCause::Choice(_)));
         let mut names: BTreeSet<String> = unsettled.map(|it| it.database.clone()).collect();
         for (name, VersionChoice { timeline, .. }) in self.targets() {
             let known_name = archived.archive_by_id(timeline.id()).map(|it| it.database.as_str());

@@ -25,7 +25,7 @@ use super::super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::super::source::{RestoreSource, SavedVersion, UnsavedDatabase};
 use super::{Inventories, newest_by_id};
 use crate::api::answers::ClusterIdentity;
-use crate::backup::history::past::list_readings;
+use crate::backup::history::past::print_alternatives;
 
 /// Largest difference between the clocks of two machines that counts as normal.
 const CLOCKS_APART_MAX: Duration = Duration::from_secs(600);
@@ -60,7 +60,7 @@ impl BackupCandidate {
     }
 
     /// True when this earlier backup is of another database that had the same name as that of `last`.
-    fn is_namesake_of(&self, last: &BackupCandidate) -> bool {
+    fn is_other_database_than(&self, last: &BackupCandidate) -> bool {
         match self.header.database_id.zip(last.header.database_id) {
             Some((own, of_last)) => own != of_last,
             // An old header has no id. But versions begin again in a new database.
@@ -77,7 +77,7 @@ pub(in crate::backup::restore) struct BackupCandidates {
     /// Position of each cluster's last backup in `all`.
     by_cluster: BTreeMap<String, usize>,
     /// Time and error of the newest backup with an unreadable header. It may be of any cluster.
-    unread: Option<(SystemTime, anyhow::Error)>,
+    unreadable: Option<(SystemTime, anyhow::Error)>,
 }
 
 fn describe(header: &Header) -> String {
@@ -102,12 +102,12 @@ impl BackupCandidates {
         let headers: Vec<&Header> = all.iter().map(|it| &it.header).collect();
         let by_cluster = newest_by_cluster(&headers);
         let is_empty = by_cluster.is_empty() && unread.is_none();
-        Ok((!is_empty).then_some(BackupCandidates { name, all, by_cluster, unread }))
+        Ok((!is_empty).then_some(BackupCandidates { name, all, by_cluster, unreadable: unread }))
     }
 
     /// Returns the error of an unreadable file that may be a later backup than `candidate`.
     pub fn damage_after(&self, candidate: &BackupCandidate) -> Option<&anyhow::Error> {
-        let (taken, error) = self.unread.as_ref()?;
+        let (taken, error) = self.unreadable.as_ref()?;
         (*taken >= candidate.backup.taken).then_some(error)
     }
 
@@ -124,7 +124,7 @@ impl BackupCandidates {
 
     /// Returns the newest backup of the first of `clusters` that has one, with any diagnostic.
     /// Fails if that file is probably not the wanted one.
-    fn take(
+    fn into_newest(
         mut self,
         clusters: &[String],
         lists: &Inventories,
@@ -133,7 +133,7 @@ impl BackupCandidates {
         let at = newest.next();
         let of_predecessor = newest.next();
         // An unreadable file may be the wanted one. Taking an older one would hide that.
-        if let Some((taken, error)) = self.unread.take()
+        if let Some((taken, error)) = self.unreadable.take()
             && at.is_none_or(|at| self.all[at].backup.taken <= taken)
         {
             return Err(error);
@@ -155,11 +155,11 @@ impl BackupCandidates {
         // Ignore earlier databases of this name that still exist under another one.
         let list = lists.covering(last.header.cluster_or_unnamed(), name.as_str());
         let lives = |it: &BackupCandidate| {
-            let id = it.header.database_id.filter(|_| it.is_namesake_of(last));
+            let id = it.header.database_id.filter(|_| it.is_other_database_than(last));
             list.zip(id).is_some_and(|(list, id)| list.by_id(id).is_some_and(|it| it.name != *of))
         };
         let earlier = Vec::from_iter(earlier.into_iter().filter(|it| !lives(it)));
-        let diagnostic = check_namesakes(&earlier, last, of_predecessor.map(|at| &self.all[at]))?;
+        let diagnostic = check_reused_name(&earlier, last, of_predecessor.map(|at| &self.all[at]))?;
         Ok(Some((self.all.swap_remove(at), diagnostic)))
     }
 }
@@ -179,13 +179,13 @@ fn check_order(earlier: &[&BackupCandidate], last: &BackupCandidate) -> Result<(
 
 /// Fails if the operator may want an earlier database of this name, which was dropped by mistake,
 /// or not restored from the cluster before.
-fn check_namesakes(
+fn check_reused_name(
     earlier: &[&BackupCandidate],
     last: &BackupCandidate,
     of_predecessor: Option<&BackupCandidate>,
 ) -> Result<Option<Diagnostic>> {
     let (namesakes, mut own): (Vec<&BackupCandidate>, Vec<&BackupCandidate>) =
-        earlier.iter().partition(|it| it.is_namesake_of(last));
+        earlier.iter().partition(|it| it.is_other_database_than(last));
     let Some(namesake) = namesakes.last().copied().or(of_predecessor) else { return Ok(None) };
     let taking = format!("taking {}, and not {}", last.describe(), namesake.describe());
     own.push(last);
@@ -194,13 +194,13 @@ fn check_namesakes(
     // the backups made soon after it.
     if own.iter().any(|it| it.header.is_imported) {
         let text = format!("an import or a restore has replaced this database: {taking}");
-        return Ok(Some(Diagnostic::new(DiagnosticKind::PassedTimeline, text)));
+        return Ok(Some(Diagnostic::new(DiagnosticKind::SkippedTimeline, text)));
     }
 
     // Only a rename gives an older database the name of a newer one.
     if !namesakes.is_empty() && last.header.database_id < namesake.header.database_id {
         let text = format!("a rename has replaced this database: {taking}");
-        return Ok(Some(Diagnostic::new(DiagnosticKind::PassedTimeline, text)));
+        return Ok(Some(Diagnostic::new(DiagnosticKind::SkippedTimeline, text)));
     }
 
     // Sizes and digests prove nothing. A client may have created all the tables again, and the
@@ -219,7 +219,7 @@ fn check_namesakes(
 
 /// True when `cluster` has no name, and has made all its backups after the last one of a cluster
 /// that is called `name`. After a second loss, the name alone would choose the state of the first.
-fn may_stand_for(
+fn may_have_replaced(
     cluster: &str,
     name: &str,
     newest: &BTreeMap<&str, &Header>,
@@ -232,7 +232,7 @@ fn may_stand_for(
 }
 
 /// True when no backup of `cluster` is past version 1, which a restore or a first migration gives.
-fn awaits_data(cluster: &str, all: &[BackupCandidates]) -> bool {
+fn is_unwritten(cluster: &str, all: &[BackupCandidates]) -> bool {
     let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
     headers.filter(|it| it.cluster_or_unnamed() == cluster).all(|it| it.version <= 1)
 }
@@ -247,10 +247,10 @@ fn find_successors<'a>(
         // A backup made with `--at` lacks the cluster's name and its predecessors.
         let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
         let own = headers.filter(|it| it.cluster_or_unnamed() == cluster);
-        let telling = own.filter(|it| it.cluster_name.is_some() || !it.restored_from.is_empty());
-        if let Some(Header { cluster_name, restored_from, .. }) = telling.max_by_key(|it| &it.taken)
+        let with_identity = own.filter(|it| it.cluster_name.is_some() || !it.restored_from.is_empty());
+        if let Some(Header { cluster_name, restored_from, .. }) = with_identity.max_by_key(|it| &it.taken)
         {
-            let (name, is_written) = (cluster_name.as_deref(), !awaits_data(cluster, all));
+            let (name, is_written) = (cluster_name.as_deref(), !is_unwritten(cluster, all));
             claims.push(SuccessorClaim { cluster, name, restored_from, is_written });
         }
     }
@@ -296,8 +296,8 @@ fn choose_clusters<'a>(
         let may_have_name = match own.filter(|own| own.cluster == *cluster) {
             // A backup made with `--at` lacks the cluster's name.
             Some(ClusterIdentity { name: Some(own), .. }) => name.is_none() && own == asked,
-            Some(_) if awaits_data(cluster, all) => false,
-            _ => may_stand_for(cluster, asked, newest, all),
+            Some(_) if is_unwritten(cluster, all) => false,
+            _ => may_have_replaced(cluster, asked, newest, all),
         };
         asked == *cluster || name == Some(asked) || may_have_name
     };
@@ -315,7 +315,7 @@ fn choose_clusters<'a>(
         }
         _ => format!("{archive} has backups of several clusters"),
     };
-    Err(list_readings(
+    Err(print_alternatives(
         AmbiguityError { why, options: newest.iter().map(option_for).collect() }.into(),
     ))
 }
@@ -397,7 +397,7 @@ pub(super) async fn choose(
     for other in newest.iter().filter(|(it, _)| !clusters.iter().any(|used| used == *it)) {
         let Alternative { flags, description } = option_for(other);
         let text = format!("passed over {flags}: {description}");
-        source.diagnostics.push(Diagnostic::new(DiagnosticKind::PassedCluster, text));
+        source.diagnostics.push(Diagnostic::new(DiagnosticKind::SkippedCluster, text));
     }
 
     let mut gone = find_gone(&all, &clusters, newest.get(cluster.as_str()).copied(), lists);
@@ -410,7 +410,7 @@ pub(super) async fn choose(
             continue;
         }
         let is_unnamed = asked.is_none() && candidates.has_only_unnamed();
-        match candidates.take(if is_unnamed { &unnamed } else { &clusters }, lists) {
+        match candidates.into_newest(if is_unnamed { &unnamed } else { &clusters }, lists) {
             Ok(Some((BackupCandidate { backup, header }, diagnostic))) => {
                 let saved = SavedVersion::of_listed(request.target_of(&name), &backup, &header);
                 source
@@ -419,7 +419,7 @@ pub(super) async fn choose(
             }
             Ok(None) => {
                 let text = format!("{name} is left out: it has no backup of {cluster}");
-                source.diagnostics.push(Diagnostic::new(DiagnosticKind::Stays, text));
+                source.diagnostics.push(Diagnostic::new(DiagnosticKind::LeftUnchanged, text));
             }
             Err(error) => {
                 source.unsaved.push(UnsavedDatabase::of(Diagnostic::of_error(name, &error)));

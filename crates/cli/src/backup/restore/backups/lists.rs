@@ -36,7 +36,7 @@ impl IndexedInventory {
 pub(in crate::backup::restore) struct Inventories {
     all: Vec<IndexedInventory>,
     /// The clusters with a list that cannot be read, and why.
-    unread: Vec<(String, anyhow::Error)>,
+    unreadable: Vec<(String, anyhow::Error)>,
 }
 
 impl Inventories {
@@ -51,7 +51,7 @@ impl Inventories {
                     let by_name = positions().map(|(at, it)| (it.name.clone(), at)).collect();
                     lists.all.push(IndexedInventory { inventory, by_id, by_name });
                 }
-                Err(error) => lists.unread.push((cluster, error)),
+                Err(error) => lists.unreadable.push((cluster, error)),
             }
         }
         lists.all.sort_by_key(|it| it.inventory.log_index);
@@ -105,7 +105,7 @@ impl Inventories {
         is_settled: impl Fn(&IndexedInventory, &InventoryEntry) -> bool,
     ) {
         let cluster = source.cluster.clone();
-        for (_, error) in self.unread.iter().filter(|(of, _)| *of == cluster) {
+        for (_, error) in self.unreadable.iter().filter(|(of, _)| *of == cluster) {
             let text =
                 format!("{error:#}, so databases may be missing (--allow-stale accepts that)");
             source.diagnostics.push(Diagnostic::about(

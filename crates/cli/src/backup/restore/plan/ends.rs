@@ -12,7 +12,7 @@ use super::RestorePlanner;
 pub(super) const NEWER: &str = "it is newer than all that this destination knows of its cluster";
 
 impl RestorePlanner<'_, '_> {
-    pub(super) fn judge_end(&self, saved: &SavedVersion) -> Option<Diagnostic> {
+    pub(super) fn diagnose_end(&self, saved: &SavedVersion) -> Option<Diagnostic> {
         let end = saved.end.filter(|_| !self.source.is_chosen)?;
         let name = &saved.name;
         let present = self.present(name.as_str());
@@ -21,9 +21,9 @@ impl RestorePlanner<'_, '_> {
             return Some(self.outdated(saved, NEWER));
         }
         if end == TimelineEnd::Dropped {
-            return self.judge_drop(saved, present?);
+            return self.diagnose_drop(saved, present?);
         }
-        if let Some(since) = self.what_followed(saved) {
+        if let Some(since) = self.evidence_of_later_commits(saved) {
             let last = saved.version;
             let why = format!(
                 "this archive lacks the last commits: it ends with version {last}, but {since}"
@@ -34,18 +34,18 @@ impl RestorePlanner<'_, '_> {
         if end == TimelineEnd::Off && self.request.is_one() && !self.is_missing(name.as_str()) {
             let why = format!("this is an outdated state of {name}, because its archive is off");
             return Some(Diagnostic {
-                kind: DiagnosticKind::ReplacesWithEnded,
+                kind: DiagnosticKind::ReplacesWithStale,
                 ..self.outdated(saved, &why)
             });
         }
         let is_successor =
-            matches!(self.running.relation, Relation::Recovered | Relation::Namesake);
-        let is_beside = is_successor && !self.replaces_original(saved);
-        (is_beside && self.request.destination.is_some()).then(|| {
+            matches!(self.running.relation, Relation::Recovered | Relation::SameName);
+        let keeps_original = is_successor && !self.replaces_original(saved);
+        (keeps_original && self.request.destination.is_some()).then(|| {
             // Only warn: the old data may be wanted, or the new cluster may have none yet.
             let text = "the running cluster has taken the place of the archived one. What it has \
                         written since is not in this timeline";
-            Diagnostic::new(DiagnosticKind::Surprise, text)
+            Diagnostic::new(DiagnosticKind::Warning, text)
         })
     }
 
@@ -62,9 +62,9 @@ impl RestorePlanner<'_, '_> {
     }
 
     /// Refuses to replace a later database with a dropped one, as when a restore is repeated.
-    fn judge_drop(&self, saved: &SavedVersion, present: &TargetDatabase) -> Option<Diagnostic> {
+    fn diagnose_drop(&self, saved: &SavedVersion, present: &TargetDatabase) -> Option<Diagnostic> {
         let is_related = self.request.is_one() && self.running.relation != Relation::Unrelated;
-        let has_other_data = !self.awaits_data(saved, present) && present.digest != saved.digest;
+        let has_other_data = !self.has_nothing_to_lose(saved, present) && present.digest != saved.digest;
         (is_related && self.has_own_name(saved) && has_other_data).then(|| {
             let name = &saved.name;
             let why = format!(
@@ -75,7 +75,7 @@ impl RestorePlanner<'_, '_> {
     }
 
     /// Returns the evidence that the database has, or may have, commits after the saved version.
-    fn what_followed(&self, saved: &SavedVersion) -> Option<String> {
+    fn evidence_of_later_commits(&self, saved: &SavedVersion) -> Option<String> {
         let running = self.running;
         let name = saved.name.as_str();
         let replaces_original = self.replaces_original(saved);
@@ -97,11 +97,11 @@ impl RestorePlanner<'_, '_> {
                     .then(|| format!("{live_name} has version {}", live.version))
             }
             // Versions prove nothing here. A recovery can lose some, and then use them again.
-            Relation::Recovered | Relation::Namesake => {
-                let awaits_data = running.relation == Relation::Namesake
-                    && self.present(name).is_some_and(|it| self.awaits_data(saved, it));
-                let has_gone_on = replaces_original && running.knows(name) && !awaits_data;
-                (has_gone_on && !is_current(name)).then(|| {
+            Relation::Recovered | Relation::SameName => {
+                let awaits_data = running.relation == Relation::SameName
+                    && self.present(name).is_some_and(|it| self.has_nothing_to_lose(saved, it));
+                let has_later_commits = replaces_original && running.knows(name) && !awaits_data;
+                (has_later_commits && !is_current(name)).then(|| {
                     format!(
                         "{name} has gone on in the running cluster, which does not archive it here"
                     )
@@ -127,18 +127,18 @@ impl RestorePlanner<'_, '_> {
     /// True if `present` has no data that a restore could lose, as in a new cluster. An import may
     /// have brought newer data than `saved` has. Earlier releases forget imports after a while, so
     /// a database with an archive counts as imported too.
-    fn awaits_data(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
+    fn has_nothing_to_lose(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
         let is_archived = self.running.archived.contains(saved.name.as_str());
         let has_other_data = present.is_imported && present.digest != saved.digest;
         present.version == 0
-            || present.awaits_data()
+            || present.has_no_data()
             || !(present.was_written() || is_archived || has_other_data)
     }
 
     pub(super) fn is_newer_than_destination(&self, present: &TargetDatabase) -> bool {
         let is_unknown = self.source.known_ids.as_ref().is_some_and(|it| !it.contains(&present.id));
         is_unknown
-            && !present.awaits_data()
+            && !present.has_no_data()
             && self.running.relation == Relation::Same
             && !self.source.is_chosen
     }
@@ -149,7 +149,7 @@ impl RestorePlanner<'_, '_> {
             _ if self.source.is_chosen => false,
             Relation::Unrelated => false,
             Relation::Same | Relation::Recovered => true,
-            Relation::Namesake => self.running.databases.values().any(TargetDatabase::was_written),
+            Relation::SameName => self.running.databases.values().any(TargetDatabase::was_written),
         }
     }
 }

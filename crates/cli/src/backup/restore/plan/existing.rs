@@ -20,7 +20,7 @@ impl<'a> RestorePlanner<'a, '_> {
     ) {
         let name = &saved.name;
         let only_missing = self.request.args.only_missing;
-        if self.is_back(saved, present) {
+        if self.is_already_restored(saved, present) {
             if present.was_written() && !only_missing {
                 let text = format!(
                     "{name} was restored before, and keeps what was written to it since \
@@ -30,22 +30,22 @@ impl<'a> RestorePlanner<'a, '_> {
             }
             plan.done.push(saved);
         } else if only_missing {
-            plan.diagnostics.extend(self.judge_kept(name.as_str(), saved.id));
+            plan.diagnostics.extend(self.diagnose_kept(name.as_str(), saved.id));
         } else {
             plan.diagnostics.push(self.exists(saved, present));
         }
     }
 
     /// True when an earlier attempt of this restore has imported the database.
-    pub(super) fn is_back(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
-        let is_same = present.mark.as_ref() == Some(&saved.mark);
+    pub(super) fn is_already_restored(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
+        let is_same = present.restore_key.as_ref() == Some(&saved.restore_key);
         !self.request.is_one() && is_same
     }
 
     fn exists(&self, saved: &SavedVersion, present: &TargetDatabase) -> Diagnostic {
         let or = match self.request.extent {
             RestoreExtent::One(_) => ", or --into with a free name",
-            _ if self.is_stray(saved.id, present) => ", or rename it",
+            _ if self.is_client_created(saved.id, present) => ", or rename it",
             RestoreExtent::Set(_) | RestoreExtent::All => {
                 ", or --only-missing to restore just those that do not exist"
             }
@@ -56,7 +56,7 @@ impl<'a> RestorePlanner<'a, '_> {
     }
 
     /// True when a client has created `present`: it is neither the saved `id` nor imported.
-    fn is_stray(&self, id: Option<DatabaseId>, present: &TargetDatabase) -> bool {
+    fn is_client_created(&self, id: Option<DatabaseId>, present: &TargetDatabase) -> bool {
         // An old backup has no id to compare.
         !self.is_original(id, present) && !present.is_imported && id.is_some()
     }
@@ -83,8 +83,8 @@ impl<'a> RestorePlanner<'a, '_> {
     }
 
     /// Reports a client-created database that `--only-missing` keeps instead of the saved `id`.
-    pub(super) fn judge_kept(&self, name: &str, id: Option<DatabaseId>) -> Option<Diagnostic> {
-        let present = self.present(name).filter(|it| self.is_stray(id, it))?;
+    pub(super) fn diagnose_kept(&self, name: &str, id: Option<DatabaseId>) -> Option<Diagnostic> {
+        let present = self.present(name).filter(|it| self.is_client_created(id, it))?;
         let takes_over = self.request.is_all()
             && !self.request.args.no_archives
             && !self.running.identity.continues(&self.source.cluster);
@@ -99,7 +99,7 @@ impl<'a> RestorePlanner<'a, '_> {
         let is_failure = takes_over || is_gated || present.has_rows != Some(true);
         Some(Diagnostic::about(
             name,
-            if is_failure { DiagnosticKind::Lacking } else { DiagnosticKind::Stays },
+            if is_failure { DiagnosticKind::Unrestorable } else { DiagnosticKind::LeftUnchanged },
             text,
         ))
     }

@@ -5,7 +5,7 @@ use super::super::diagnostics::{Diagnostic, DiagnosticKind};
 use super::super::running::TargetDatabase;
 use super::super::source::{SavedVersion, TimelineEnd};
 use super::RestorePlanner;
-use crate::data::sets::some_of;
+use crate::data::sets::join_truncated;
 
 impl RestorePlanner<'_, '_> {
     pub(super) fn check_grants(&self, steps: &[&SavedVersion]) -> Vec<Diagnostic> {
@@ -16,15 +16,15 @@ impl RestorePlanner<'_, '_> {
             if present.is_some_and(|it| self.is_same_tenant(saved, it)) {
                 continue;
             }
-            let is_missing = present.is_none_or(TargetDatabase::awaits_data);
-            let names = if is_missing && self.is_new(saved) { &mut imported } else { &mut others };
+            let is_missing = present.is_none_or(TargetDatabase::has_no_data);
+            let names = if is_missing && self.is_restore_unfinished(saved) { &mut imported } else { &mut others };
             names.push(saved.name.to_string());
         }
 
         let mut diagnostics = Vec::new();
         if !imported.is_empty() {
             let text =
-                format!("the tokens and roles of {} reach the restored rows", some_of(&imported));
+                format!("the tokens and roles of {} reach the restored rows", join_truncated(&imported));
             diagnostics.push(Diagnostic::new(DiagnosticKind::GrantsOfNewCluster, text));
         }
         if !others.is_empty() {
@@ -32,7 +32,7 @@ impl RestorePlanner<'_, '_> {
                 "these databases may not be the saved ones of their names, as after a rename, a \
                  drop or an import: {}. Their tokens and roles would reach the restored rows. If \
                  those are another customer's, revoke them. If not, give --keep-tokens",
-                some_of(&others)
+                join_truncated(&others)
             );
             diagnostics.push(Diagnostic::new(DiagnosticKind::GrantsOfOthers, text));
         }
@@ -41,7 +41,7 @@ impl RestorePlanner<'_, '_> {
 
     /// True while the restore of `saved`'s cluster into another is incomplete, so the tokens here
     /// are the saved cluster's. Otherwise a drop has removed those, and the present ones are newer.
-    fn is_new(&self, saved: &SavedVersion) -> bool {
+    fn is_restore_unfinished(&self, saved: &SavedVersion) -> bool {
         let identity = &self.running.identity;
         let cluster = saved.cluster.as_deref().unwrap_or_default();
         let mut predecessors = identity.restored_from.iter();
@@ -55,8 +55,8 @@ impl RestorePlanner<'_, '_> {
             self.running.identity.continues(cluster) && id == Some(present.id)
         };
         let first = saved.lineage.as_deref().and_then(|it| it.split_once('-'));
-        // A copy under another name has no lineage, but its `mark` begins with `CLUSTER-ID`.
-        let copied = present.mark.as_deref().map(|it| it.split(['-', '@']).take(2));
+        // A copy under another name has no lineage, but its `restore_key` begins with `CLUSTER-ID`.
+        let copied = present.restore_key.as_deref().map(|it| it.split(['-', '@']).take(2));
         let own = saved.cluster.as_deref().zip(saved.id.map(|id| id.to_string()));
 
         saved.cluster.as_deref().is_some_and(|cluster| is_present(cluster, saved.id))
@@ -88,7 +88,7 @@ impl RestorePlanner<'_, '_> {
                 ));
                 break;
             }
-            if request.args.past.as_of.is_none() && !running.set_roles.reach(name.as_str()) {
+            if request.args.past.as_of.is_none() && !running.set_roles.apply_to(name.as_str()) {
                 notes.push(format!(
                     "a backup has no roles, and only roles on all databases reach {name}: see \
                      `quire user import`, or --with-tokens after a drop"
@@ -96,6 +96,6 @@ impl RestorePlanner<'_, '_> {
                 break;
             }
         }
-        notes.into_iter().map(|text| Diagnostic::new(DiagnosticKind::Remark, text)).collect()
+        notes.into_iter().map(|text| Diagnostic::new(DiagnosticKind::Info, text)).collect()
     }
 }

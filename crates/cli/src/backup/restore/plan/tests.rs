@@ -83,7 +83,7 @@ fn a_repeated_restore_goes_on_where_it_was() {
     let restored = |version| TargetDatabase {
         id: 9,
         version,
-        mark: Some(saved("t_a").mark),
+        restore_key: Some(saved("t_a").restore_key),
         ..TargetDatabase::default()
     };
     assert_eq!(outcome("--all destination", &source, &own_cluster([("t_a", restored(1))])), "t_b");
@@ -135,10 +135,10 @@ fn the_end_of_an_archive_sets_no_later_database_back() {
 fn only_data_that_was_meant_to_be_kept_fails_a_restore() {
     let all = "--all destination --as-of latest";
     for (kind, words, expected) in [
-        (DiagnosticKind::NotKept, all, "shop; NotKept Note"),
+        (DiagnosticKind::NothingToRestore, all, "shop; NotKept Note"),
         (DiagnosticKind::Unarchived, all, "shop; Unarchived Fail"),
         (DiagnosticKind::Unarchived, &format!("{all} --allow-unarchived"), "shop; Unarchived Note"),
-        (DiagnosticKind::Lacking, &format!("{all} --allow-unarchived"), "shop; Lacking Fail"),
+        (DiagnosticKind::Unrestorable, &format!("{all} --allow-unarchived"), "shop; Lacking Fail"),
     ] {
         let mut source = source([saved("shop")]);
         source.unsaved.push(UnsavedDatabase::of(Diagnostic::about("cache", kind, "")));

@@ -13,7 +13,7 @@ use super::table::{CsvFile, NOTES_MAX, RecordVisitor};
 use crate::data::files::field::{self, NULL, Notation};
 use crate::data::files::remarks::{self, Example, FileFinding, Remarks};
 use crate::data::files::values::numbers::{self, Decimal};
-use crate::data::files::values::{dates, is_data, is_placeholder};
+use crate::data::files::values::{dates, is_number_or_date, is_placeholder};
 
 /// A longer file is no spreadsheet report, so summing stops after this many rows.
 const ROWS_MAX: u64 = 100_000;
@@ -64,7 +64,7 @@ pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &SumCompariso
     // A bank writes its closing balance in place of a date.
     let replaces_date = is_word(fields[0]) && dates::is_date(above.trim());
     row.numbers > 0
-        && (fields.iter().any(has_label) || has_weak_label || replaces_date || row.has_only_sums())
+        && (fields.iter().any(has_label) || has_weak_label || replaces_date || row.suggests_totals())
 }
 
 fn is_word(text: &str) -> bool {
@@ -95,7 +95,7 @@ pub(super) fn begins_notes(text: &str, above: &str, width: usize) -> bool {
     let is_sentence = is_prose(text) || text.split_whitespace().count() > 2;
     let is_note = has_label
         || text.starts_with(['©', '#'])
-        || is_sentence && is_data(above.trim()) && !is_data(text);
+        || is_sentence && is_number_or_date(above.trim()) && !is_number_or_date(text);
     is_end_text(text) || width > 1 && is_note
 }
 
@@ -178,7 +178,7 @@ impl SumComparison {
     }
 
     /// True when the numbers alone suggest totals. A short table needs a second sign for that.
-    fn has_only_sums(&self) -> bool {
+    fn suggests_totals(&self) -> bool {
         let is_long =
             self.terms >= TERMS_MIN || self.terms > 1 && (self.sums > 1 || self.lacks_label);
         let has_room_for_label = self.words == 1 || self.words == 0 && self.lacks_label;
@@ -210,7 +210,7 @@ pub(super) struct Footer {
 }
 
 /// True when a row is data, whatever it looks like. sqlite3's `.import` stores all rows.
-fn is_marked(file: &CsvFile, record: &CsvRecord) -> bool {
+fn is_marked_as_data(file: &CsvFile, record: &CsvRecord) -> bool {
     let is_mark = |at: usize| {
         let (text, is_quoted) = record.field(at);
         let is_literal = !is_quoted && field::literal(text).is_some();
@@ -229,15 +229,15 @@ impl Footer {
     }
 
     #[inline]
-    pub(super) fn takes_for_note(&self, file: &CsvFile, record: &CsvRecord) -> bool {
-        if record.used_width() != 1 || self.notes.len() == NOTES_MAX || is_marked(file, record) {
+    pub(super) fn is_footnote(&self, file: &CsvFile, record: &CsvRecord) -> bool {
+        if record.used_width() != 1 || self.notes.len() == NOTES_MAX || is_marked_as_data(file, record) {
             return false;
         }
         let text = record.field(0).0;
         let Some(above) = &self.above else { return is_end_text(text) };
         // A line with all its separators may be a data row with empty fields.
         let is_no_row = record.width() < file.width_min || is_prose(text);
-        let is_apart = self.has_gap && !self.is_sparse && is_no_row && !is_data(text.trim());
+        let is_apart = self.has_gap && !self.is_sparse && is_no_row && !is_number_or_date(text.trim());
         let is_below = is_apart || self.totals.is_some() || !self.notes.is_empty();
         is_below && file.width > 1 || begins_notes(text, above, file.width)
     }
@@ -252,23 +252,23 @@ impl Footer {
         visit: RecordVisitor<'_>,
     ) -> Result<()> {
         self.last_line = record.line;
-        if self.takes_for_note(file, record) {
+        if self.is_footnote(file, record) {
             self.notes.push(record.clone());
             return Ok(());
         }
-        self.release(file, remarks, visit)?;
+        self.flush_as_data(file, remarks, visit)?;
 
         let row = self.sums.add(record.texts());
         let first = record.field(0).0;
         let above = self.above.as_deref().unwrap_or_default();
         let is_alone = record.used_width() == 1 && file.width > 1;
-        let is_odd = !first.contains(char::is_numeric) && (is_alone || is_data(above));
+        let is_odd = !first.contains(char::is_numeric) && (is_alone || is_number_or_date(above));
         let is_apart = self.has_gap && !self.is_sparse && is_odd;
-        let is_open = (is_apart || may_have_totals([first, record.field(1).0], above, &row))
-            && !is_marked(file, record)
+        let may_be_footer = (is_apart || may_have_totals([first, record.field(1).0], above, &row))
+            && !is_marked_as_data(file, record)
             && !file.options.accepts(remarks::TOTALS);
         // Only the first value can be the label: an id before it may be a sum of ids by chance.
-        let label: Vec<&str> = record.filled().take(usize::from(is_open)).flat_map(words).collect();
+        let label: Vec<&str> = record.non_blank().take(usize::from(may_be_footer)).flat_map(words).collect();
         let has_label = label.iter().any(|word| is_label(word));
         let has_sums = if label.len() == 1 { row.has_sums() } else { row.has_long_sums() };
 
@@ -287,7 +287,7 @@ impl Footer {
         // With only one of the two, it is visited. The file is refused unless a plain row follows.
         let is_near = |first_row: &mut Example| record.line < first_row.line + BALANCES_MAX;
         let earlier = self.ambiguous.take_if(is_near);
-        let is_ambiguous = is_open && self.above.is_some() && !self.has_label;
+        let is_ambiguous = may_be_footer && self.above.is_some() && !self.has_label;
         self.ambiguous =
             is_ambiguous.then(|| earlier.unwrap_or(Example::new(record.line, &record.shown())));
         self.has_label |= has_label;
@@ -306,7 +306,7 @@ impl Footer {
 
     /// Passes the buffered rows to `visit`, because more data follows them.
     #[inline]
-    fn release(
+    fn flush_as_data(
         &mut self,
         file: &CsvFile,
         remarks: &mut Remarks,

@@ -10,7 +10,7 @@ use super::table::CsvFile;
 use crate::data::files::column::{self, COLUMNS_MAX, Column, ColumnFinder};
 use crate::data::files::field::{Notation, RawField};
 use crate::data::files::remarks::excerpt;
-use crate::data::files::values::is_data;
+use crate::data::files::values::is_number_or_date;
 
 pub(crate) struct CsvHeader<'a> {
     file: &'a CsvFile,
@@ -20,7 +20,7 @@ pub(crate) struct CsvHeader<'a> {
     /// True when the file or the user names the fields.
     has_names: bool,
     /// True when all the table's columns have generated names: `c1`, `c2` and so on.
-    has_invented_names: bool,
+    has_generated_names: bool,
     /// The name of each field as it is given. It may be empty.
     given: Vec<String>,
     /// The name of each field for a new table, and for `--ignore`.
@@ -45,7 +45,7 @@ impl<'a> CsvHeader<'a> {
         given.resize(*width, String::new());
 
         let new_name = |(at, name): (usize, &String)| match name.trim() {
-            "" => invented_name(at),
+            "" => generated_name(at),
             name => name.to_owned(),
         };
         let mut names: Vec<String> = given.iter().enumerate().map(new_name).collect();
@@ -61,14 +61,14 @@ impl<'a> CsvHeader<'a> {
             number_repeated(&mut names, stays);
         }
 
-        let is_invented = |column: &Column| (0..*width).any(|at| column.name == invented_name(at));
-        let has_invented_names = table.iter().all(is_invented);
-        Ok(CsvHeader { file, table, finder, has_names, has_invented_names, given, names })
+        let is_invented = |column: &Column| (0..*width).any(|at| column.name == generated_name(at));
+        let has_generated_names = table.iter().all(is_invented);
+        Ok(CsvHeader { file, table, finder, has_names, has_generated_names, given, names })
     }
 
     fn by_name(&self, at: usize) -> Option<usize> {
         let CsvHeader { finder, given, names, .. } = self;
-        if !self.has_names && !self.has_invented_names {
+        if !self.has_names && !self.has_generated_names {
             return None;
         }
         let is_renamed = given[at].trim() != names[at];
@@ -78,11 +78,11 @@ impl<'a> CsvHeader<'a> {
     }
 
     /// Returns the unnamed fields, which are dropped if always empty. Spreadsheets add them.
-    pub(crate) fn spare_fields(&self) -> Vec<usize> {
+    pub(crate) fn unnamed_fields(&self) -> Vec<usize> {
         let is_needed = |at: usize| {
             // Without a header, fields map to columns by position, so none may be dropped.
             let is_by_position =
-                !self.has_names && !self.has_invented_names && at < self.table.len();
+                !self.has_names && !self.has_generated_names && at < self.table.len();
             self.by_name(at).is_some() || is_by_position || !self.has_names && self.table.is_empty()
         };
         (0..self.file.width)
@@ -106,7 +106,7 @@ impl<'a> CsvHeader<'a> {
         ensure!(!fields.is_empty() || first.width() == 0, "the file has no column to store");
 
         let has_all_columns = fields.len() == table.len();
-        let is_nameless = !has_names && !self.has_invented_names;
+        let is_nameless = !has_names && !self.has_generated_names;
         let may_go_by_position = options.columns.is_empty() && (options.header || is_nameless);
         let mut columns = Vec::new();
         let mut taken = HashSet::new();
@@ -115,10 +115,10 @@ impl<'a> CsvHeader<'a> {
             let column = match self.by_name(at).or(by_position) {
                 Some(found) => Column { default: None, ..options.retyped(&table[found])? },
                 None if table.is_empty() => options.new_column(&names[at]),
-                None => bail!(self.unknown(at, has_all_columns)),
+                None => bail!(self.describe_unknown(at, has_all_columns)),
             };
             if !taken.insert(column.name.to_ascii_lowercase()) {
-                bail!(self.twice(&column.name));
+                bail!(self.describe_duplicate(&column.name));
             }
             columns.push(column);
         }
@@ -126,11 +126,11 @@ impl<'a> CsvHeader<'a> {
     }
 
     /// Describes a field that has no column in the table.
-    fn unknown(&self, at: usize, has_all_columns: bool) -> String {
+    fn describe_unknown(&self, at: usize, has_all_columns: bool) -> String {
         let CsvFile { options, first, .. } = self.file;
         let name = excerpt(&self.names[at]);
         let columns = column::names(self.table);
-        if !self.has_names && self.has_invented_names {
+        if !self.has_names && self.has_generated_names {
             let name = &self.names[at];
             return format!(
                 "the table has no column {name} for the values of field {}: add it with ALTER TABLE, \
@@ -161,7 +161,7 @@ impl<'a> CsvHeader<'a> {
         )
     }
 
-    fn twice(&self, name: &str) -> String {
+    fn describe_duplicate(&self, name: &str) -> String {
         let CsvFile { options, first, .. } = self.file;
         if !options.columns.is_empty() {
             return format!("--columns names the column {name} twice");
@@ -173,7 +173,7 @@ impl<'a> CsvHeader<'a> {
     }
 }
 
-fn invented_name(at: usize) -> String {
+fn generated_name(at: usize) -> String {
     format!("c{}", at + 1)
 }
 
@@ -194,7 +194,7 @@ fn number_repeated(names: &mut [String], stays: impl Fn(usize) -> bool) {
 /// True when a field has the text of a header's field, in any letter case. Concatenated files
 /// repeat their header, with its byte order mark.
 #[inline]
-pub(super) fn repeats(field: &str, name: &str) -> bool {
+pub(super) fn matches_name(field: &str, name: &str) -> bool {
     // Each row is compared with the header, and most differ at once.
     let initial = |text: &str| text.bytes().next().filter(u8::is_ascii_alphanumeric);
     if initial(field).zip(initial(name)).is_some_and(|(a, b)| !a.eq_ignore_ascii_case(&b)) {
@@ -210,7 +210,7 @@ pub(super) fn repeats(field: &str, name: &str) -> bool {
 
 /// Counts the header names that are words. With two or more, a row that repeats them is skipped.
 pub(super) fn count_words<'a>(names: impl Iterator<Item = &'a str>) -> usize {
-    names.filter(|name| name.contains(char::is_alphabetic) && !is_data(name.trim())).count()
+    names.filter(|name| name.contains(char::is_alphabetic) && !is_number_or_date(name.trim())).count()
 }
 
 /// True for a name that a header can have without quotes.

@@ -6,14 +6,14 @@ use anyhow::{Result, bail};
 
 use quire_base::sql::lexer::is_any;
 
-use super::header::repeats;
+use super::header::matches_name;
 use super::records::{CsvRecord, CsvRecords};
 use crate::data::files::column::{Column, ColumnFinder};
 use crate::data::files::field::NULL;
 use crate::data::files::plan::Options;
 use crate::data::files::remarks::{self, Remark, excerpt};
 use crate::data::files::values::numbers::{self, Decimal};
-use crate::data::files::values::{dates, is_data, is_placeholder};
+use crate::data::files::values::{dates, is_number_or_date, is_placeholder};
 
 pub(crate) const SEPARATORS: [u8; 4] = *b",\t;|";
 
@@ -104,13 +104,13 @@ fn choose(mut samples: Vec<RowSample<'_>>) -> Result<RowSample<'_>> {
     let tests: [fn(&RowSample<'_>) -> usize; 9] = [
         |it| (it.separator == b',' || it.splits()).into(),
         |it| it.begins_with_exact_names().into(),
-        |it| it.rows.iter().take(TITLE_ROWS_MAX).map(|row| it.named(row)).max().unwrap_or(0),
+        |it| it.rows.iter().take(TITLE_ROWS_MAX).map(|row| it.count_column_names(row)).max().unwrap_or(0),
         |it| (it.width == it.table.len()).into(),
         |it| it.splits().into(),
         |it| it.rows.iter().filter(|row| row.width() == it.width.max(2)).count(),
         |it| it.texts().all(|text| !text.contains('"')).into(),
         |it| (it.separator == b'\t' || it.separator != b',' && it.has_decimal_commas()).into(),
-        |it| it.texts().filter(|text| is_data(text)).count(),
+        |it| it.texts().filter(|text| is_number_or_date(text)).count(),
     ];
     for test in tests {
         let best = samples.iter().map(test).max();
@@ -125,13 +125,13 @@ fn choose(mut samples: Vec<RowSample<'_>>) -> Result<RowSample<'_>> {
 
 /// True when a row ends with numbers or dates in order, and has no others: `size,36,38,40`.
 fn ends_with_series(row: &CsvRecord, next: &CsvRecord) -> bool {
-    let series: Vec<&str> = row.filled().skip_while(|text| !is_data(text)).collect();
+    let series: Vec<&str> = row.non_blank().skip_while(|text| !is_number_or_date(text)).collect();
     if series.len() < 2 {
         return false;
     }
     if series.iter().all(|text| dates::is_date(text)) {
         // Two dates may be the start and the end of something.
-        return series.len() > 2 || !next.filled().any(dates::is_date);
+        return series.len() > 2 || !next.non_blank().any(dates::is_date);
     }
 
     let parse = |text: &&str| text.replacen(',', ".", 1).parse::<f64>().ok();
@@ -143,7 +143,7 @@ fn ends_with_series(row: &CsvRecord, next: &CsvRecord) -> bool {
     // in `0,1,2`, or else follow a label and lie close together.
     let step = numbers[1] - numbers[0];
     let is_even = numbers.windows(2).all(|pair| pair[1] - pair[0] == step);
-    let has_label = row.filled().count() > series.len();
+    let has_label = row.non_blank().count() > series.len();
     let is_rising = numbers.is_sorted_by(|a, b| a < b);
     match numbers[..] {
         [first, _] if !has_label => first == 0.0 && step == 1.0,
@@ -158,9 +158,9 @@ fn is_year(text: &str) -> bool {
 }
 
 /// True for a row such as `Product,2024`: its only numbers are years, with no year below them.
-fn has_own_years(row: &CsvRecord, others: &[CsvRecord]) -> bool {
+fn has_year_headings(row: &CsvRecord, others: &[CsvRecord]) -> bool {
     let has_year = |row: &CsvRecord, at: usize| is_year(row.field(at).0.trim());
-    let mut data = (0..row.width()).filter(|at| is_data(row.field(*at).0.trim())).peekable();
+    let mut data = (0..row.width()).filter(|at| is_number_or_date(row.field(*at).0.trim())).peekable();
     data.peek().is_some()
         && data.all(|at| has_year(row, at) && !others.iter().any(|other| has_year(other, at)))
 }
@@ -217,7 +217,7 @@ impl<'a> RowSample<'a> {
     }
 
     fn texts(&self) -> impl Iterator<Item = &str> {
-        self.rows.iter().flat_map(CsvRecord::filled)
+        self.rows.iter().flat_map(CsvRecord::non_blank)
     }
 
     fn begins_with_exact_names(&self) -> bool {
@@ -229,7 +229,7 @@ impl<'a> RowSample<'a> {
     }
 
     fn has_decimal_commas(&self) -> bool {
-        self.texts().filter(|text| text.contains(',')).all(is_data)
+        self.texts().filter(|text| text.contains(',')).all(is_number_or_date)
     }
 
     /// True when each row from `first` on may be one number, as in `2,75`.
@@ -243,7 +243,7 @@ impl<'a> RowSample<'a> {
     }
 
     /// Counts the fields that name a column of the table.
-    fn named(&self, row: &CsvRecord) -> usize {
+    fn count_column_names(&self, row: &CsvRecord) -> usize {
         let is_name = |text: &str| self.finder.find(text).is_some();
         let fields =
             (0..row.width()).map(|at| row.field(at)).filter(|field| *field != (NULL, false));
@@ -257,16 +257,16 @@ impl<'a> RowSample<'a> {
     }
 
     /// True when a field has a word in row `at`, and numbers or dates in most rows below.
-    fn heads_data(&self, at: usize, field: usize) -> bool {
+    fn is_above_data(&self, at: usize, field: usize) -> bool {
         let name = self.rows.get(at).map_or("", |row| row.field(field).0.trim());
         let is_missing = name.is_empty() || name == NULL || is_placeholder(name);
-        !is_missing && !is_data(name) && self.has_data_below(at, field)
+        !is_missing && !is_number_or_date(name) && self.has_data_below(at, field)
     }
 
     fn has_data_below(&self, at: usize, field: usize) -> bool {
         let texts = self.rows.iter().skip(at + 1).map(|row| row.field(field).0.trim());
         let votes =
-            texts.filter(|text| !text.is_empty()).map(|it| if is_data(it) { 1 } else { -1 });
+            texts.filter(|text| !text.is_empty()).map(|it| if is_number_or_date(it) { 1 } else { -1 });
         votes.sum::<i32>() > 0
     }
 
@@ -276,17 +276,17 @@ impl<'a> RowSample<'a> {
         let Some((first, others)) = self.rows.split_first() else { return false };
         let has_index = |row: &CsvRecord| !row.field(0).0.is_empty();
         !has_index(first)
-            && first.filled().count() + 1 == self.width
+            && first.non_blank().count() + 1 == self.width
             && others.iter().all(has_index)
     }
 
     /// True when the first row has only words, and all other rows end with extra, empty fields.
-    fn has_spare_fields(&self) -> bool {
+    fn has_trailing_separators(&self) -> bool {
         let Some((first, others)) = self.rows.split_first() else { return false };
-        let is_full = first.width() > 1 && first.filled().count() == first.width();
+        let is_full = first.width() > 1 && first.non_blank().count() == first.width();
         let is_spare =
             |row: &CsvRecord| row.width() > first.width() && row.used_width() <= first.width();
-        is_full && !first.filled().any(is_data) && !others.is_empty() && others.iter().all(is_spare)
+        is_full && !first.non_blank().any(is_number_or_date) && !others.is_empty() && others.iter().all(is_spare)
     }
 
     /// Returns row `at` if it looks like units: it has only words, mostly above numbers or dates.
@@ -300,15 +300,15 @@ impl<'a> RowSample<'a> {
             !word.is_empty()
                 && !is_placeholder(word)
                 && values.peek().is_some()
-                && values.all(is_data)
+                && values.all(is_number_or_date)
         };
         // A code such as `12a` has a digit first, and a unit such as `m2` has not.
         let is_value = |text: &str| {
-            is_data(text) || text.starts_with(|c: char| c.is_ascii_digit() || c == '<')
+            is_number_or_date(text) || text.starts_with(|c: char| c.is_ascii_digit() || c == '<')
         };
         let units = (0..row.width()).filter(is_unit).count();
-        let words = row.filled().filter(|word| !is_placeholder(word)).count();
-        let is_like_units = row.width() > 1 && 2 * units > words && !row.filled().any(is_value);
+        let words = row.non_blank().filter(|word| !is_placeholder(word)).count();
+        let is_like_units = row.width() > 1 && 2 * units > words && !row.non_blank().any(is_value);
         (is_like_units && !row.is_ruler()).then(|| row.clone())
     }
 
@@ -317,51 +317,51 @@ impl<'a> RowSample<'a> {
         let (first, others) = self.rows.get(at..)?.split_first()?;
         if !has_header {
             let is_like_header =
-                ends_with_series(first, others.first()?) || has_own_years(first, others);
+                ends_with_series(first, others.first()?) || has_year_headings(first, others);
             return is_like_header.then_some(remarks::NO_HEADER);
         }
 
         // A column name seldom recurs as a value, unless the whole header is repeated.
         let repeats_a_name = |row: &CsvRecord| {
             let pairs = first.texts().zip(row.texts()).filter(|(name, _)| !name.trim().is_empty());
-            let same = pairs.filter(|(name, text)| repeats(text, name)).count();
-            same > 0 && same < first.filled().count()
+            let same = pairs.filter(|(name, text)| matches_name(text, name)).count();
+            same > 0 && same < first.non_blank().count()
         };
         // A placeholder such as `NA`, or `<5`, can replace a number, so it proves no header.
         let is_missing = |field: usize| {
             let text = first.field(field).0.trim();
-            text.is_empty() || is_placeholder(text) || is_data(text.trim_start_matches(['<', '>']))
+            text.is_empty() || is_placeholder(text) || is_number_or_date(text.trim_start_matches(['<', '>']))
         };
-        let heads_data = || (0..first.width()).any(|it| !is_missing(it) && self.heads_data(at, it));
+        let is_above_data = || (0..first.width()).any(|it| !is_missing(it) && self.is_above_data(at, it));
         // `--columns` may rename a header, or name the columns of a file without one. A value can
         // be the name of its column, as in `1001,Paid,19.99`.
-        if !options.columns.is_empty() && self.named(first) < first.filled().count() {
-            return (first.filled().any(is_data) || !heads_data()).then_some(remarks::HEADER);
+        if !options.columns.is_empty() && self.count_column_names(first) < first.non_blank().count() {
+            return (first.non_blank().any(is_number_or_date) || !is_above_data()).then_some(remarks::HEADER);
         }
 
         // The index of a data frame has no name either.
         let first_named = usize::from(self.begins_with_index());
         let lacks_a_value =
             (first_named..first.width()).any(|it| is_missing(it) && self.has_data_below(at, it));
-        let has_null = first.filled().any(|name| name == NULL || options.means_null(name, ""));
+        let has_null = first.non_blank().any(|name| name == NULL || options.means_null(name, ""));
         let is_like_data = others.iter().any(repeats_a_name)
             || lacks_a_value
-            || first.filled().any(is_placeholder)
+            || first.non_blank().any(is_placeholder)
             || (0..first.width()).any(|field| is_like_values(first, others, field));
 
         let is_unproven = self.table.is_empty() && !options.as_sqlite3;
-        (is_unproven && (has_null || is_like_data && !heads_data())).then_some(remarks::HEADER)
+        (is_unproven && (has_null || is_like_data && !is_above_data())).then_some(remarks::HEADER)
     }
 
     /// Counts the title rows above the header. A title row fills at most half of the columns.
     fn titles(&self, options: &Options) -> Result<usize> {
         let usual = self.rows.iter().filter(|row| row.width() == self.width);
-        let filled = usual.map(|row| row.filled().count()).max().unwrap_or(0);
+        let filled = usual.map(|row| row.non_blank().count()).max().unwrap_or(0);
         let is_full =
-            |row: &CsvRecord| row.width() == self.width && 2 * row.filled().count() > filled;
+            |row: &CsvRecord| row.width() == self.width && 2 * row.non_blank().count() > filled;
         let top = &self.rows[..self.rows.len().min(TITLE_ROWS_MAX)];
         let Some(at) = top.iter().position(is_full) else { return Ok(0) };
-        if self.named(&top[0]) == self.width || self.begins_with_index() || self.has_spare_fields()
+        if self.count_column_names(&top[0]) == self.width || self.begins_with_index() || self.has_trailing_separators()
         {
             return Ok(0);
         }
@@ -375,11 +375,11 @@ impl<'a> RowSample<'a> {
                 line - 1
             )
         };
-        let has_words = |at: usize| is_full(&top[at]) && !top[at].filled().any(is_data);
-        let heads_data = |at: usize| (0..self.width).any(|field| self.heads_data(at, field));
+        let has_words = |at: usize| is_full(&top[at]) && !top[at].non_blank().any(is_number_or_date);
+        let is_above_data = |at: usize| (0..self.width).any(|field| self.is_above_data(at, field));
         let follows_gap = |at: usize| at > 0 && top[at].line > top[at - 1].line + 1;
-        let is_named = |at: usize| filled > 1 && self.named(&top[at]) >= filled;
-        let is_header = |at: &usize| is_named(*at) || has_words(*at) && heads_data(*at);
+        let is_named = |at: usize| filled > 1 && self.count_column_names(&top[at]) >= filled;
+        let is_header = |at: &usize| is_named(*at) || has_words(*at) && is_above_data(*at);
 
         // A line such as `Exported,2026-01-31` is as full as a row of a narrow table.
         if let Some(later) = (at..top.len()).find(is_header).filter(|later| *later > at)
@@ -389,7 +389,7 @@ impl<'a> RowSample<'a> {
         }
 
         // A row with more values may be a header that lacks one column, so it is no title.
-        let is_short = top[..at].iter().all(|row| row.filled().count() <= (filled / 2).max(2));
+        let is_short = top[..at].iter().all(|row| row.non_blank().count() <= (filled / 2).max(2));
         let is_comment = top[0].field(0).0.starts_with('#');
         // Several rows with several fields may be data.
         let is_table = top[..at].iter().filter(|row| row.width() > 1).count() > 1 && !is_comment;
@@ -410,7 +410,7 @@ impl<'a> RowSample<'a> {
                 && top[0].field(self.width - 1) == ("", false)
                 && top
                     .get(1)
-                    .is_some_and(|next| next.filled().count() > top[0].filled().count())
+                    .is_some_and(|next| next.non_blank().count() > top[0].non_blank().count())
                 && has_words(1) =>
             {
                 ambiguity(1)
@@ -418,33 +418,33 @@ impl<'a> RowSample<'a> {
             0 => Ok(0),
             _ if is_table
                 && has_words(at)
-                && (is_named(at) || heads_data(at) || follows_gap(at)) =>
+                && (is_named(at) || is_above_data(at) || follows_gap(at)) =>
             {
                 ambiguity(at)
             }
             _ if is_named(at) => Ok(at),
             _ if !has_words(at) || !is_short => Ok(0),
-            _ if !self.table.is_empty() => Ok(if self.named(&top[at]) > 1 { at } else { 0 }),
-            _ if heads_data(at) || follows_gap(at) || is_comment => Ok(at),
-            _ if top[0].width() != self.width && top[0].filled().count() > 1 => Ok(0),
+            _ if !self.table.is_empty() => Ok(if self.count_column_names(&top[at]) > 1 { at } else { 0 }),
+            _ if is_above_data(at) || follows_gap(at) || is_comment => Ok(at),
+            _ if top[0].width() != self.width && top[0].non_blank().count() > 1 => Ok(0),
             _ => ambiguity(at),
         }
     }
 
     fn is_header(&self, at: usize, options: &Options) -> Result<bool> {
         let Some(row) = self.rows.get(at) else { return Ok(self.table.is_empty()) };
-        let mut data = row.filled().filter(|text| is_data(text)).peekable();
+        let mut data = row.non_blank().filter(|text| is_number_or_date(text)).peekable();
         let has_data = data.peek().is_some();
-        let heads_data = (0..row.width()).any(|field| self.heads_data(at, field));
+        let is_above_data = (0..row.width()).any(|field| self.is_above_data(at, field));
         let is_sure = if self.table.is_empty() {
             if options.as_sqlite3 || !has_data {
                 return Ok(true);
             }
-            !data.all(is_year) && !heads_data && !self.begins_with_index()
-        } else if self.named(row) > 0 {
+            !data.all(is_year) && !is_above_data && !self.begins_with_index()
+        } else if self.count_column_names(row) > 0 {
             return Ok(true);
         } else {
-            has_data || options.as_sqlite3 && (options.skip.is_some() || !heads_data)
+            has_data || options.as_sqlite3 && (options.skip.is_some() || !is_above_data)
         };
         if is_sure {
             return Ok(false);

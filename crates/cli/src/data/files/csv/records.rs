@@ -22,10 +22,10 @@ pub(crate) const ROW_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX as usize;
 /// More than a spreadsheet has.
 const FIELDS_MAX: usize = 1 << 16;
 
-const QUOTE_CURE: &str = "put the value in quotes and double its own, or use --no-quotes if no \
+const QUOTE_ADVICE: &str = "put the value in quotes and double its own, or use --no-quotes if no \
                           value of the file is in quotes";
 
-const INNER_QUOTE_CURE: &str = "use --stray-quotes if a value in quotes has quotes of its own, or \
+const INNER_QUOTE_ADVICE: &str = "use --stray-quotes if a value in quotes has quotes of its own, or \
                                 --no-quotes if no value of the file is in quotes";
 
 #[derive(Clone, Debug, Default)]
@@ -54,7 +54,7 @@ impl CsvRecord {
     }
 
     /// True if an unquoted field has a run of NUL bytes, as a crash leaves in a file.
-    pub(crate) fn has_zeros(&self) -> bool {
+    pub(crate) fn has_nul_run(&self) -> bool {
         const ZEROS: &str = "\0\0\0\0\0\0\0\0";
         self.text.as_bytes().contains(&0) && self.bare().any(|text| text.contains(ZEROS))
     }
@@ -63,8 +63,8 @@ impl CsvRecord {
     pub(super) fn is_ruler(&self) -> bool {
         let has_quotes = self.ends.iter().any(|(_, is_quoted)| *is_quoted);
         !has_quotes
-            && self.filled().any(is_dashes)
-            && self.filled().all(|it| it == "-" || is_dashes(it))
+            && self.non_blank().any(is_dashes)
+            && self.non_blank().all(|it| it == "-" || is_dashes(it))
     }
 
     /// True when a field without quotes around it contains one. A writer of CSV would enclose it.
@@ -100,13 +100,13 @@ impl CsvRecord {
     }
 
     /// Returns the fields that are not blank.
-    pub(crate) fn filled(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn non_blank(&self) -> impl Iterator<Item = &str> {
         self.texts().map(str::trim).filter(|text| !text.is_empty())
     }
 
     /// Returns the values for a message.
     pub(super) fn shown(&self) -> String {
-        self.filled().collect::<Vec<_>>().join(", ")
+        self.non_blank().collect::<Vec<_>>().join(", ")
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -158,7 +158,7 @@ impl<'a> CsvRecords<'a> {
     pub(super) fn skip_to(&mut self, line: u64) -> Result<()> {
         while let Some(byte) = self.peek()? {
             let mut after = self.line;
-            after.pass(&[byte]);
+            after.advance(&[byte]);
             let ends_crlf = byte == b'\n' && after.number() == self.line();
             if self.line() >= line && !ends_crlf {
                 break;
@@ -176,7 +176,7 @@ impl<'a> CsvRecords<'a> {
     fn take(&mut self) -> Result<Option<u8>> {
         let byte = self.peek()?;
         if let Some(byte) = byte {
-            self.line.pass(&[byte]);
+            self.line.advance(&[byte]);
             self.input.consume(1);
         }
         Ok(byte)
@@ -188,7 +188,7 @@ impl<'a> CsvRecords<'a> {
     }
 
     /// Returns the next record that is not empty, or else an empty one.
-    pub(super) fn next_filled(&mut self) -> Result<CsvRecord> {
+    pub(super) fn next_non_empty(&mut self) -> Result<CsvRecord> {
         let mut record = CsvRecord::default();
         while self.read(&mut record)? && record.is_empty() {}
         Ok(record)
@@ -211,7 +211,7 @@ impl<'a> CsvRecords<'a> {
             ensure!(record.width() < FIELDS_MAX, "line {} has too many columns", record.line);
             let is_quoted;
             (is_quoted, is_last) = if self.options.escapes || self.options.stray_quotes {
-                self.unusual_field(&mut text)?
+                self.field_with_escapes(&mut text)?
             } else {
                 self.field(&mut text)?
             };
@@ -228,7 +228,7 @@ impl<'a> CsvRecords<'a> {
         let mut first = self.peek()?;
         while first == Some(b' ') && self.separator != b' ' && text.len() < ROW_BYTES_MAX {
             text.push(b' ');
-            self.line.pass(b" ");
+            self.line.advance(b" ");
             self.input.consume(1);
             first = self.peek()?;
         }
@@ -250,7 +250,7 @@ impl<'a> CsvRecords<'a> {
             if is_quoted {
                 self.raw.extend_from_slice(&input[..taken]);
             }
-            self.line.pass(&input[..taken]);
+            self.line.advance(&input[..taken]);
             self.input.consume(taken);
             ensure!(text.len() < ROW_BYTES_MAX, "line {line} is too long: is a quote not closed?");
             match result {
@@ -269,15 +269,15 @@ impl<'a> CsvRecords<'a> {
                 }
                 Some([b' ', b'"' | b'0'..=b'9', ..]) => {
                     bail!(
-                        "line {line} has a blank after a quote: use --separator ' ' if that separates the fields, or else {INNER_QUOTE_CURE}"
+                        "line {line} has a blank after a quote: use --separator ' ' if that separates the fields, or else {INNER_QUOTE_ADVICE}"
                     )
                 }
                 Some(_) => bail!(
                     "the quote in line {line} is stray, because text follows the quote that closes \
                      it: {}",
-                    cure(INNER_QUOTE_CURE)
+                    cure(INNER_QUOTE_ADVICE)
                 ),
-                None => bail!("the quote in line {line} is never closed: {}", cure(QUOTE_CURE)),
+                None => bail!("the quote in line {line} is never closed: {}", cure(QUOTE_ADVICE)),
             }
         } else if self.quote == Some(b'"') && !self.options.as_sqlite3 {
             ensure!(
@@ -289,7 +289,7 @@ impl<'a> CsvRecords<'a> {
     }
 
     /// Like [`Self::field`], for `--escapes` and `--stray-quotes`, which `csv-core` cannot do.
-    fn unusual_field(&mut self, text: &mut Vec<u8>) -> Result<(bool, bool)> {
+    fn field_with_escapes(&mut self, text: &mut Vec<u8>) -> Result<(bool, bool)> {
         let line = self.line();
         let start = text.len();
         let is_quoted = self.quote.is_some() && self.peek()? == self.quote;
@@ -304,7 +304,7 @@ impl<'a> CsvRecords<'a> {
         let is_last = loop {
             ensure!(text.len() < ROW_BYTES_MAX, "line {line} is too long: is a quote not closed?");
             let Some(byte) = self.take()? else {
-                ensure!(!is_open, "the quote in line {line} is never closed: {QUOTE_CURE}");
+                ensure!(!is_open, "the quote in line {line} is never closed: {QUOTE_ADVICE}");
                 break true;
             };
             match byte {
@@ -334,7 +334,7 @@ impl<'a> CsvRecords<'a> {
                     } else {
                         ensure!(
                             self.options.stray_quotes,
-                            "line {line} has a stray quote: {INNER_QUOTE_CURE}"
+                            "line {line} has a stray quote: {INNER_QUOTE_ADVICE}"
                         );
                         has_stray = true;
                         text.push(byte);
@@ -342,7 +342,7 @@ impl<'a> CsvRecords<'a> {
                 }
                 // The value could otherwise swallow the rows after it.
                 b'\r' | b'\n' if is_open && has_stray => {
-                    bail!("the quote in line {line} is not closed in its line: {QUOTE_CURE}")
+                    bail!("the quote in line {line} is not closed in its line: {QUOTE_ADVICE}")
                 }
                 _ if is_open => text.push(byte),
                 b'\r' | b'\n' => break true,

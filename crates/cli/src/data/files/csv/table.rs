@@ -10,14 +10,14 @@ use anyhow::{Result, anyhow, bail, ensure};
 use quire_base::text::LineCounter;
 
 use super::footer::{self, Footer};
-use super::header::{self, repeats};
+use super::header::{self, matches_name};
 use super::layout::{self, CsvLayout, separator_name};
 use super::records::{CsvRecord, CsvRecords};
 use crate::data::files::column::{Column, ColumnKind};
 use crate::data::files::field::{self, Notation};
 use crate::data::files::plan::{Options, TextOpener};
 use crate::data::files::remarks::{self, Remarks};
-use crate::data::files::values::is_data;
+use crate::data::files::values::is_number_or_date;
 use crate::process::plural;
 
 /// Most rows at the end of a file that can count as footnotes.
@@ -33,11 +33,11 @@ pub(super) struct CsvFile {
     /// The row after the header, or else the first row.
     pub first_data: CsvRecord,
     /// True when the first data row quotes a value needlessly. Quotes then do not mark text.
-    pub quotes_by_habit: bool,
+    pub has_needless_quotes: bool,
     /// True when the header has no field above the first column, as R writes it.
     pub has_row_names: bool,
     /// False when the only column cannot hold NULL, so that an empty line is no row.
-    takes_empty_lines: bool,
+    empty_line_is_null: bool,
     /// Number of columns.
     pub width: usize,
     /// Number of columns without the nameless ones at the end of the header.
@@ -60,11 +60,11 @@ impl CsvFile {
             let mut input = open()?;
             let mut records = CsvRecords::new(&mut *input, layout.separator, options);
             records.skip_to(layout.first_line)?;
-            first = records.next_filled()?;
+            first = records.next_non_empty()?;
             first_data = first.clone();
             if layout.has_header {
                 // An error in this row is ignored here, because the first pass reports it.
-                first_data = records.next_filled().unwrap_or_default();
+                first_data = records.next_non_empty().unwrap_or_default();
             }
         }
         if first.is_empty() && !options.all_rows {
@@ -99,16 +99,16 @@ impl CsvFile {
         };
 
         let options = Options { quotes_all, ..options.clone() };
-        let takes_empty_lines =
+        let empty_line_is_null =
             !matches!(table, [column] if column.is_not_null && column.kind != ColumnKind::Text);
         let mut file = CsvFile {
             layout,
             options,
             first,
             first_data,
-            quotes_by_habit: false,
+            has_needless_quotes: false,
             has_row_names,
-            takes_empty_lines,
+            empty_line_is_null,
             width,
             width_min,
             end_line,
@@ -166,7 +166,7 @@ impl CsvFile {
             Notation::Bare
         } else if self.options.quotes_all {
             Notation::AlwaysQuoted
-        } else if self.quotes_by_habit || field::needs_quotes(text, self.layout.separator) {
+        } else if self.has_needless_quotes || field::needs_quotes(text, self.layout.separator) {
             Notation::Quoted
         } else {
             Notation::MarkedText
@@ -252,7 +252,7 @@ impl CsvFile {
                 continue;
             }
             for line in gap.take().unwrap_or(line)..line {
-                if self.takes_empty_lines && !footer::is_end_mark(&record) {
+                if self.empty_line_is_null && !footer::is_end_mark(&record) {
                     // With escapes, an empty field is the empty text.
                     if !options.escapes {
                         remarks.add(remarks::NULL_ROW, line, "");
@@ -279,7 +279,7 @@ impl CsvFile {
             }
 
             let is_short =
-                width < self.width_min && !options.pad && !footer.takes_for_note(self, &record);
+                width < self.width_min && !options.pad && !footer.is_footnote(self, &record);
             if is_short || width > self.width && record.used_width() > self.width {
                 // Footnotes need data rows above them. Without any, the short lines are the data.
                 let notes =
@@ -304,8 +304,8 @@ impl CsvFile {
     /// Adds the remarks about the shape of one row.
     fn remark_on(&self, record: &CsvRecord, remarks: &mut Remarks) {
         let CsvFile { layout, options, first, width, .. } = self;
-        if record.has_zeros() {
-            remarks.add(remarks::ZEROS, record.line, "");
+        if record.has_nul_run() {
+            remarks.add(remarks::NUL_BYTES, record.line, "");
         }
 
         let is_widened = options.pad && *width > first.width() && options.columns.is_empty();
@@ -315,14 +315,14 @@ impl CsvFile {
 
         if record.spans_lines
             && let Some(text) =
-                record.texts().find(|text| holds_rows(text, layout.separator, *width))
+                record.texts().find(|text| has_merged_rows(text, layout.separator, *width))
         {
             remarks.add(remarks::MERGED_ROWS, record.line, text);
         }
     }
 
     fn repeats_header(&self, record: &CsvRecord) -> bool {
-        self.first.texts().enumerate().all(|(at, name)| repeats(record.field(at).0, name))
+        self.first.texts().enumerate().all(|(at, name)| matches_name(record.field(at).0, name))
     }
 
     /// True when a row has the names of the header, in any order.
@@ -413,7 +413,7 @@ impl CsvFile {
 /// True for a quoted text that seems to have swallowed whole rows, as two stray quotes in one
 /// column cause: it has a row's separators for each line end. A separator before a blank does not
 /// count, because that is how prose has its commas.
-pub(super) fn holds_rows(text: &str, separator: u8, width: usize) -> bool {
+pub(super) fn has_merged_rows(text: &str, separator: u8, width: usize) -> bool {
     let parts = text.split(char::from(separator)).skip(1);
     let separators = parts.filter(|part| !part.starts_with(char::is_whitespace)).count();
     separators > 0 && separators == text.matches('\n').count() * (width - 1)
@@ -422,7 +422,7 @@ pub(super) fn holds_rows(text: &str, separator: u8, width: usize) -> bool {
 /// True when the first row has quotes around all fields, also around one that needs none.
 fn quotes_all(first: &CsvRecord, layout: &CsvLayout) -> bool {
     let needs_none = |text: &str| {
-        if layout.has_header { header::is_word(text) } else { is_data(text) }
+        if layout.has_header { header::is_word(text) } else { is_number_or_date(text) }
     };
     (0..first.used_width()).all(|at| first.field(at).1) && first.texts().any(needs_none)
 }
@@ -440,11 +440,11 @@ fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
             c.is_whitespace() || c == char::from(separator) || quire_base::text::is_invisible(c)
         };
         let (filled, blank) = chunk.split_at(chunk.trim_end_matches(is_blank).len());
-        line.pass(filled.as_bytes());
+        line.advance(filled.as_bytes());
         if !filled.is_empty() {
             last = line.number();
         }
-        line.pass(blank.as_bytes());
+        line.advance(blank.as_bytes());
 
         let bytes = chunk.len();
         input.consume(bytes);
@@ -454,7 +454,7 @@ fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
 /// True when each text of `other` occurs equally often in `record`, at any position. Empty fields
 /// may differ in number.
 fn has_all(record: &CsvRecord, other: &CsvRecord) -> bool {
-    let count = |of: &CsvRecord, text: &str| of.texts().filter(|it| repeats(text, it)).count();
+    let count = |of: &CsvRecord, text: &str| of.texts().filter(|it| matches_name(text, it)).count();
     other.texts().all(|text| match count(record, text) {
         0 => false,
         times => text.is_empty() || times == count(other, text),

@@ -11,10 +11,10 @@ use quire_client::wire::ValueRef;
 use crate::output::table::needs_guard;
 
 use super::footer::{self, Sums};
-use super::header::{self, repeats};
+use super::header::{self, matches_name};
 use super::layout::SEPARATORS;
 use super::records::is_dashes;
-use super::table::holds_rows;
+use super::table::has_merged_rows;
 use crate::data::files::column::{Column, ColumnKind};
 use crate::data::files::field::{self, NULL, Notation, RawField};
 use crate::data::files::plan::Options;
@@ -90,18 +90,18 @@ impl Writer {
                     return;
                 };
                 text.extend([guard, content]);
-                *is_quoted = is_unusual(text, reader, &self.options);
+                *is_quoted = must_quote(text, reader, &self.options);
 
-                let is_kept = || {
+                let round_trips = || {
                     // With one column, a reader may take either character for the separator.
                     let has_comma = self.readers.len() == 1 && text.contains(',');
                     let needs_quotes = has_comma || field::needs_quotes(text, self.separator);
                     let notation =
                         if needs_quotes { Notation::Quoted } else { Notation::MarkedText };
                     reader.is_always_text(RawField { text, notation }, &self.options)
-                        && !holds_rows(text, self.separator, self.readers.len())
+                        && !has_merged_rows(text, self.separator, self.readers.len())
                 };
-                if *is_quoted && !is_kept() {
+                if *is_quoted && !round_trips() {
                     self.fields[at] = cast(bytes);
                 }
                 return;
@@ -114,7 +114,7 @@ impl Writer {
         }
         // A fourth decimal, as in `1.1250`, shows that the point does not group thousands.
         if self.separator != b','
-            && !column.is_searched
+            && !column.is_fts
             && text.contains('.')
             && numbers::parse(text, Decimal::Comma).is_some()
         {
@@ -122,7 +122,7 @@ impl Writer {
         }
         // Bare digits would be read as hex in a BLOB column, and perhaps as a date in a date
         // column. A `+` marks them as a number.
-        let may_be_day = column.is_date && (text.len() == 8 || dates::may_be_day_count(text));
+        let may_be_day = column.is_date && (text.len() == 8 || dates::may_be_serial_date(text));
         if (column.kind == ColumnKind::Blob || may_be_day) && !text.starts_with('-') {
             text.insert(0, '+');
         }
@@ -133,7 +133,7 @@ impl Writer {
         let texts = || self.fields.iter().map(|(text, _)| text.as_str());
         let is_name = |text: &str| {
             let text = text.trim_start_matches('\'');
-            self.names.iter().any(|name| repeats(text, name))
+            self.names.iter().any(|name| matches_name(text, name))
         };
         let is_like_header = texts().all(is_name);
         let is_alone = texts().skip(1).all(|text| text.trim().is_empty());
@@ -191,7 +191,7 @@ fn cast(bytes: &[u8]) -> (String, bool) {
 }
 
 /// True when a text needs quotes: without them, a reader could take it for something else.
-pub(super) fn is_unusual(text: &str, reader: &ColumnReader, options: &Options) -> bool {
+pub(super) fn must_quote(text: &str, reader: &ColumnReader, options: &Options) -> bool {
     let is_special = |byte: u8| {
         !byte.is_ascii_alphanumeric()
             && (SEPARATORS.contains(&byte)

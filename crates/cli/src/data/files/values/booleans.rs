@@ -80,7 +80,7 @@ pub(crate) fn is_plain_bit(text: &str, given: &[Booleans]) -> bool {
 
 /// Parses `true` and `false`, and in a BOOLEAN column also words such as `yes` and `off`.
 #[inline]
-pub(crate) fn usual(text: &str, column: &Column) -> Option<bool> {
+pub(crate) fn parse_default(text: &str, column: &Column) -> Option<bool> {
     let count = if column.is_boolean { TRUE_WORDS.len() } else { 1 };
     let is_true = is_any(text, &TRUE_WORDS[..count]);
     (is_true || is_any(text, &FALSE_WORDS[..count])).then_some(is_true)

@@ -1,6 +1,6 @@
 //! Dates and times as people write them, and their rewriting for SQLite's functions.
 //!
-//! A [`DateForm`] describes the day. Any usual time of day may follow it, so one format reads both
+//! A [`DateFormat`] describes the day. Any usual time of day may follow it, so one format reads both
 //! `31/01/2026` and `31/01/2026 2:05 PM`.
 //!
 //! *Invariant*: no part of a date is dropped. A text with a part that has no meaning here, such as
@@ -31,7 +31,7 @@ const DETECTED: &str = "%Y-%m-%d|%Y/%m/%d|%Y.%m.%d|%d/%m/%Y|%m/%d/%Y|%d-%m-%Y|%m
                         %B %d %Y|%B %d, %Y|%B-%d-%Y|%a, %d %B %Y|%a %d %B %Y|%a, %B %d, %Y|\
                         %a %B %d %Y|%a %B %d %T %Z %Y|%H:%M";
 
-const CLOCKS: [&str; 5] = ["%I:%M:%S%.f %p", "%I:%M %p", "%H:%M:%S,%f", "%H:%M:%S%.f", "%H:%M"];
+const TIME_PATTERNS: [&str; 5] = ["%I:%M:%S%.f %p", "%I:%M %p", "%H:%M:%S,%f", "%H:%M:%S%.f", "%H:%M"];
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const UTC_NAMES: [&str; 3] = ["UTC", "GMT", "Z"];
@@ -42,12 +42,12 @@ const OFFSETS: [&str; 2] = ["%z", "%:::z"];
 /// The longest date has a weekday, a month, nanoseconds and a zone.
 const DATE_BYTES_MAX: usize = 64;
 
-static DETECTED_FORMS: LazyLock<Vec<DateForm>> =
-    LazyLock::new(|| DETECTED.split('|').map(|text| DateForm::new(text, &[])).collect());
+static DETECTED_FORMATS: LazyLock<Vec<DateFormat>> =
+    LazyLock::new(|| DETECTED.split('|').map(|text| DateFormat::new(text, &[])).collect());
 
 /// A value of `--date-format`.
 #[derive(Clone, Debug)]
-pub(crate) struct DateForm {
+pub(crate) struct DateFormat {
     pub text: String,
     /// The strptime patterns that the format expands to, each with the offset of its named zone.
     patterns: Vec<(String, Option<Offset>)>,
@@ -65,9 +65,9 @@ pub(crate) struct ParsedDate {
     pub short_year: Option<i16>,
 }
 
-impl DateForm {
+impl DateFormat {
     /// `zones` gives the offsets of the names that `%Z` stands for.
-    pub(crate) fn new(text: &str, zones: &[(String, Offset)]) -> DateForm {
+    pub(crate) fn new(text: &str, zones: &[(String, Offset)]) -> DateFormat {
         let utc = UTC_NAMES.map(|name| (name.to_owned(), None));
         let named = zones.iter().map(|(name, offset)| (name.clone(), Some(*offset)));
         let mut patterns = vec![(text.replace("%b", "%B").replace("%A", "%a"), None)];
@@ -85,13 +85,13 @@ impl DateForm {
                 with_code.map(|(it, offset)| (it.replace(code, other), offset.or(utc))).collect();
             patterns.extend(others);
         }
-        DateForm { text: text.to_owned(), patterns }
+        DateFormat { text: text.to_owned(), patterns }
     }
 
     pub(crate) fn read(&self, text: &str, options: &Options) -> Option<ParsedDate> {
         let mut moment = match &*self.text {
-            SPREADSHEET => of_day_count(text)?,
-            TIME => clock(text, options)?,
+            SPREADSHEET => parse_serial_date(text)?,
+            TIME => parse_time(text, options)?,
             _ => self.patterns.iter().find_map(|it| by_pattern(text, it, options))?,
         };
 
@@ -130,7 +130,7 @@ fn by_pattern(
     let mut moment = ParsedDate::of(&parsed, parsed.offset().or(pattern.1))?;
     if !rest.is_empty() && moment.time.is_none() {
         let gap = ["T", ", ", " at ", " "].into_iter().find(|gap| rest.starts_with(gap))?;
-        moment = clock(rest[gap.len()..].trim_start(), options)?;
+        moment = parse_time(rest[gap.len()..].trim_start(), options)?;
         // Keeps the `T`, so that this time sorts with the file's others, which may be unconverted.
         if options.date_format.is_empty() {
             moment.has_t = gap == "T";
@@ -143,7 +143,7 @@ fn by_pattern(
 }
 
 /// Reads a time of day, and perhaps its zone.
-fn clock(text: &str, options: &Options) -> Option<ParsedDate> {
+fn parse_time(text: &str, options: &Options) -> Option<ParsedDate> {
     // The scores `2:1` and `2:1:0` are no times.
     let has_two_digits = |part: &str| part.bytes().take_while(u8::is_ascii_digit).count() == 2;
     if !text.split(':').skip(1).all(has_two_digits) {
@@ -163,10 +163,10 @@ fn clock(text: &str, options: &Options) -> Option<ParsedDate> {
         ParsedDate::of(&parsed, offset)
     };
     let has_meridiem = text.contains(['m', 'M']);
-    CLOCKS.into_iter().filter(|it| has_meridiem || !it.contains("%p")).find_map(by_clock)
+    TIME_PATTERNS.into_iter().filter(|it| has_meridiem || !it.contains("%p")).find_map(by_clock)
 }
 
-fn of_day_count(text: &str) -> Option<ParsedDate> {
+fn parse_serial_date(text: &str) -> Option<ParsedDate> {
     const SECONDS_OF_DAY: f64 = 86_400.0;
 
     // Spreadsheets disagree about the days before March 1900. The last day is in 9999.
@@ -181,13 +181,13 @@ fn of_day_count(text: &str) -> Option<ParsedDate> {
 }
 
 /// True for a spreadsheet serial date in the years 1954 to 2064.
-pub(crate) fn may_be_day_count(text: &str) -> bool {
+pub(crate) fn may_be_serial_date(text: &str) -> bool {
     !text.starts_with('+')
         && text.parse().is_ok_and(|days: f64| (20_000.0..60_000.0).contains(&days))
 }
 
 /// True when a two-digit year, read as `year`, is so far ahead that it may mean a century earlier.
-pub(crate) fn has_two_centuries(year: i16) -> bool {
+pub(crate) fn is_ambiguous_year(year: i16) -> bool {
     const YEARS_AHEAD_MAX: i16 = 5;
     year > this_year() + YEARS_AHEAD_MAX
 }
@@ -258,7 +258,7 @@ impl fmt::Display for ParsedDate {
 pub(crate) fn detect<'a>(
     text: &'a str,
     options: &'a Options,
-) -> impl Iterator<Item = &'static DateForm> {
+) -> impl Iterator<Item = &'static DateFormat> {
     // Cheap filters come first, because a failed parse is much slower.
     let is_sized = (4..=DATE_BYTES_MAX).contains(&text.len());
     let has_digits = is_sized && text.bytes().filter(u8::is_ascii_digit).nth(2).is_some();
@@ -269,29 +269,29 @@ pub(crate) fn detect<'a>(
     let has_month =
         may_be_date && words.any(|it| it.get(..3).is_some_and(|it| is_any(it, &MONTHS)));
     let may_be_date = may_be_date && (begins_with_digit || has_month);
-    let may_fit = move |form: &&DateForm| {
+    let may_fit = move |form: &&DateFormat| {
         let begins_with_name = matches!(&form.text[..2], "%a" | "%B");
         let has_separator = form.text[2..].chars().next() == separator;
         has_separator
             && begins_with_name != begins_with_digit
             && (has_month || !form.text.contains('B'))
     };
-    let forms = if may_be_date { &DETECTED_FORMS[..] } else { &[] }.iter().filter(may_fit);
+    let forms = if may_be_date { &DETECTED_FORMATS[..] } else { &[] }.iter().filter(may_fit);
     forms.filter(move |form| !is_version(form, text) && form.read(text, options).is_some())
 }
 
 /// True for `1.2.10` and `2023.7.22`. A date in such a format would have leading zeros.
-fn is_version(form: &DateForm, text: &str) -> bool {
+fn is_version(form: &DateFormat, text: &str) -> bool {
     let needs_zeros =
         form.text.starts_with("%y") || ["%d.%m.%y", "%Y.%m.%d"].contains(&&*form.text);
     needs_zeros && text.split(['.', '/', '-', ' ']).take(3).any(|part| part.len() < 2)
 }
 
 /// Returns the format `%Y%m%d`, if it fits `text`. It applies only to columns of a date type.
-pub(crate) fn compact(text: &str, options: &Options) -> Option<DateForm> {
+pub(crate) fn compact(text: &str, options: &Options) -> Option<DateFormat> {
     let is_recent = text.len() == 8 && (text.starts_with("19") || text.starts_with("20"));
     is_recent
-        .then(|| DateForm::new("%Y%m%d", &[]))
+        .then(|| DateFormat::new("%Y%m%d", &[]))
         .filter(|form| form.read(text, options).is_some())
 }
 
@@ -307,12 +307,12 @@ pub(crate) fn begins_with_iso_date(text: &str) -> bool {
 /// True for a date or a time that SQLite's functions read as it is, such as `2026-01-31T09:00Z`.
 #[inline]
 pub(crate) fn is_sqlite_date(text: &str) -> bool {
-    let clock = match after_shape(text, "0000-00-00") {
+    let parse_time = match after_shape(text, "0000-00-00") {
         Some("") => return true,
         Some(rest) => rest.trim_start_matches([' ', 'T']),
         None => text,
     };
-    let Some(mut rest) = after_shape(clock, "00:00").filter(|_| clock < "25") else { return false };
+    let Some(mut rest) = after_shape(parse_time, "00:00").filter(|_| parse_time < "25") else { return false };
     if let Some(after_seconds) = after_shape(rest, ":00") {
         let fraction = after_shape(after_seconds, ".0");
         rest = fraction

@@ -33,6 +33,6 @@ pub(super) fn is_placeholder(word: &str) -> bool {
 }
 
 /// True for a number or a date. Few columns have such a name.
-pub(super) fn is_data(word: &str) -> bool {
-    numbers::by_any_mark(word).is_some() || dates::is_date(word)
+pub(super) fn is_number_or_date(word: &str) -> bool {
+    numbers::parse_any_decimal(word).is_some() || dates::is_date(word)
 }

@@ -95,7 +95,7 @@ pub(crate) struct ParsedNumber<'a> {
     pub fraction: &'a str,
 }
 
-pub(crate) fn by_any_mark(text: &str) -> Option<ParsedNumber<'_>> {
+pub(crate) fn parse_any_decimal(text: &str) -> Option<ParsedNumber<'_>> {
     parse(text, Decimal::Point).or_else(|| parse(text, Decimal::Comma))
 }
 
@@ -314,7 +314,7 @@ pub(crate) fn significant(text: &str) -> String {
 }
 
 /// True for `4.00638E+12`, which a spreadsheet writes for any number of 13 digits that begins so.
-pub(crate) fn is_shortened(text: &str) -> bool {
+pub(crate) fn may_be_rounded(text: &str) -> bool {
     // Spreadsheets shorten a number from 12 digits on.
     const EXPONENT_MIN: usize = 11;
     let exponent = text.split_once("E+").and_then(|(_, exponent)| exponent.parse().ok());

@@ -31,7 +31,7 @@ const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Answers after which a sync ends, if the next request comes on the last answer's connection.
-const ROUNDS: u32 = 2;
+const ROUNDS_SAME_CONNECTION: u32 = 2;
 
 /// The same if it comes on another one. A proxy may open a connection for each request.
 const ROUNDS_MAX: u32 = 16;
@@ -40,11 +40,11 @@ const ROUNDS_MAX: u32 = 16;
 const UNSTORED_MAX: u32 = 3;
 
 /// Time that a replica may need to store an answer, and what each frame adds to that.
-const STORING: Duration = Duration::from_secs(10);
-const STORING_PER_FRAME: Duration = Duration::from_millis(5);
+const STORE_TIME: Duration = Duration::from_secs(10);
+const STORE_TIME_PER_FRAME: Duration = Duration::from_millis(5);
 
 /// Within this time after storing an answer, a replica may still hold the lock of its file.
-const LOCKED: Duration = Duration::from_secs(1);
+const FILE_LOCK_TIME: Duration = Duration::from_secs(1);
 
 /// Some pages of one version, in ascending order.
 pub(in crate::server::http) struct LogPart {
@@ -101,7 +101,7 @@ impl SyncRound {
     /// True when the sync ends with the next request. If that comes on another connection, it may
     /// begin a new sync, after a crash or an error. Such a sync must have all commits.
     fn is_last(self, next: ConnectionId) -> bool {
-        self.number >= if next == self.connection { ROUNDS } else { ROUNDS_MAX }
+        self.number >= if next == self.connection { ROUNDS_SAME_CONNECTION } else { ROUNDS_MAX }
     }
 }
 
@@ -154,19 +154,19 @@ impl FrameLog {
         self.ends.last_key_value().map_or(self.base, |(_, end)| Some(end.version))
     }
 
-    /// Returns what a replica with `has` frames lacks of the version `now`.
-    pub(super) fn missing(&mut self, has: u32, now: u64, connection: ConnectionId) -> FrameGap {
-        let followed = self.record_stored(has);
-        let version = match self.ends.get(&has) {
+    /// Returns what a replica with `frame_count` frames lacks of the version `now`.
+    pub(super) fn missing(&mut self, frame_count: u32, now: u64, connection: ConnectionId) -> FrameGap {
+        let followed = self.record_stored(frame_count);
+        let version = match self.ends.get(&frame_count) {
             Some(end) => Some(end.version),
-            None if has == 0 => self.base,
+            None if frame_count == 0 => self.base,
             None => return FrameGap::Unknown,
         };
         if version == Some(now) || followed.is_some_and(|round| round.is_last(connection)) {
             return FrameGap::Nothing;
         }
 
-        if has < self.forgotten || !self.parts_after(has).all(|part| part.is_readable()) {
+        if frame_count < self.forgotten || !self.parts_after(frame_count).all(|part| part.is_readable()) {
             return FrameGap::Forgotten;
         }
         FrameGap::Frames(SyncRound {
@@ -187,35 +187,35 @@ impl FrameLog {
         was_expected
     }
 
-    /// Records that a replica has stored `has` frames. Returns the round of the answer that brought
+    /// Records that a replica has stored `frame_count` frames. Returns the round of the answer that brought
     /// them, if it has only just been sent.
-    pub(super) fn record_stored(&mut self, has: u32) -> Option<SyncRound> {
-        let end = self.ends.get_mut(&has)?;
+    pub(super) fn record_stored(&mut self, frame_count: u32) -> Option<SyncRound> {
+        let end = self.ends.get_mut(&frame_count)?;
         let sent = end.sent.take()?;
         self.unstored.remove(&end.from);
         self.stored = Some(Instant::now());
         (sent.elapsed() < FOLLOWS_WITHIN).then_some(end.round)
     }
 
-    /// True when a replica with `has` frames fails to store one answer after the other.
-    pub(super) fn is_stuck(&self, has: u32) -> bool {
-        let unstored = self.unstored.get(&has);
+    /// True when a replica with `frame_count` frames fails to store one answer after the other.
+    pub(super) fn is_stuck(&self, frame_count: u32) -> bool {
+        let unstored = self.unstored.get(&frame_count);
         unstored.is_some_and(|it| it.count == UNSTORED_MAX && it.due <= Instant::now())
     }
 
-    /// Appends `part` for a replica with `has` frames. Returns the parts of its answer, and the
+    /// Appends `part` for a replica with `frame_count` frames. Returns the parts of its answer, and the
     /// frame at which that ends.
     pub(in crate::server::http) fn append(
         &mut self,
         part: LogPart,
-        has: u32,
+        frame_count: u32,
         round: SyncRound,
     ) -> (Vec<Arc<LogPart>>, u32) {
         let end = self.frames().saturating_add(part.frames());
-        self.ends.insert(end, AnswerEnd { version: part.version, from: has, round, sent: None });
+        self.ends.insert(end, AnswerEnd { version: part.version, from: frame_count, round, sent: None });
         self.parts.push_back(Arc::new(part));
 
-        let mut answer: Vec<_> = self.parts_after(has).cloned().collect();
+        let mut answer: Vec<_> = self.parts_after(frame_count).cloned().collect();
         answer.reverse();
         self.forget_old_parts();
         (answer, end)
@@ -229,14 +229,14 @@ impl FrameLog {
 
         // A client also fails while another one stores frames in the same file. That is transient,
         // and a repair would harm both: each must lock the file for a new generation.
-        if self.stored.is_some_and(|at| at.elapsed() < LOCKED) {
+        if self.stored.is_some_and(|at| at.elapsed() < FILE_LOCK_TIME) {
             return;
         }
         let unstored =
             self.unstored.entry(end.from).or_insert(UnstoredAnswers { count: 0, due: now });
         if unstored.count < UNSTORED_MAX {
             unstored.count += 1;
-            unstored.due = now + STORING + STORING_PER_FRAME * (frame - end.from);
+            unstored.due = now + STORE_TIME + STORE_TIME_PER_FRAME * (frame - end.from);
         }
     }
 
@@ -258,9 +258,9 @@ impl FrameLog {
         self.forgotten += self.parts.drain(..surplus).map(|part| part.frames()).sum::<u32>();
     }
 
-    /// Returns the parts after the first `has` frames, the newest first.
-    fn parts_after(&self, has: u32) -> impl Iterator<Item = &Arc<LogPart>> {
-        let count = self.ends.range(has.saturating_add(1)..).count();
+    /// Returns the parts after the first `frame_count` frames, the newest first.
+    fn parts_after(&self, frame_count: u32) -> impl Iterator<Item = &Arc<LogPart>> {
+        let count = self.ends.range(frame_count.saturating_add(1)..).count();
         self.parts.iter().rev().take(count)
     }
 }
