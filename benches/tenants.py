@@ -2,7 +2,7 @@
 """Compares a cluster of N tenants with one of ten times as many, for docs/growth.md.
 
 A tenant has three pages. With --large, three nodes hold 100,000 databases instead: 1,000 are written to, the
-leader is killed, and an absent member returns. --folds times a checkpoint with slow syncs, and needs strace.
+leader is killed, and an absent member returns. --checkpoints times a checkpoint with slow syncs, and needs strace.
 --archive has half of the tenants write every 5 s, under an archive. --copy copies 500 MB under writes."""
 
 import argparse
@@ -353,7 +353,7 @@ def main() -> None:
     parser.add_argument("quire", type=lambda path: Path(path).resolve(), help="the program to measure")
     parser.add_argument("--tenants", type=int, default=2000, metavar="N", help="at least 1,000")
     kind = parser.add_mutually_exclusive_group()
-    for flag in ("--large", "--folds", "--archive", "--copy"):
+    for flag in ("--large", "--checkpoints", "--archive", "--copy"):
         kind.add_argument(flag, action="store_true")
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
     parser.add_argument("--picture", type=Path, metavar="SVG", help="where to draw the comparison")
@@ -368,7 +368,7 @@ def main() -> None:
         archive(args)
     elif args.copy:
         copy(args)
-    elif args.folds:
+    elif args.checkpoints:
         one, many = (time_checkpoint(args, files_max) for files_max in (255, 4096))
         print(f"| a checkpoint of {args.tenants:,} tenants | {many:.1f} s, {one / many:.1f}x as fast as one thread |")
     else:

@@ -18,7 +18,7 @@ pub mod node {
 
 pub mod raft {
     pub use crate::raft::{
-        IfBusy, CommandOutcome, WriteFailure, command, connection, frames, high_water, machine,
+        CommandOutcome, IfBusy, WriteFailure, command, connection, frames, high_water, machine,
         membership, messages, names, runtime,
     };
 }

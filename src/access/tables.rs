@@ -187,10 +187,11 @@ impl AccessTables {
     ) -> Result<AccessTables, SqlError> {
         if let Some(seen) = self.last_change {
             let rows = run(&RowSelection::After(seen).query())?;
-            let has_all_changes = rows.first().is_some_and(|change_range| match change_range.get(1) {
-                Some(Value::Integer(first)) => *first <= seen + 1,
-                _ => seen == 0,
-            });
+            let has_all_changes =
+                rows.first().is_some_and(|change_range| match change_range.get(1) {
+                    Some(Value::Integer(first)) => *first <= seen + 1,
+                    _ => seen == 0,
+                });
             if has_all_changes {
                 self.apply(&rows, now);
                 return Ok(self);

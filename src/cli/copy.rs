@@ -73,7 +73,11 @@ impl NewCopy for CopyBuilder {
             shared: false,
             transaction_bytes_max: quire_config::Limits::default().transaction_bytes,
             cache_kib: limits::CACHE_KIB,
-            space: TempSpace::with_spill_space(self.catalog.spill_space(), self.disk, limits::TEMP_BYTES_MAX),
+            space: TempSpace::with_spill_space(
+                self.catalog.spill_space(),
+                self.disk,
+                limits::TEMP_BYTES_MAX,
+            ),
             time_limit: None,
             requests: Arc::default(),
         };

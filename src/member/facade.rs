@@ -279,7 +279,7 @@ impl Member {
         pub fn watch_leadership(&self) -> watch::Receiver<Leadership>;
         pub fn leading_term(&self) -> Result<u64, Failure>;
         pub async fn wait_for_leader(&self, limit: Duration);
-        pub fn proposer_looks(&self) -> u64;
+        pub fn databases_polled(&self) -> u64;
         pub(crate) fn why_unfit(&self) -> Option<&'static str>;
         pub fn has_damaged_copy(&self) -> bool;
         pub async fn transfer_to(&self, to: NodeId) -> Result<(), ChangeFailure>;

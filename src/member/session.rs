@@ -434,7 +434,9 @@ impl Session {
     ) -> Result<QueryAnswer<S>, Failure> {
         let no_query = || Failure::Stopped("no query is in progress on this connection".to_owned());
         let draft = match self.reading.take() {
-            Some(QueryConnection::Pooled(reader)) => self.read_pooled(reader, None, cancel, sink).await,
+            Some(QueryConnection::Pooled(reader)) => {
+                self.read_pooled(reader, None, cancel, sink).await
+            }
             Some(QueryConnection::Session) => match self.own.take() {
                 Some(own) => self.read_own(own, None, cancel, sink).await,
                 None => Err(Failure::NotLeader.into()),

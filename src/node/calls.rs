@@ -278,7 +278,11 @@ impl Hooks {
     /// Answers [`PeerQuestion::Ended`]: an operator has recovered a new cluster from the data of this
     /// node's cluster. Records durably that the new cluster replaces the old one, and stops the
     /// node.
-    async fn answer_ended(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+    async fn answer_ended(
+        self: &Arc<Hooks>,
+        member: &Member,
+        body: &[u8],
+    ) -> Result<Bytes, PeerRefusal> {
         let ClusterEndNotice { old, new, address } =
             ClusterEndNotice::decode(body).map_err(PeerRefusal::new)?;
         let own_cluster = self.cluster_and_address().0;
@@ -504,7 +508,8 @@ impl PeerHooks for Hooks {
     }
 
     fn room_bytes(&self) -> u64 {
-        self.member().map_or(DiskRoom::UNKNOWN, |member| member.catalog().room().bytes_above_reserve())
+        self.member()
+            .map_or(DiskRoom::UNKNOWN, |member| member.catalog().room().bytes_above_reserve())
     }
 }
 
@@ -564,7 +569,10 @@ mod tests {
             JoinerHistory::Notified,
             JoinerHistory::LostState,
         ] {
-            assert_eq!(decode_join(&encode_join(7, joiner_history, "a:1")), Ok((7, joiner_history, "a:1")));
+            assert_eq!(
+                decode_join(&encode_join(7, joiner_history, "a:1")),
+                Ok((7, joiner_history, "a:1"))
+            );
         }
         for (bytes, joined) in [
             (&b"\x0041"[..], JoinResponse::Answered(JoinAnswer::Member { entries: 41 })),

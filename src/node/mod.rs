@@ -400,7 +400,11 @@ impl Node {
         let machine = machine.map_err(failed("the apply thread"))?;
         let core = build(&stored, &timeouts, &network, &log, &machine, &env).await?;
         machine.enable_views();
-        let space = TempSpace::with_spill_space(catalog.spill_space(), disk.clone(), limits::TEMP_BYTES_MAX);
+        let space = TempSpace::with_spill_space(
+            catalog.spill_space(),
+            disk.clone(),
+            limits::TEMP_BYTES_MAX,
+        );
         let parts = MemberParts {
             id: stored.id,
             env: env.clone(),
@@ -553,7 +557,9 @@ impl Node {
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
             tasks.push(tokio::spawn(schedule::run_schedules(member.clone())));
-            tasks.push(tokio::spawn(crate::backup::history::watch::supervise_archivers(member.clone())));
+            tasks.push(tokio::spawn(crate::backup::history::watch::supervise_archivers(
+                member.clone(),
+            )));
             tasks.push(tokio::spawn(crate::member::builds::run(member.clone())));
             tasks.push(tokio::spawn(crate::member::supervisors::setting::report_alerts(
                 member.clone(),
@@ -564,7 +570,8 @@ impl Node {
             tasks.push(tokio::spawn(watch.run()));
             tasks.push(tokio::spawn(ancestry::run(member.clone(), replaced)));
             tasks.push(tokio::spawn(access.run(disk.clone())));
-            let reloading = tls.clone().map(|tls| security::reload_periodically(tls, member.clone()));
+            let reloading =
+                tls.clone().map(|tls| security::reload_periodically(tls, member.clone()));
             tasks.extend(reloading.map(tokio::spawn));
         }
 

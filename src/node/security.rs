@@ -128,8 +128,10 @@ async fn fetch_secret(
     let others = config.join.iter().filter(|address| **address != config.address);
     let (mut known, mut leader, mut said) = (others.cycle(), None, String::new());
     while let Some(address) = leader.take().or_else(|| known.next().cloned()) {
-        let asked =
-            tokio::time::timeout(limits::JOIN_TIMEOUT, join::request_secret(&dialer, &address, &request));
+        let asked = tokio::time::timeout(
+            limits::JOIN_TIMEOUT,
+            join::request_secret(&dialer, &address, &request),
+        );
         match asked.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(JoinReply::Secret(secret)) => {
                 return Secret::parse(&secret).map(|_| secret).map_err(wrong);

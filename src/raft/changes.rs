@@ -274,7 +274,11 @@ impl Core {
 
     /// Runs `change` to its end while no other change runs. First ends a joint membership, if there
     /// is any.
-    async fn run_exclusive<F>(&self, if_busy: IfBusy, change: impl FnOnce(Core) -> F) -> MembershipResult
+    async fn run_exclusive<F>(
+        &self,
+        if_busy: IfBusy,
+        change: impl FnOnce(Core) -> F,
+    ) -> MembershipResult
     where
         F: Future<Output = MembershipResult> + Send + 'static,
     {

@@ -424,11 +424,15 @@ impl Core {
         self.runtime.spawn(async move {
             let mut metrics = core.metrics.clone();
             while core.applied_index() < Some(entries.saturating_sub(1)) {
-                if metrics.changed().await.is_err() || core.blocks.lock().entries_needed != Some(entries) {
+                if metrics.changed().await.is_err()
+                    || core.blocks.lock().entries_needed != Some(entries)
+                {
                     return;
                 }
             }
-            core.update_blocks(|blocks| blocks.entries_needed = blocks.entries_needed.filter(|now| *now != entries));
+            core.update_blocks(|blocks| {
+                blocks.entries_needed = blocks.entries_needed.filter(|now| *now != entries)
+            });
         });
     }
 

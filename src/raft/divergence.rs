@@ -172,7 +172,8 @@ impl TermHistory {
     pub(crate) fn extend_spans(&self) -> io::Result<bool> {
         let Some(committed) = self.committed() else { return Ok(false) };
         let mut spans = self.spans.lock().clone();
-        let shape = |spans: &[TermSpan]| spans.last().map(|span| (span.term, span.first_command_crc));
+        let shape =
+            |spans: &[TermSpan]| spans.last().map(|span| (span.term, span.first_command_crc));
         let before = shape(&spans);
         let extend = |spans: &mut Vec<TermSpan>, first: LogId, last: u64| match spans.last_mut() {
             Some(span) if span.term == first.term => span.last = last,

@@ -1,7 +1,6 @@
 //! openraft's log storage over [`quire_store::log::Log`]. The log gives every guarantee that
 //! openraft asks for. This module converts types, and waits for the log where openraft requires it.
-//! It refuses to truncate committed entries. It reads entries in batches. In this file a *page* is
-//! such a batch, not a database page.
+//! It refuses to truncate committed entries. It reads entries in batches.
 //!
 //! An append returns at once, and its entries are readable. openraft is notified when they are
 //! durable. Saving a vote and truncating the log return only when the change is durable, because

@@ -508,7 +508,8 @@ impl Connection {
         extra_params: ExtraParams,
         sink: &mut dyn RowSink,
     ) -> Result<ExecSummary, SqlError> {
-        let step = |statement: &mut Statement| self.step(sql, statement, params, extra_params, sink);
+        let step =
+            |statement: &mut Statement| self.step(sql, statement, params, extra_params, sink);
         if sql.control().is_some() {
             // A client that has used up its memory must still be able to end its transaction.
             heap::unlimited(|| self.with_prepared(sql, step))

@@ -58,7 +58,9 @@ fn verdict_for(action: &AuthAction<'_>, shared: bool) -> ActionVerdict {
                 .to_owned(),
         ),
         AuthAction::Unknown { code, .. } => ActionVerdict::Deny(format!("action {code}")),
-        AuthAction::Attach { filename: "" | ":memory:" } => ActionVerdict::NeedsOwnConnection { pins: true },
+        AuthAction::Attach { filename: "" | ":memory:" } => {
+            ActionVerdict::NeedsOwnConnection { pins: true }
+        }
         // The reason is logged, and a file's name may hold a key. VACUUM INTO attaches its target.
         AuthAction::Attach { .. } => ActionVerdict::Deny(
             "ATTACH or VACUUM INTO a file: for a copy of the database, run `quire dump`".to_owned(),

@@ -143,7 +143,9 @@ pub(super) fn verdict_for(name: &str, value: Option<&str>, shared: bool) -> Acti
     };
     match (fixed, session) {
         (Some(position), _) if parse_boolean(value) == Some(position) => ActionVerdict::Ignore,
-        (_, Some(position)) if shared && parse_boolean(value) == Some(position) => ActionVerdict::Ignore,
+        (_, Some(position)) if shared && parse_boolean(value) == Some(position) => {
+            ActionVerdict::Ignore
+        }
         (_, Some(_)) => ActionVerdict::NeedsOwnConnection { pins: true },
         _ if !shared && name.eq_ignore_ascii_case("cache_size") && is_small_cache(value) => {
             ActionVerdict::NeedsOwnConnection { pins: true }
@@ -158,7 +160,8 @@ pub(super) fn needs_schema_role(name: &str, value: Option<&str>) -> bool {
     let is = |list: &[&str]| is_any(name, list);
     is(&["optimize", "incremental_vacuum"])
         || value.is_some() && is(&["user_version", "application_id", "auto_vacuum"])
-        || is(&["ignore_check_constraints"]) && value.is_some_and(|it| parse_boolean(it) != Some(false))
+        || is(&["ignore_check_constraints"])
+            && value.is_some_and(|it| parse_boolean(it) != Some(false))
 }
 
 /// Reads the argument of a boolean PRAGMA for the authorizer. Returns `None` for rare spellings,

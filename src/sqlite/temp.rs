@@ -266,8 +266,11 @@ mod tests {
     fn a_file_leaves_the_reserve_free_between_two_measurements() {
         let (dir, room) = (tempfile::tempdir().unwrap(), Arc::new(DiskRoom::default()));
         let disk = quire_disk::RealDisk::open(dir.path()).unwrap();
-        let space =
-            TempSpace::with_spill_space(&SpillSpace::new(disk.clone(), room.clone(), 0), disk, u64::MAX);
+        let space = TempSpace::with_spill_space(
+            &SpillSpace::new(disk.clone(), room.clone(), 0),
+            disk,
+            u64::MAX,
+        );
         space.enter();
         room.set(110_000, 100_000, 0);
         let mut file = TempFile::new(0);

@@ -84,7 +84,8 @@ impl TlsFile {
 
     pub(super) fn add_to(&self, roots: &mut RootCertStore) -> Result<(), String> {
         let mut all = self.certificates()?.into_iter();
-        all.try_for_each(|certificate| roots.add(certificate)).map_err(|error| self.error_message(error))
+        all.try_for_each(|certificate| roots.add(certificate))
+            .map_err(|error| self.error_message(error))
     }
 }
 
@@ -135,7 +136,8 @@ impl Configs {
         kept: &[String],
     ) -> Result<Configs, String> {
         let [secret, cert, key, trusted_ca, peer_cert, peer_key, peer_trusted_ca] = &contents.0;
-        let parse = |file: &TlsFile| Secret::read(&file.bytes, kept).map_err(|why| file.error_message(why));
+        let parse =
+            |file: &TlsFile| Secret::read(&file.bytes, kept).map_err(|why| file.error_message(why));
         let secret = secret.as_ref().map(parse).transpose()?;
         let issued = secret.as_ref().map(|secret| issue(secret, hosts)).transpose()?;
         let mut roots = RootCertStore::empty();
@@ -162,9 +164,11 @@ impl Configs {
         let for_clients = for_clients.ok_or("there is neither a certificate nor a secret")?;
         trusted_ca.iter().try_for_each(|trusted| trusted.add_to(&mut roots))?;
         let none = WebPkiClientVerifier::no_client_auth;
-        let optional_verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+        let optional_verifier =
+            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
         // Without any CA, no certificate of a client could be accepted.
-        let optional_verifier = optional_verifier.allow_unauthenticated().build().unwrap_or_else(|_| none());
+        let optional_verifier =
+            optional_verifier.allow_unauthenticated().build().unwrap_or_else(|_| none());
 
         let end = |(name, own): (_, Option<&Arc<CertifiedKey>>)| {
             Some((name, names::expiry(own?.cert.first()?)?))
@@ -177,7 +181,9 @@ impl Configs {
         };
         Ok(Configs {
             clients: ClientConfigs::new(for_clients, &optional_verifier)?,
-            without_cert_file: replaced.map(|own| ClientConfigs::new(own, &optional_verifier)).transpose()?,
+            without_cert_file: replaced
+                .map(|own| ClientConfigs::new(own, &optional_verifier))
+                .transpose()?,
             browsers,
             joiners: issued.as_ref().map(|own| server(own, none(), &[ALPN_JOIN])).transpose()?,
             expiries: uses.into_iter().filter_map(end).collect(),
@@ -228,7 +234,8 @@ impl PeerConfigs {
         own_name: Option<String>,
     ) -> Result<PeerConfigs, String> {
         let roots = Arc::new(roots);
-        let required_verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
+        let required_verifier =
+            WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
         let server = server(own, required_verifier.build().map_err(failed)?, &[ALPN_PEER])?;
         let client = ClientConfig::builder_with_provider(provider());
         let client = client.with_protocol_versions(&[&rustls::version::TLS13]).map_err(failed)?;
@@ -285,7 +292,9 @@ fn certified(
     let private = private.map_err(|_| key.error_message("it has no private key in PEM form"))?;
     match CertifiedKey::from_der(certificate.certificates()?, private, &provider()) {
         Ok(certified) => Ok(Some(Arc::new(certified))),
-        Err(error) => Err(key.error_message(format!("it does not fit {} ({error})", certificate.name))),
+        Err(error) => {
+            Err(key.error_message(format!("it does not fit {} ({error})", certificate.name)))
+        }
     }
 }
 

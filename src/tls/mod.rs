@@ -79,7 +79,11 @@ pub(crate) enum Visitor {
 impl Tls {
     /// Reads the files. The error names the file that is wrong. An expired certificate is no error
     /// here: the node has no better one, and the clock may be wrong.
-    pub fn load(files: TlsFiles, names: Vec<String>, requires_peer_tls: bool) -> Result<Tls, String> {
+    pub fn load(
+        files: TlsFiles,
+        names: Vec<String>,
+        requires_peer_tls: bool,
+    ) -> Result<Tls, String> {
         let configs = RwLock::new(Arc::new(Configs::new(TlsContents::read(&files)?, &names, &[])?));
         let (last_error, last_flaw) = (RwLock::default(), RwLock::default());
         Ok(Tls {
@@ -152,7 +156,10 @@ impl Tls {
             return;
         };
         tracing::info!(fingerprints = secret.fingerprints().join(","), "the CAs of the secret");
-        secret.warnings().iter().for_each(|warning| tracing::warn!("{}", file.error_message(warning)));
+        secret
+            .warnings()
+            .iter()
+            .for_each(|warning| tracing::warn!("{}", file.error_message(warning)));
     }
 
     /// Returns the name that peers see in this node's certificate: see [`Visitor::Peer`].

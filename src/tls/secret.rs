@@ -138,7 +138,8 @@ impl Secret {
 
     /// Describes each line that `quire cert secret` would not write, without showing the line.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let warning = |line: &SecretLine| Some(format!("line {} {}", line.number, line.format_warning()?));
+        let warning =
+            |line: &SecretLine| Some(format!("line {} {}", line.number, line.format_warning()?));
         self.lines.iter().filter_map(warning).collect()
     }
 

@@ -24,7 +24,7 @@ use crate::trio::{Net, Trio, address, shop, until};
 use bytes::BytesMut;
 use futures::FutureExt;
 use quire::internal::member::{Failure, Member, Session};
-use quire::internal::raft::{IfBusy, CommandOutcome, WriteFailure, command};
+use quire::internal::raft::{CommandOutcome, IfBusy, WriteFailure, command};
 use quire::internal::sqlite::{
     Cancel, Connection, ConnectionOptions, DatabaseView, ExecSummary, TempSpace,
 };

@@ -7,7 +7,7 @@
 //! `moments.rs` finds the bugs that concern answers. Nothing proves that R3 to R7 find these:
 //!
 //! - `vote-before-entries`, `last-group-unsynced`, `record-past-stage`: each fails a unit test.
-//! - `purge-past-record`, `record-ahead-of-log`, `fold-over-readers`, `repaired-too-early`,
+//! - `purge-past-record`, `record-ahead-of-log`, `checkpoint-over-readers`, `repaired-too-early`,
 //!   `applied-by-version`, `connection-reused`: a second guard prevents the damage.
 //! - `snapshot-keeps-overlay`: it fails a test of the store, which a test there proves.
 //! - `lease-forgotten`, `leader-restored`: each fails a test in `src/raft`, which a test there proves.
@@ -29,12 +29,12 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("rename-not-synced", Rung::Cuts, 1, 1_000),
     ("checkpoint-file-unsynced", Rung::Cuts, 1, 1_000),
     ("applied-twice", Rung::Cuts, 1, 1_000),
-    ("record-before-folds", Rung::Cuts, 1, 1_000),
+    ("record-before-bases", Rung::Cuts, 1, 1_000),
     ("snapshot-mixed", Rung::Receptions, 1, 60),
     ("damage-as-torn-tail", Rung::Damage, 1, 400),
     ("page-hash-ignored", Rung::Damage, 4, 400),
     ("sync-error-ignored", Rung::Calls, 4, 60),
-    ("fold-of-head", Rung::Simulation, 30, 1),
+    ("checkpoint-of-head", Rung::Simulation, 30, 1),
     ("answer-before-debt", Rung::Simulation, 1, 1),
     ("head-served", Rung::Simulation, 3, 1),
     ("speculation-kept", Rung::Simulation, 2, 1),

@@ -106,7 +106,11 @@ fn connect(bucket: &Bucket) -> Result<Clients> {
     let backoff = BackoffConfig { max_backoff: RETRY_PAUSE_MAX, ..BackoffConfig::default() };
     Ok(Clients {
         fail_fast: build(RetryConfig { max_retries: FIRST_RETRIES, ..RetryConfig::default() })?,
-        retrying: build(RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: RETRY_FOR })?,
+        retrying: build(RetryConfig {
+            backoff,
+            max_retries: usize::MAX,
+            retry_timeout: RETRY_FOR,
+        })?,
     })
 }
 

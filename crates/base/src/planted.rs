@@ -52,11 +52,11 @@ bugs! {
     /// A page of the base is overwritten only when its new image is durable elsewhere.
     CheckpointFileUnsynced = "checkpoint-file-unsynced",
     /// The checkpoint record is written only when the checkpoints of all databases have ended.
-    RecordBeforeBases = "record-before-folds",
+    RecordBeforeBases = "record-before-bases",
     /// Only applied versions reach the base file.
-    CheckpointOfHead = "fold-of-head",
+    CheckpointOfHead = "checkpoint-of-head",
     /// A reader of an older version keeps seeing that version while a checkpoint overwrites pages.
-    CheckpointOverReaders = "fold-over-readers",
+    CheckpointOverReaders = "checkpoint-over-readers",
     /// The base file serves a page only when the page matches its hash.
     PageHashIgnored = "page-hash-ignored",
     /// A cached hash is forgotten when a checkpoint overwrites its page.

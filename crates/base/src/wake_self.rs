@@ -86,8 +86,8 @@ mod tests {
                 Poll::Pending
             }));
             let wakes = Arc::new(Wakes::default());
-            let polled =
-                pin!(repoll_on_self_wake(busy)).poll(&mut Context::from_waker(&wakes.clone().into()));
+            let polled = pin!(repoll_on_self_wake(busy))
+                .poll(&mut Context::from_waker(&wakes.clone().into()));
             assert_eq!(
                 (polled.is_ready(), wakes.0.swap(0, AcqRel)),
                 (is_ready, usize::from(!is_ready))

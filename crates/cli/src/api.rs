@@ -196,7 +196,9 @@ impl Api {
                     return answer.into_body();
                 }
                 // Another member would make the change a second time.
-                Err(RequestMiss::OutcomeUnknown(why)) if !is_read => bail!("{why}. {OUTCOME_UNKNOWN}"),
+                Err(RequestMiss::OutcomeUnknown(why)) if !is_read => {
+                    bail!("{why}. {OUTCOME_UNKNOWN}")
+                }
                 Err(miss) => misses.push(miss),
             }
         }
@@ -310,9 +312,9 @@ async fn transmit(
     };
     match timeout_at(deadline, talk).await {
         Ok(Ok(answer)) => answer.check_server_error(address, request.method()),
-        Ok(Err(error)) => {
-            Err(RequestMiss::OutcomeUnknown(format!("{address} did not answer (has it stopped?): {error}")))
-        }
+        Ok(Err(error)) => Err(RequestMiss::OutcomeUnknown(format!(
+            "{address} did not answer (has it stopped?): {error}"
+        ))),
         Err(_) => Err(RequestMiss::OutcomeUnknown(format!("{address} did not answer in time"))),
     }
 }
@@ -329,11 +331,18 @@ fn describe(misses: &[RequestMiss]) -> UnansweredRequest {
 
 impl ApiResponse {
     /// Turns a 503, or the server error of a proxy, into a [`RequestMiss`].
-    fn check_server_error(self, address: &str, method: &Method) -> Result<ApiResponse, RequestMiss> {
+    fn check_server_error(
+        self,
+        address: &str,
+        method: &Method,
+    ) -> Result<ApiResponse, RequestMiss> {
         // A proxy also sends 503 if the node has died after the change.
         let is_unexplained = self.status.is_server_error() && !self.has_code;
         if is_unexplained && *method != Method::GET {
-            return Err(RequestMiss::OutcomeUnknown(format!("{address}: a proxy answered {}", self.status)));
+            return Err(RequestMiss::OutcomeUnknown(format!(
+                "{address}: a proxy answered {}",
+                self.status
+            )));
         }
         if is_unexplained || self.status == StatusCode::SERVICE_UNAVAILABLE {
             return Err(RequestMiss::Unavailable(format!("{address}: {}", self.message())));

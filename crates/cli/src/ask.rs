@@ -34,7 +34,7 @@ pub(crate) async fn resolve_name(address: &str) {
     let _ = tokio::time::timeout(LOOKUP_MAX, dial.prefetch_dns(address)).await;
 }
 
-/// Like [`learn_name`] for all addresses, but waits only for the quickest.
+/// Like [`resolve_name`] for all addresses, but waits only for the quickest.
 pub(crate) async fn resolve_any_name(addresses: &[String]) {
     let mut lookups: FuturesUnordered<_> = addresses.iter().map(|it| resolve_name(it)).collect();
     lookups.next().await;

@@ -53,7 +53,10 @@ impl WriteConnections {
         }
         for Piece { text, .. } in sql::pieces(text) {
             for (counter, on) in Counter::ALL.into_iter().zip([self.inserted_on, self.changed_on]) {
-                if on.is_some_and(|on| on != here) && counter.is_called_by(text) && !only_stores_calls(text) {
+                if on.is_some_and(|on| on != here)
+                    && counter.is_called_by(text)
+                    && !only_stores_calls(text)
+                {
                     let function = counter.function();
                     return Err(DriverError::Invalid(format!(
                         "{function}() is lost, because the session has moved to another \

@@ -424,7 +424,9 @@ impl Session {
                 return Ok(response);
             }
             Err(SendFault::NotSent(cause)) => return Err(self.record_loss(self.certain, cause)),
-            Err(SendFault::Lost(cause)) => return Err(self.record_loss(self.certain && !commits(), cause)),
+            Err(SendFault::Lost(cause)) => {
+                return Err(self.record_loss(self.certain && !commits(), cause));
+            }
         };
 
         let is_single = SqlShape::of(sql).effect != CallEffect::Script;
@@ -432,7 +434,8 @@ impl Session {
             // The server can no longer run this transaction, for example because it does not lead.
             // If `sql` has several statements, a COMMIT among them may have run first.
             AttemptError::Again(_) => {
-                Err(self.record_loss(self.certain && (is_single || !commits()), message.to_string()))
+                Err(self
+                    .record_loss(self.certain && (is_single || !commits()), message.to_string()))
             }
             AttemptError::Fail(DriverError::OutcomeUnknown { cause }) => {
                 Err(self.record_loss(self.certain && !commits(), cause))

@@ -14,7 +14,10 @@ pub struct DiskRoom {
 
 impl Default for DiskRoom {
     fn default() -> DiskRoom {
-        DiskRoom { bytes_above_reserve: AtomicU64::new(DiskRoom::UNKNOWN), reserve_low: AtomicBool::new(false) }
+        DiskRoom {
+            bytes_above_reserve: AtomicU64::new(DiskRoom::UNKNOWN),
+            reserve_low: AtomicBool::new(false),
+        }
     }
 }
 

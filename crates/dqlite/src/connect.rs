@@ -139,7 +139,9 @@ impl Queue {
             peers.retain(|_, peer| !peer.waiting.is_empty());
         }
         let peer = peers.entry(address.to_owned()).or_default();
-        if let Some((_, socket)) = peer.late_socket.take().filter(|(at, _)| at.elapsed() < LATE_SOCKET_AGE_MAX) {
+        if let Some((_, socket)) =
+            peer.late_socket.take().filter(|(at, _)| at.elapsed() < LATE_SOCKET_AGE_MAX)
+        {
             let _ = sender.send(socket);
         } else if peer.retry_at.is_none_or(|at| at <= Instant::now()) {
             peer.waiting.retain(|it| !it.is_canceled());

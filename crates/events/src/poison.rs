@@ -93,7 +93,11 @@ pub(crate) struct FailedAttempt<'a> {
 impl Poisons {
     /// Names the poison events of a consumer without generations.
     pub(crate) fn of(consumer: &str) -> Poisons {
-        Poisons { consumer: consumer.to_owned(), checkpoint_name: consumer.to_owned(), generation: 1 }
+        Poisons {
+            consumer: consumer.to_owned(),
+            checkpoint_name: consumer.to_owned(),
+            generation: 1,
+        }
     }
 
     /// Returns the name of the rows with this state.
@@ -133,7 +137,10 @@ impl Poisons {
         self.row(poison).bind(sql.to_owned()).bind(storable(&error.to_string()))
     }
 
-    pub(crate) async fn operator_requests(&self, db: &dyn Database) -> Result<OperatorRequests, DbError> {
+    pub(crate) async fn operator_requests(
+        &self,
+        db: &dyn Database,
+    ) -> Result<OperatorRequests, DbError> {
         let sql = format!(
             "SELECT {COLUMNS}, locked FROM ev_checkpoint \
              WHERE name IN (?1, ?2) AND (name = ?1 OR locked = 1) ORDER BY position"

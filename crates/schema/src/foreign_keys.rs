@@ -76,7 +76,10 @@ impl ForeignKeys {
     }
 
     /// Extends the checks to all tables, because later files will run before the next check.
-    pub(super) async fn snapshot_all_tables(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+    pub(super) async fn snapshot_all_tables(
+        &mut self,
+        tx: &mut dyn Tx,
+    ) -> Result<(), DatabaseError> {
         let spared = std::mem::take(&mut self.unaffected);
         if let Some(before) = &mut self.before {
             before.append(&mut check_children(tx, |table| spared.contains(table)).await?);
@@ -85,7 +88,10 @@ impl ForeignKeys {
     }
 
     /// Records the references that are broken now, for [`ForeignKeys::check`].
-    pub(super) async fn snapshot_violations(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+    pub(super) async fn snapshot_violations(
+        &mut self,
+        tx: &mut dyn Tx,
+    ) -> Result<(), DatabaseError> {
         // This changes nothing. But a client never returns a connection to its pool after a
         // statement that sets `foreign_keys`.
         tx.execute("PRAGMA foreign_keys = ON", params![]).await?;
@@ -132,7 +138,10 @@ impl ForeignKeys {
     }
 
     /// Describes the foreign keys that the file has broken, unless a later file has repaired them.
-    pub(super) async fn new_violations(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
+    pub(super) async fn new_violations(
+        &self,
+        tx: &mut dyn Tx,
+    ) -> Result<Option<String>, DatabaseError> {
         let checked = match self.check(tx).await {
             Ok(mismatch) => self.check_parents(tx).await.map(|()| mismatch),
             Err(error) => Err(error),
@@ -188,7 +197,11 @@ impl ForeignKeys {
     }
 
     /// Refuses a statement that could change child rows, if the server cannot switch the keys off.
-    pub(super) async fn refuse_if_cascading(&self, tx: &mut dyn Tx, text: &str) -> Result<(), DatabaseError> {
+    pub(super) async fn refuse_if_cascading(
+        &self,
+        tx: &mut dyn Tx,
+        text: &str,
+    ) -> Result<(), DatabaseError> {
         if !self.is_stuck {
             return Ok(());
         }

@@ -123,11 +123,15 @@ fn translate(sql: &str, names_taken_by_app: &[String]) -> String {
 
 impl Tx for OldNamesTx<'_> {
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
-        Box::pin(async move { self.tx.execute(&translate(sql, &self.names_taken_by_app), params).await })
+        Box::pin(
+            async move { self.tx.execute(&translate(sql, &self.names_taken_by_app), params).await },
+        )
     }
 
     fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
-        Box::pin(async move { self.tx.query(&translate(sql, &self.names_taken_by_app), params).await })
+        Box::pin(
+            async move { self.tx.query(&translate(sql, &self.names_taken_by_app), params).await },
+        )
     }
 
     fn exempt(&mut self) -> Answer<'_, ()> {

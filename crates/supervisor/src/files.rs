@@ -110,8 +110,12 @@ impl ProgramFiles {
 
         let state_path = beside(&path, "-supervised");
         let is_new = !state_path.exists();
-        let state =
-            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&state_path)?;
+        let state = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(&state_path)?;
         ensure!(
             state.try_lock().is_ok(),
             "another `quire run` has this file: use --join to run a command beside its program"
@@ -190,7 +194,8 @@ impl ProgramFiles {
         }
         self.set_aside_old()?;
         self.set_state(SupervisedState::Waiting)?;
-        Ok(fs::write(&self.path, PLACEHOLDER).and_then(|()| self.restore_permissions(&self.path))?)
+        Ok(fs::write(&self.path, PLACEHOLDER)
+            .and_then(|()| self.restore_permissions(&self.path))?)
     }
 
     /// Removes a user's file if the standby's copy is equal to it, as after an import.

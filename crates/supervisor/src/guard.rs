@@ -20,7 +20,8 @@ const PAUSE_FACTOR: u32 = 200;
 pub(crate) async fn compare(barrier: &Arc<Barrier>) -> Result<()> {
     for (index, file) in barrier.files.iter().enumerate() {
         let shared = barrier.clone();
-        let compared = tokio::task::spawn_blocking(move || shared.files[index].verify_pages()).await?;
+        let compared =
+            tokio::task::spawn_blocking(move || shared.files[index].verify_pages()).await?;
         compared.map_err(|error| ProgramStopped(format!("{}: {error:#}", file.label())))?;
     }
     Ok(())

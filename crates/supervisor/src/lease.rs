@@ -148,7 +148,8 @@ impl ProgramLease {
                     if ids(&renewed) != ids(granted) {
                         return "a database was replaced, as by a restore".to_owned();
                     }
-                    let extend = |until_ms| (millis(now()) < until_ms).then_some(end_ms(requested_at));
+                    let extend =
+                        |until_ms| (millis(now()) < until_ms).then_some(end_ms(requested_at));
                     // If it has run out meanwhile, `wait_for_expiry` says so.
                     let _ = self.until_ms.fetch_update(Ordering::SeqCst, Ordering::SeqCst, extend);
                     *self.failure.lock() = None;

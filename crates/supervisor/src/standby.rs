@@ -91,7 +91,11 @@ impl<'a> WaitingSupervisor<'a> {
         while let Err(error) = copy.sync().await {
             self.wait_or_fail(error).await?;
         }
-        files.replace_with_placeholder(name, seeded, copy.revision().context("the copy has no revision")?)?;
+        files.replace_with_placeholder(
+            name,
+            seeded,
+            copy.revision().context("the copy has no revision")?,
+        )?;
         Ok(copy)
     }
 
@@ -99,7 +103,11 @@ impl<'a> WaitingSupervisor<'a> {
         loop {
             self.wait_until_closed().await;
             let requested_at = lease::now();
-            match self.supervisor.send_action(SupervisorAction::Take { machine: machine.into() }).await {
+            match self
+                .supervisor
+                .send_action(SupervisorAction::Take { machine: machine.into() })
+                .await
+            {
                 Ok(answer) => return Ok((requested_at, answer)),
                 Err(error) => self.wait_or_fail(error).await?,
             }
@@ -107,7 +115,9 @@ impl<'a> WaitingSupervisor<'a> {
     }
 
     async fn wait_until_closed(&mut self) {
-        while let Some((files, user)) = self.files.iter().find_map(|it| Some((it, it.locking_process()?))) {
+        while let Some((files, user)) =
+            self.files.iter().find_map(|it| Some((it, it.locking_process()?)))
+        {
             self.wait(&format!("{user} has {} open", files.path.display())).await;
         }
     }

@@ -145,9 +145,11 @@ impl SyncedFile {
         let is_open = connection.is_open();
         let PageBatch { page_count, digest, .. } = *batch;
         let empty = CommitPiece { base, page_count, digest, ..CommitPiece::default() };
-        let extra_timeout = Duration::from_secs(batch.pages.bytes() / COMMITTED_BYTES_PER_SECOND_MIN);
+        let extra_timeout =
+            Duration::from_secs(batch.pages.bytes() / COMMITTED_BYTES_PER_SECOND_MIN);
         let mut send = async |piece: CommitPiece| -> Result<_, DriverError> {
-            let time_limit = if piece.is_last { PIECE_TIMEOUT + extra_timeout } else { PIECE_TIMEOUT };
+            let time_limit =
+                if piece.is_last { PIECE_TIMEOUT + extra_timeout } else { PIECE_TIMEOUT };
             let action = SupervisorAction::Commit(piece);
             let request = supervisor.request(std::slice::from_ref(&self.name), action);
             let now = connection.send(request, time_limit).await?.databases.pop();

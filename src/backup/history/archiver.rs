@@ -122,7 +122,8 @@ impl Archiver {
                     expired_at = Some(Instant::now());
                 }
             };
-            let new_request = self.upkeep.wait_until(|state| state.segments_requested > state.segments_failed);
+            let new_request =
+                self.upkeep.wait_until(|state| state.segments_requested > state.segments_failed);
             tokio::select! {
                 biased;
                 () = new_request => {}
@@ -390,7 +391,9 @@ impl Archiver {
         let Upkeep { member, state, .. } = &self.upkeep;
         let every = state.borrow().interval;
         let is_urgent = |state: &ArchiveState| {
-            state.has_requests() || state.database != open.writer.database() || state.interval != every
+            state.has_requests()
+                || state.database != open.writer.database()
+                || state.interval != every
         };
         let now = member.env().clock.monotonic();
         if is_urgent(&state.borrow()) {
@@ -412,7 +415,8 @@ impl Archiver {
     async fn has_lost_history(&self, run: &ArchiveRun, open: &OpenRun) -> Result<bool> {
         let condition = RunCondition::of(run, &self.upkeep.storage.list(&run.directory).await?);
         // The time is read after the listing, so what has expired meanwhile is not missed.
-        let has_lost = condition.has_lost_history(open.position.version, self.upkeep.retention_start_ms());
+        let has_lost =
+            condition.has_lost_history(open.position.version, self.upkeep.retention_start_ms());
         if has_lost {
             // An unmounted disk has lost nothing. That is an error to retry, and no gap.
             self.upkeep.checked_directory().await?;
@@ -732,6 +736,8 @@ impl Archiver {
     fn advance_to(&self, open: &mut OpenRun, end: ArchivePosition, page_use: Option<PageUse>) {
         open.position = end;
         open.page_use = page_use;
-        self.upkeep.state.send_modify(|state| state.needed_index = state.needed_index.max(end.index));
+        self.upkeep
+            .state
+            .send_modify(|state| state.needed_index = state.needed_index.max(end.index));
     }
 }

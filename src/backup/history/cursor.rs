@@ -189,8 +189,11 @@ impl CommitCursor {
     pub(super) fn after(database: DatabaseId, end: AppliedEnd) -> CommitCursor {
         // The stamp of the next deltas may lie before `end`, where the cursor does not see it. So
         // assume the latest time that such a stamp can have.
-        let stamp =
-            ClockStamp { term: end.term, index: end.index, ms: end.time_ms + TIMESTAMP_AHEAD_MAX_MS };
+        let stamp = ClockStamp {
+            term: end.term,
+            index: end.index,
+            ms: end.time_ms + TIMESTAMP_AHEAD_MAX_MS,
+        };
         CommitCursor { stamp: Some(stamp), ..CommitCursor::new(database, end.index) }
     }
 
@@ -232,7 +235,8 @@ impl CommitCursor {
 
             let Some(entry) = self.buffered.pop_front() else {
                 let wanted = self.next..scan.end;
-                self.buffered = match mentions.select(member, self.database, wanted.clone()).await? {
+                self.buffered = match mentions.select(member, self.database, wanted.clone()).await?
+                {
                     Some(indexes) => read_selected(member, indexes).await?.into(),
                     None => read_entries(member, wanted).await?.into(),
                 };
@@ -341,7 +345,12 @@ impl CommitCursor {
     }
 
     /// Records a part of a large delta. Forgets the delta if it cannot become the next commit.
-    fn process_part(&mut self, part: &DeltaPart<'_>, index: u64, batch: &CommitBatch) -> Result<()> {
+    fn process_part(
+        &mut self,
+        part: &DeltaPart<'_>,
+        index: u64,
+        batch: &CommitBatch,
+    ) -> Result<()> {
         if part.number == 0 {
             let header = DeltaHeader::decode(&mut Reader::new(part.bytes))?;
             self.staged = Some(LargeDelta { header, parts: Vec::new() });

@@ -174,7 +174,8 @@ mod tests {
     /// The entries 10 to 29. Each fifth is a stamp.
     fn indexed() -> MentionIndex {
         let by_database =
-            [(TIMESTAMP_ID, vec![10, 15, 20, 25]), (1, vec![11, 12, 22]), (2, vec![12, 16, 29])].into();
+            [(TIMESTAMP_ID, vec![10, 15, 20, 25]), (1, vec![11, 12, 22]), (2, vec![12, 16, 29])]
+                .into();
         MentionIndex { range: 10..30, by_database, count: 10, ..MentionIndex::default() }
     }
 

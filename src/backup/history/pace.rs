@@ -39,8 +39,9 @@ mod tests {
     #[test]
     fn twenty_tenants_write_in_a_second_and_none_waits_over_a_minute() {
         let (pace, now) = (Pace::default(), Duration::from_secs(100));
-        let waits: Vec<u128> =
-            (0..2000).map(|_| pace.reserve_slot("t_*", now).saturating_sub(now).as_millis()).collect();
+        let waits: Vec<u128> = (0..2000)
+            .map(|_| pace.reserve_slot("t_*", now).saturating_sub(now).as_millis())
+            .collect();
         assert_eq!([20, 21, 1020, 1999].map(|it| waits[it]), [0, 50, 50_000, 60_000]);
         assert!(pace.reserve_slot("other_*", now) < now);
     }

@@ -9,7 +9,8 @@ use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::status;
 use super::waiting::{
-    POLL_EVERY, send_request, flush_all, list_archives, archives_named, refuse, running, state_of, while_leading,
+    POLL_EVERY, archives_named, flush_all, list_archives, refuse, running, send_request, state_of,
+    while_leading,
 };
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals};

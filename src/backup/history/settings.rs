@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::manifest::wait_until_written;
 use super::waiting::{
-    POLL_EVERY, check_all, flush_all, list_archives, archives_named, refuse, running, while_leading,
+    POLL_EVERY, archives_named, check_all, flush_all, list_archives, refuse, running, while_leading,
 };
 use crate::backup::schedule::{check_destination, test_destination};
 use crate::member::archives::{self, Archive, ArchiveEdit, ArchiveSettings, ArchiveTarget};
@@ -72,7 +72,8 @@ impl CheckedRequest {
         let texts = known.iter().map(|it| it.to_string()).collect();
         let same = destination::find_same(to, texts).await;
         let found = known.into_iter().zip(same).find(|(_, is_same)| *is_same);
-        let destination = found.map_or_else(|| destination::normalize(to), |(known, _)| known.clone());
+        let destination =
+            found.map_or_else(|| destination::normalize(to), |(known, _)| known.clone());
         Ok(CheckedRequest { destination, keep_ms: keep_seconds.map(|seconds| seconds * 1000) })
     }
 
@@ -84,14 +85,20 @@ impl CheckedRequest {
 
     /// Returns the last retention period of each database's archive at the destination. Without
     /// `--keep`, one that is turned on again must not get a shorter one.
-    async fn earlier_retentions(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
+    async fn earlier_retentions(
+        &self,
+        member: &Member,
+    ) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
         if self.keep_ms.is_some() {
             return Ok(BTreeMap::new());
         }
         self.stored_retentions(member).await
     }
 
-    async fn stored_retentions(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
+    async fn stored_retentions(
+        &self,
+        member: &Member,
+    ) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
         let mut times = BTreeMap::new();
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
         let read = async {
@@ -163,7 +170,10 @@ impl CheckedRequest {
     }
 
     /// Returns the edits that give the retention period to those of `archives` at this destination.
-    fn change_retentions<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Vec<ArchiveEdit> {
+    fn change_retentions<'a>(
+        &self,
+        archives: impl Iterator<Item = &'a Archive>,
+    ) -> Vec<ArchiveEdit> {
         let Some(keep_ms) = self.keep_ms else { return Vec::new() };
         let mut edits = Vec::new();
         let mut is_shorter = false;

@@ -24,7 +24,10 @@ pub(super) fn refuse<T>(why: impl Into<String>) -> Result<T, Failure> {
 }
 
 /// Wakes the archiver with a request, such as [`ArchiveState::ask_for_check`]. Returns its number.
-pub(super) fn send_request(state: &SharedArchiveState, request: fn(&mut ArchiveState) -> u64) -> u64 {
+pub(super) fn send_request(
+    state: &SharedArchiveState,
+    request: fn(&mut ArchiveState) -> u64,
+) -> u64 {
     let mut number = 0;
     state.send_modify(|state| number = request(state));
     number

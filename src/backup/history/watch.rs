@@ -230,7 +230,9 @@ fn release_log(member: &Member) {
 fn end_waits(member: &Member, archives: &[(DatabaseId, SharedArchiveState)]) {
     let now = member.env().clock.monotonic();
     let waiting: Vec<_> = archives.iter().filter(|(_, it)| it.borrow().next_due_at > now).collect();
-    let Some(needs) = waiting.iter().map(|(_, state)| state.borrow().needed_index).min() else { return };
+    let Some(needs) = waiting.iter().map(|(_, state)| state.borrow().needed_index).min() else {
+        return;
+    };
 
     let bytes_max = WAITING_BYTES_MAX.min(member.config().limits.log_keep_bytes);
     let is_urgent =

@@ -103,7 +103,11 @@ impl Databases {
             count => count as usize,
         };
         // Large schemas need more memory than the estimate, and must not take the clients' memory.
-        if self.idle.exceeds_idle_share() { allowed.min(limits::IDLE_DATABASES_MAX) } else { allowed }
+        if self.idle.exceeds_idle_share() {
+            allowed.min(limits::IDLE_DATABASES_MAX)
+        } else {
+            allowed
+        }
     }
 
     /// Finds a database for reads at `level`. If the database is missing here, checks `level` and

@@ -185,7 +185,8 @@ impl SlotQueue {
             return Duration::ZERO;
         }
 
-        let SlotTenure { grace, overtime_since, migration_since, no_timeout_until, .. } = &self.tenure;
+        let SlotTenure { grace, overtime_since, migration_since, no_timeout_until, .. } =
+            &self.tenure;
         let all_wait = grace.is_some() || migration_since.is_some();
         if all_wait || (overtime_since.is_some() && ticket.is_patient()) {
             return MARGIN;

@@ -491,7 +491,8 @@ impl Repair {
                 return self.offload(move || store.base_hashes(first, count)).await;
             }
         };
-        let answer = self.ask(id, address, PeerQuestion::Hashes, encode_page_request(view, range)).await?;
+        let answer =
+            self.ask(id, address, PeerQuestion::Hashes, encode_page_request(view, range)).await?;
         let (hashes, rest) = answer.as_chunks::<16>();
         if !rest.is_empty() || hashes.len() != count as usize {
             return Err("received a wrong number of page hashes".to_owned());

@@ -48,7 +48,9 @@ impl Stalls {
 
     /// Answers `PeerQuestion::Disk`.
     pub(crate) async fn answer_disk(&self, from: NodeId, body: &[u8]) -> Bytes {
-        if DiskState::decode(body) == Some(DiskState::Hangs) && self.shared.find_member(from).is_some() {
+        if DiskState::decode(body) == Some(DiskState::Hangs)
+            && self.shared.find_member(from).is_some()
+        {
             self.reports.lock().insert(from, Instant::now());
         } else {
             self.reports.lock().remove(&from);

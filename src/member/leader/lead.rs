@@ -102,7 +102,8 @@ impl Leader {
         let stores = self.shared.catalog.all();
         // A slot is closed after a rewind, or because its database is new. Only the slots of new
         // databases are opened here.
-        let open_new = move |stores: &[Arc<Store>]| stores.iter().all(|store| store.open_slot_if_new(term));
+        let open_new =
+            move |stores: &[Arc<Store>]| stores.iter().all(|store| store.open_slot_if_new(term));
         let is_open = stores.iter().all(|store| store.open_term() == Some(term))
             || self.change_slots(stores.clone(), open_new).await;
         self.close_if_paused(stores).await || is_open

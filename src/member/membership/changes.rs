@@ -241,7 +241,9 @@ impl Membership {
             match self.ask_leader(kind, Role::Spare, left).await {
                 Ok(()) => return,
                 // Retries, because a new leader refuses membership changes for a short time.
-                Err(failure) if failure.is_temporary() && Instant::now() + RETRY_PAUSE < deadline => {
+                Err(failure)
+                    if failure.is_temporary() && Instant::now() + RETRY_PAUSE < deadline =>
+                {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 Err(failure) => {

@@ -96,7 +96,8 @@ impl Rounds {
         self.is_batching.store(reader_count >= BATCHING_MIN, Ordering::Relaxed);
         if reader_count >= BATCHING_MIN {
             // After the timeout, the round begins with fewer readers.
-            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(reader_count * 3 / 4)).await;
+            let _ =
+                tokio::time::timeout(GATHER_MAX, self.until_waiting(reader_count * 3 / 4)).await;
         }
         self.until_waiting(1).await;
         std::mem::take(&mut self.waiting.lock().readers)

@@ -246,7 +246,8 @@ impl LeaseWaivers {
         let limit = if notice.is_waived { ANSWER_MAX } else { self.short_lease() / 2 };
         let sent_at = self.shared.now();
         let inquiry = network.call(member.id, &member.address, PeerQuestion::Waiver, body, limit);
-        let has_no_waiver = match timeout(limit, inquiry).await.unwrap_or(Err(CallError::TimedOut)) {
+        let has_no_waiver = match timeout(limit, inquiry).await.unwrap_or(Err(CallError::TimedOut))
+        {
             Ok(answer) => answer[..] == [0],
             // The member has just started.
             Err(CallError::Refused(_)) => true,

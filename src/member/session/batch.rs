@@ -21,8 +21,11 @@ impl Session {
         cancel: &Cancel,
         sink: S,
     ) -> Result<QueryAnswer<S>, Failure> {
-        let ending =
-            if self.client_has_transaction() { RequestEnding::None } else { RequestEnding::Autocommit };
+        let ending = if self.client_has_transaction() {
+            RequestEnding::None
+        } else {
+            RequestEnding::Autocommit
+        };
         let checked = self.check_batch(&statements);
         let work = checked.map(|()| Work::batch(statements, self.request, cancel, sink));
         let counters = self.counters;

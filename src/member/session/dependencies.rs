@@ -27,7 +27,10 @@ pub(super) struct UsedVersions {
 
 impl UsedVersions {
     pub(super) fn take_from(connection: &Connection) -> UsedVersions {
-        UsedVersions { published: connection.take_published(), seen: connection.take_read_version() }
+        UsedVersions {
+            published: connection.take_published(),
+            seen: connection.take_read_version(),
+        }
     }
 }
 

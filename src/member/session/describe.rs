@@ -108,7 +108,8 @@ impl Session {
             },
         };
 
-        let fill_sink = move || (lent.connection().describe_columns(&statement, &mut sink), sink, lent);
+        let fill_sink =
+            move || (lent.connection().describe_columns(&statement, &mut sink), sink, lent);
         let (result, sink, lent) = self.inline_or_offload(fill_sink).await?;
         if is_own {
             self.own = Some(lent);

@@ -179,6 +179,7 @@ impl Session {
 
     /// True if an answer has come from that snapshot. BEGIN IMMEDIATE takes one, but shows no data.
     fn has_read_snapshot(&self) -> bool {
-        self.holds_snapshot() && self.own_connection().is_some_and(|it| it.link().read_version().is_none())
+        self.holds_snapshot()
+            && self.own_connection().is_some_and(|it| it.link().read_version().is_none())
     }
 }

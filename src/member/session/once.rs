@@ -70,7 +70,9 @@ impl Session {
     /// Stores `outcome`, bytes of the client's choice, with the open transaction. The client gets
     /// them back if it retries the transaction after a successful commit.
     pub fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
-        let Some(once) = &mut self.once else { return Err(Failure::RequestIdMisuse(NO_TRANSACTION)) };
+        let Some(once) = &mut self.once else {
+            return Err(Failure::RequestIdMisuse(NO_TRANSACTION));
+        };
         let fits = outcome.len() < limits::REQUEST_RESULT_BYTES_MAX;
         once.outcome = if fits { Some(outcome.to_vec()) } else { None };
         Ok(())
@@ -99,7 +101,8 @@ impl Session {
         if self.in_transaction() {
             return Err(Failure::RequestIdMisuse(NOT_WITHIN));
         }
-        let sql = SqlText::new(only_statement(sql).map_err(|_| Failure::RequestIdMisuse(ONE_STATEMENT))?);
+        let sql =
+            SqlText::new(only_statement(sql).map_err(|_| Failure::RequestIdMisuse(ONE_STATEMENT))?);
         if route_of(sql) == Route::Own && !matches!(sql.verb, Verb::Begin | Verb::Rollback) {
             return Err(Failure::RequestIdMisuse(NOT_THIS));
         }
@@ -137,7 +140,9 @@ impl Session {
             return Ok(());
         }
         let connection = own.connection();
-        let Some(outcome) = &once.outcome else { return Err(Failure::RequestIdMisuse(OUTCOME_TOO_LARGE)) };
+        let Some(outcome) = &once.outcome else {
+            return Err(Failure::RequestIdMisuse(OUTCOME_TOO_LARGE));
+        };
 
         let stored = StoredResult::Transaction {
             last_insert_rowid: self.counters.last_insert_rowid,

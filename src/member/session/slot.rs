@@ -61,7 +61,8 @@ impl Session {
         let writes = self.will_write(work).await?;
 
         // A statement that is recorded for a replay needs no slot, even if it writes.
-        if self.transcribing().is_some() && Box::pin(self.continue_transcript(work, writes)).await? {
+        if self.transcribing().is_some() && Box::pin(self.continue_transcript(work, writes)).await?
+        {
             return Ok(writes);
         }
 

@@ -131,7 +131,8 @@ impl ForeignKeysOff<'_> {
         session: Option<i64>,
         created: Option<&[NameHash]>,
     ) -> Result<(), Failure> {
-        let mut statements = created.map(|it| self.retain_statements(it, session)).unwrap_or_default();
+        let mut statements =
+            created.map(|it| self.retain_statements(it, session)).unwrap_or_default();
         statements.extend(self.removal_of(session));
         if !self.has(OffScope::Drops, OFF_VALID_FOR.saturating_sub(RENEW_AFTER)).await? {
             statements.push(self.statement(ADD_USED, &[self.unix_time_after(OFF_VALID_FOR)]));

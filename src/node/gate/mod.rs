@@ -268,7 +268,11 @@ impl NodeGate {
     }
 
     /// Lets clients in whenever the gate is open.
-    async fn admit_while_open(&self, was_replaced: bool, checked_id: &OnceLock<DatabaseId>) -> Infallible {
+    async fn admit_while_open(
+        &self,
+        was_replaced: bool,
+        checked_id: &OnceLock<DatabaseId>,
+    ) -> Infallible {
         let node = self.member.id();
         loop {
             tokio::select! {

@@ -123,7 +123,8 @@ impl NodeGate {
     /// Returns the free bytes beyond the node's reserve.
     async fn measure_room(&self) -> Option<u64> {
         let catalog = self.member.catalog().clone();
-        let measure = move || catalog.measure_free_space().map(|()| catalog.room().bytes_above_reserve());
+        let measure =
+            move || catalog.measure_free_space().map(|()| catalog.room().bytes_above_reserve());
         self.member.env().executor.blocking(measure).await?.ok()
     }
 

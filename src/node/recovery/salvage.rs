@@ -48,7 +48,9 @@ pub(crate) fn open(path: &Path) -> Result<Vec<SalvagedDatabase>, NodeError> {
     let catalog = Catalog::open(disk.clone()).map_err(failed)?;
     catalog.all().iter().for_each(|store| store.serve_undamaged_pages());
     let after_checkpoint = match ReadOnlyLog::at(&*disk, catalog.checkpointed().last) {
-        Ok(read_only_log) => apply_log(&catalog, &read_only_log).err().map(|error| error.to_string()),
+        Ok(read_only_log) => {
+            apply_log(&catalog, &read_only_log).err().map(|error| error.to_string())
+        }
         Err(error) => Some(error.to_string()),
     };
     let salvaged = catalog.all().into_iter().filter(|it| !it.name().is_hidden()).map(|store| {

@@ -336,8 +336,13 @@ mod tests {
     fn the_bytes_are_the_drawn_ones() {
         let list = vec!["a:1".to_owned(), "b:2".to_owned()];
         let address = "a:1".to_owned();
-        let reply =
-            FoundingStatus { state: FoundingState::InProgress, cluster: 7, id: 1, address, founders: list };
+        let reply = FoundingStatus {
+            state: FoundingState::InProgress,
+            cluster: 7,
+            id: 1,
+            address,
+            founders: list,
+        };
         let bytes = reply.encode();
         assert_eq!(bytes, &b"\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0a:1\na:1\nb:2"[..]);
         assert_eq!(FoundingStatus::decode(&bytes), Ok(reply));

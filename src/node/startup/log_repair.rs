@@ -140,7 +140,8 @@ async fn while_serving_entries<T>(
     let (disk, executor) = (disk.clone(), env.executor);
     let lend = move |body| -> BoxFuture<'static, _> {
         let disk = disk.clone();
-        let read = move |wanted| repair::read_intact_entries(&*disk, wanted, limits::LOG_READ_BYTES_MAX);
+        let read =
+            move |wanted| repair::read_intact_entries(&*disk, wanted, limits::LOG_READ_BYTES_MAX);
         Box::pin(calls::entries(executor, body, read))
     };
     tokio::select! {
@@ -243,7 +244,8 @@ impl LogRepair<'_> {
                 return Ok(Err(self.why_not_repaired()));
             }
             if waits_for != unreachable {
-                let (first, end) = (self.gap.missing_indices().start, self.gap.missing_indices().end);
+                let (first, end) =
+                    (self.gap.missing_indices().start, self.gap.missing_indices().end);
                 let entries = format!("{first} to {}", end - 1);
                 tracing::warn!(
                     entries,

@@ -171,8 +171,9 @@ impl MembershipTask {
             let joiner_history = self.joiner_history().await;
             let body = calls::encode_join(self.id, joiner_history, &self.address);
             let network = self.member.network();
-            let answer =
-                network.call_with_pings(&next, PeerQuestion::Join, body, limits::JOIN_TIMEOUT).await;
+            let answer = network
+                .call_with_pings(&next, PeerQuestion::Join, body, limits::JOIN_TIMEOUT)
+                .await;
             what = match answer.as_deref().map(calls::decode_join_response) {
                 Ok(Ok(JoinResponse::AskLeader(leader))) if leader != next && redirects > 0 => {
                     redirects -= 1;
@@ -232,7 +233,11 @@ impl MembershipTask {
     }
 
     /// Handles the leader's answer. `joiner_history` is what this node said in its question.
-    async fn handle_answer(&self, joiner_history: JoinerHistory, answer: JoinAnswer) -> Result<(), String> {
+    async fn handle_answer(
+        &self,
+        joiner_history: JoinerHistory,
+        answer: JoinAnswer,
+    ) -> Result<(), String> {
         match answer {
             JoinAnswer::Member { entries } => {
                 self.member.set_removed(false);

@@ -242,7 +242,11 @@ impl Sender<'_> {
         self.handle_frame(frame_kind, reader)
     }
 
-    fn handle_frame(&mut self, frame_kind: u8, mut reader: Reader<Bytes>) -> Result<(), TransferError> {
+    fn handle_frame(
+        &mut self,
+        frame_kind: u8,
+        mut reader: Reader<Bytes>,
+    ) -> Result<(), TransferError> {
         match frame_kind {
             kind::MISSING => {
                 let mut missing = Vec::new();

@@ -160,7 +160,8 @@ impl ToySink {
 
 impl SnapshotSink for ToySink {
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()> {
-        self.len = u64::from_le_bytes(offer.databases[0].description[..].try_into().unwrap()) as usize;
+        self.len =
+            u64::from_le_bytes(offer.databases[0].description[..].try_into().unwrap()) as usize;
         Ok(())
     }
 

@@ -165,11 +165,7 @@ fn is_unresponsive(error: &io::Error) -> bool {
 }
 
 /// Fails all waiting requests, because the peer was not reached.
-fn fail(
-    error: &Arc<ConnectError>,
-    first: PendingCall,
-    requests: &mut mpsc::Receiver<PendingCall>,
-) {
+fn fail(error: &Arc<ConnectError>, first: PendingCall, requests: &mut mpsc::Receiver<PendingCall>) {
     for asked in iter::once(first).chain(iter::from_fn(|| requests.try_recv().ok())) {
         asked.answer.reply(Err(CallError::Unreachable(error.clone())));
     }

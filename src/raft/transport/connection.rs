@@ -482,8 +482,10 @@ pub fn connect(
 
         let limited = tokio::time::timeout(CONNECT_MAX, attempts).await;
         let handshake_result = limited.unwrap_or_else(|_| Err(timed_out(&identity, &address)));
-        let is_admitted =
-            matches!(handshake_result, Ok(PeerHandshake { answer: HelloAnswer::Admitted { .. }, .. }));
+        let is_admitted = matches!(
+            handshake_result,
+            Ok(PeerHandshake { answer: HelloAnswer::Admitted { .. }, .. })
+        );
         if !is_admitted && let Some(names) = identity.names.get() {
             names.mark_not_admitted(&address);
         }
@@ -677,7 +679,8 @@ pub fn admit(identity: &LocalIdentity, hello: &Hello) -> Result<Channel, HelloRe
     // has less, this node begins recovering, and refuses appends and snapshots. A peer without a
     // cluster id is not a member, so the mark in its hello is ignored.
     if hello.cluster != 0
-        && let Err(recovering) = identity.high_water_marks.check_own_mark(identity.node(), hello.mark)
+        && let Err(recovering) =
+            identity.high_water_marks.check_own_mark(identity.node(), hello.mark)
         && appends
     {
         return Err(recovering.to_string().into());
@@ -758,7 +761,11 @@ mod tests {
         assert_eq!(identity.shortest_lease(), None, "a node that repairs its log may report none");
         granted(3, 300);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(300)));
-        identity.set_members(&[member(1, Role::Voter), member(2, Role::Voter), member(3, Role::Spare)]);
+        identity.set_members(&[
+            member(1, Role::Voter),
+            member(2, Role::Voter),
+            member(3, Role::Spare),
+        ]);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(450)));
     }
 

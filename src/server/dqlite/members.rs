@@ -27,7 +27,8 @@ impl From<ChangeFailure> for Refusal {
 /// transfer pauses all writes, and would leave them paused if it stopped half-way. `membership_permits` limits
 /// the number of such tasks.
 pub(super) async fn change(context: &ConnectionContext, request: Request) -> Result<(), Refusal> {
-    let (member, permit) = (context.member.clone(), context.membership_permits.clone().acquire_owned().await);
+    let (member, permit) =
+        (context.member.clone(), context.membership_permits.clone().acquire_owned().await);
     let task = tokio::spawn(async move {
         let _permit = permit;
         run(&member, request).await

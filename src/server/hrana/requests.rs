@@ -153,8 +153,13 @@ pub(in crate::server) async fn single(call: HttpRequest) -> HttpResult {
     let single: Arc<SingleBody> = Arc::new(call.read_json().await?);
     let repeat_rule = || repeat::of_single(&single);
     let controls = &Controls::default;
-    let wanted =
-        WantedStream { baton: None, only_closes: false, closes: true, repeat_rule: &repeat_rule, controls };
+    let wanted = WantedStream {
+        baton: None,
+        only_closes: false,
+        closes: true,
+        repeat_rule: &repeat_rule,
+        controls,
+    };
     let answer = with_stream(&call, wanted, JSON, |run, out| {
         let single = single.clone();
         async move { run.single(&single, out).await }

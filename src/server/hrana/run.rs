@@ -354,7 +354,8 @@ impl StreamRunner {
         let missing = || Problem::bad_request("a request lacks a field that its type needs");
         match request.kind {
             RequestKind::Execute => {
-                let result_form = ResultForm::Between(r#""response":{"type":"execute","result":"#, "},");
+                let result_form =
+                    ResultForm::Between(r#""response":{"type":"execute","result":"#, "},");
                 self.execute(request.stmt.as_ref().ok_or_else(missing)?, result_form, out).await?;
             }
             RequestKind::Batch => {

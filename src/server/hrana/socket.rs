@@ -30,7 +30,7 @@ use quire_base::{Permission, limits};
 
 use super::messages::{RequestKind, StreamRequest};
 use crate::server::client::one_shot::late::{LostLeftover, StreamLeftover};
-use crate::server::client::one_shot::order::{RequestOrder, OrderGuard};
+use crate::server::client::one_shot::order::{OrderGuard, RequestOrder};
 use lane::{Lane, LaneJob};
 use transport::{Reader, Reply, SocketEnd};
 
@@ -303,7 +303,9 @@ impl HranaSocket {
     ) -> Result<(), SocketEnd> {
         let id = needed(request.stream_id)?;
         if self.open.len() >= limits::STREAMS_MAX {
-            return Err(SocketEnd::violation("too many streams are open: close each after its use"));
+            return Err(SocketEnd::violation(
+                "too many streams are open: close each after its use",
+            ));
         }
 
         let (queue, jobs) = mpsc::unbounded();
@@ -346,7 +348,9 @@ impl HranaSocket {
         if request.kind == RequestKind::OpenCursor {
             let has_cursor = self.cursors.values().any(|of| *of == stream);
             if has_cursor || self.cursors.insert(needed(request.cursor_id)?, stream).is_some() {
-                return Err(SocketEnd::violation("the stream or the cursor_id has a cursor already"));
+                return Err(SocketEnd::violation(
+                    "the stream or the cursor_id has a cursor already",
+                ));
             }
         }
         Ok(found)

@@ -50,14 +50,17 @@ impl SessionDatabase {
         key: Option<&RequestKey>,
     ) -> Result<Arc<SessionDatabase>, Problem> {
         let json = JsonSession::open(&call.client, name, options).await?;
-        let request_id = key.map(|key| key.request_id(call, json.session.database_id())).transpose()?;
+        let request_id =
+            key.map(|key| key.request_id(call, json.session.database_id())).transpose()?;
         let state = State { json, level: options.level.unwrap_or_default().level, failed: None };
         Ok(Arc::new(SessionDatabase { state: tokio::sync::Mutex::new(state), request_id }))
     }
 
     /// Returns the id for the request's write. Without a key, the node does not remember that id.
     pub(super) fn write_id(&self) -> WriteId {
-        self.request_id.map_or_else(WriteId::random, |request_id| WriteId::given(request_id.id.0, Duration::ZERO))
+        self.request_id.map_or_else(WriteId::random, |request_id| {
+            WriteId::given(request_id.id.0, Duration::ZERO)
+        })
     }
 
     /// Returns the session's own error, if that error is the reason of `refusal`.

@@ -138,7 +138,8 @@ pub(super) const OF_READ: Options = Options { known: &[], rules: &[AS_OF] };
 pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[DRY_RUN, TURNS_ON] };
 pub(super) const OF_REMOVAL: Options = Options { known: &[], rules: &[DRY_RUN, TURNS_OFF] };
 pub(super) const OF_SQL: Options = Options { known: &[], rules: &[DRY_RUN, KEY, AS_OF] };
-pub(super) const OF_QUERY: Options = Options { known: &[], rules: &[QUERY_CHECKS, DRY_RUN, KEY, AS_OF] };
+pub(super) const OF_QUERY: Options =
+    Options { known: &[], rules: &[QUERY_CHECKS, DRY_RUN, KEY, AS_OF] };
 pub(super) const OF_SQL_ON_MAIN: Options =
     Options { known: &[], rules: &[DRY_RUN, KEY, AS_OF, DATABASE] };
 pub(super) const OF_USER: Options = Options { known: &["add", "change"], rules: &[DRY_RUN, USER] };
@@ -149,7 +150,8 @@ pub(super) const OF_ARCHIVE: Options =
     Options { known: OF_ARCHIVES.known, rules: &[DRY_RUN, ARCHIVED] };
 pub(super) const OF_WHOLE_DATABASE: Options =
     Options { known: &[], rules: &[DRY_RUN, TABLE_SUBSET, TARGET, AS_OF] };
-pub(super) const OF_COPY: Options = Options { known: &[], rules: &[DRY_RUN, TABLE_SUBSET, COPY, AS_OF] };
+pub(super) const OF_COPY: Options =
+    Options { known: &[], rules: &[DRY_RUN, TABLE_SUBSET, COPY, AS_OF] };
 
 pub(super) const OF_CHANGE_RECORDING: Options =
     Options { known: &[], rules: &[DRY_RUN, TURNS_ON, RETENTION] };
@@ -179,7 +181,8 @@ pub(super) const OF_CHECKPOINT_LIST: Options = Options {
     known: &["after", "after_part", "limit"],
     rules: &[CHECKPOINT_LIST, ORDER, FORWARD, BACKWARD, AS_OF],
 };
-pub(super) const OF_LOG_WRITE: Options = Options { known: &[], rules: &[DRY_RUN, EVENT_KEY, APPEND] };
+pub(super) const OF_LOG_WRITE: Options =
+    Options { known: &[], rules: &[DRY_RUN, EVENT_KEY, APPEND] };
 pub(super) const OF_CHECKPOINT_READ: Options =
     Options { known: &["part", "log", "kind"], rules: &[CHECKPOINT] };
 pub(super) const OF_CHECKPOINT_WRITE: Options =

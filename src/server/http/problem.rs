@@ -132,7 +132,9 @@ impl From<Failure> for Problem {
             Failure::Damaged(_) | Failure::Stopped(_) => {
                 (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE")
             }
-            Failure::NoDatabase(_) | Failure::DatabaseGone(_) => (StatusCode::NOT_FOUND, "NO_DATABASE"),
+            Failure::NoDatabase(_) | Failure::DatabaseGone(_) => {
+                (StatusCode::NOT_FOUND, "NO_DATABASE")
+            }
             Failure::Refused(_) | Failure::TooManyDatabases(_) => {
                 (StatusCode::BAD_REQUEST, "REFUSED")
             }

@@ -335,8 +335,11 @@ async fn identify(connection: &HttpConnection, head: &Parts) -> Result<Caller, P
     if Caller::is_token(password) {
         caller.set_token(password);
     } else if !access.rules().is_open() && !caller.is_exposed {
-        let shown =
-            access.authenticate_password(&mut caller, connection.permit.address(), (user, password));
+        let shown = access.authenticate_password(
+            &mut caller,
+            connection.permit.address(),
+            (user, password),
+        );
         if !Box::pin(shown).await {
             let why = "too many wrong passwords come from this address: wait, or use a token";
             return Err(Problem::unavailable("UNAVAILABLE", why));
@@ -584,8 +587,8 @@ impl RequestParts {
     fn charge_memory(&self, bytes: usize) -> Result<(), Problem> {
         if let Some(bytes) = memory::request_charge(bytes) {
             let mut held = self.held.lock();
-            let held =
-                held.get_or_insert_with(|| self.member().memory().open_account().empty_reservation());
+            let held = held
+                .get_or_insert_with(|| self.member().memory().open_account().empty_reservation());
             held.resize_arriving(bytes)?;
         }
         Ok(())

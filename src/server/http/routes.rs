@@ -67,7 +67,10 @@ fn of_node() -> RouteRows {
             "/",
             vec![
                 get(hrana::upgrade),
-                post(query::libsql::batch).runs_sql().honours_key().options(&options::OF_SQL_ON_MAIN),
+                post(query::libsql::batch)
+                    .runs_sql()
+                    .honours_key()
+                    .options(&options::OF_SQL_ON_MAIN),
             ],
         ),
         ("/livez", vec![get(state::live)]),

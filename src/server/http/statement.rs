@@ -228,7 +228,10 @@ impl JsonSession {
         let cancel = &*self.cancel.insert(Cancel::default());
         let sql_at = |at: usize| texts.get(at).map(|sql| &**sql);
         let answer = record
-            .supervise(cancel, pin!(self.session.batch(statements, sql_at, request_id, cancel, sink)))
+            .supervise(
+                cancel,
+                pin!(self.session.batch(statements, sql_at, request_id, cancel, sink)),
+            )
             .await;
         self.after_slice(answer)
     }

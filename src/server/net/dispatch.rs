@@ -103,7 +103,9 @@ impl Dispatcher {
         match self.first_word(&mut accepted).await? {
             word if is_tls(word) && self.context.tls.is_some() => {
                 accepted.stream.unread(&word);
-                self.spawn_on_client_runtime(accepted, |dispatcher, accepted| dispatcher.shake_hands(accepted));
+                self.spawn_on_client_runtime(accepted, |dispatcher, accepted| {
+                    dispatcher.shake_hands(accepted)
+                });
             }
             TUNNEL if accepted.origin == CallerOrigin::Control => {
                 self.spawn_on_client_runtime(accepted, Dispatcher::tunnel)
@@ -242,7 +244,8 @@ impl Dispatcher {
 
     async fn serve_joiner(&self, accepted: NewConnection) -> Option<()> {
         let NewConnection { mut stream, permit, caller, .. } = accepted;
-        let request = self.with_timeout(permit.state(), join::read_line(&mut stream), "an invitation");
+        let request =
+            self.with_timeout(permit.state(), join::read_line(&mut stream), "an invitation");
         let request = request.await?.ok()?;
         let reply = self.context.access.redeem(&request, &caller).await;
         join::write_line(&mut stream, &reply).await.ok()

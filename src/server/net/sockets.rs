@@ -159,9 +159,11 @@ impl PermitTable {
     fn close_idle(&mut self, last_active_ms: u64, only_critical: bool) -> bool {
         let last_active = |state: &SocketState| state.last_active_ms.load(Ordering::Relaxed);
         let others = self.sockets.iter().filter(|(_, state)| !state.is_pinned());
-        let others = others.filter(|(_, it)| !only_critical || it.has_critical_fd.load(Ordering::Relaxed));
+        let others =
+            others.filter(|(_, it)| !only_critical || it.has_critical_fd.load(Ordering::Relaxed));
         let longest = others.min_by_key(|(_, state)| last_active(state));
-        let Some(id) = longest.filter(|(_, state)| last_active(state) <= last_active_ms).map(|(id, _)| *id)
+        let Some(id) =
+            longest.filter(|(_, state)| last_active(state) <= last_active_ms).map(|(id, _)| *id)
         else {
             return false;
         };

@@ -191,7 +191,8 @@ impl RecentUse {
         snapshot: u64,
         version: u64,
     ) -> bool {
-        if self.keys.is_complete_since(snapshot) && search_of(footprint, params, version).is_some() {
+        if self.keys.is_complete_since(snapshot) && search_of(footprint, params, version).is_some()
+        {
             return false;
         }
 

@@ -64,14 +64,16 @@ impl Connection {
     /// Fails if the database misuses the node's reserved names. With `all`, also fails if
     /// `PRAGMA integrity_check` does, or if the schema needs something that the node does not have.
     pub(crate) fn check_imported(&self, all: bool, cancel: &Cancel) -> Result<(), SqlError> {
-        let count =
-            self.texts("SELECT count(*) FROM sqlite_schema", &[], cancel).map_err(as_damaged_file)?;
+        let count = self
+            .texts("SELECT count(*) FROM sqlite_schema", &[], cancel)
+            .map_err(as_damaged_file)?;
         let count: u64 = count.concat().concat().parse().unwrap_or(0);
         let mut problems = Vec::new();
         let mut from = Some(i64::MIN);
         // Reads one definition at a time, because the schema may be large.
         for _ in 0..count {
-            let (rowid, definition) = self.next_definition(from, cancel).map_err(as_damaged_file)?;
+            let (rowid, definition) =
+                self.next_definition(from, cancel).map_err(as_damaged_file)?;
             from = rowid.checked_add(1);
             let problem = if definition.misuses_reserved() {
                 Some(NAMES_RESERVED.to_owned())
@@ -94,7 +96,8 @@ impl Connection {
         if !all {
             return Ok(());
         }
-        let found = self.texts("PRAGMA integrity_check(1)", &[], cancel).map_err(as_damaged_file)?;
+        let found =
+            self.texts("PRAGMA integrity_check(1)", &[], cancel).map_err(as_damaged_file)?;
         match found.first().and_then(|row| row.first()).map(String::as_str) {
             Some("ok") | None => Ok(()),
             Some(problem) => Err(explain(problem)),

@@ -64,7 +64,9 @@ impl Connection {
             (InvokedSql::One { sql, params, extra_params }, Some(request)) => {
                 self.execute_once(request, sql, params, extra_params, sink)
             }
-            (InvokedSql::Atomic { sql, params }, request) => self.execute_atomic(request, sql, params, sink),
+            (InvokedSql::Atomic { sql, params }, request) => {
+                self.execute_atomic(request, sql, params, sink)
+            }
             (InvokedSql::Batch(batch), request) => self.batch(request, batch, sink),
         })
     }

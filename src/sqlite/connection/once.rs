@@ -359,7 +359,11 @@ impl Connection {
     }
 
     /// Stores the result of `request` in the open transaction, and deletes the oldest rows.
-    pub fn store_result(&self, request: &OnceRequest, stored: &StoredResult) -> Result<(), SqlError> {
+    pub fn store_result(
+        &self,
+        request: &OnceRequest,
+        stored: &StoredResult,
+    ) -> Result<(), SqlError> {
         if planted(Bug::RequestForgotten) {
             return Ok(());
         }

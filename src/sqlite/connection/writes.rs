@@ -84,7 +84,8 @@ impl Connection {
             let stepped = step_all(statement, &mut sink);
             // At the savepoint's end, FTS5 writes its index, which overwrites `changes()`.
             *changes = Some(self.raw.changes());
-            let lacks_row = |error: &SqlError| error.may_roll_back() || error.code == ffi::SQLITE_TOOBIG;
+            let lacks_row =
+                |error: &SqlError| error.may_roll_back() || error.code == ffi::SQLITE_TOOBIG;
             let undo = sink.refused || stepped.as_ref().is_err_and(lacks_row);
             (stepped, undo)
         })

@@ -54,13 +54,13 @@ async fn an_insert_costs_the_same_among_ten_thousand_databases() {
     for database in &used {
         database.execute("CREATE TABLE t(x)", vec![]).await.unwrap();
     }
-    let looks = member.proposer_looks();
+    let polled = member.databases_polled();
     for _ in 0..5 {
         for database in &used {
             database.execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap();
         }
     }
-    assert_eq!(member.proposer_looks() - looks, 5 * USED as u64, "one for each insert");
+    assert_eq!(member.databases_polled() - polled, 5 * USED as u64, "one for each insert");
     assert_eq!(catalog.changed().len(), USED);
     member.checkpoint().await.unwrap();
     assert_eq!(catalog.changed().len(), 0, "all is in the base files");

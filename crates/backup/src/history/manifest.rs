@@ -201,7 +201,8 @@ impl Manifest {
             own.origin == Some(DatabaseOrigin::Imported)
                 && named.databases.iter().any(|it| it.name == own.name)
         };
-        let has_later_restore = since_ms(self) > since_ms(named) && self.databases.iter().any(is_restored);
+        let has_later_restore =
+            since_ms(self) > since_ms(named) && self.databases.iter().any(is_restored);
         since_ms(self) > named.written_ms || has_later_restore
     }
 

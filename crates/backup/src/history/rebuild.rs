@@ -303,7 +303,8 @@ async fn explain_hole(
         None => "no version before it can be reached".to_owned(),
     };
     let is_missing = faults.is_empty();
-    let cause = if is_missing { describe_missing(timeline, reached).await } else { faults.join("; ") };
+    let cause =
+        if is_missing { describe_missing(timeline, reached).await } else { faults.join("; ") };
     Hole { text: format!("{cause}: {left}"), is_missing, reached }.into()
 }
 

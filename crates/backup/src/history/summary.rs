@@ -69,8 +69,7 @@ pub fn spans(timeline: &Timeline) -> Vec<VersionSpan> {
             continue;
         }
         let (_, last_version) = timeline.chain(backup.to, u64::MAX);
-        let inside =
-            timeline.files.iter().filter(|it| (backup.to..=last_version).contains(&it.to));
+        let inside = timeline.files.iter().filter(|it| (backup.to..=last_version).contains(&it.to));
         spans.push(VersionSpan {
             timeline: timeline.name.clone(),
             database: timeline.database().to_owned(),

@@ -158,7 +158,11 @@ fn print_own_intervals(listed: &ArchiveList) {
         }
     }
     for (seconds, names) in names_by_seconds {
-        note(format_args!("note: archived every {}: {}", show_duration(seconds), join_truncated(&names)));
+        note(format_args!(
+            "note: archived every {}: {}",
+            show_duration(seconds),
+            join_truncated(&names)
+        ));
     }
 }
 

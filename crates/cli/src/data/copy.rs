@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 use hyper::Method;
 use serde_json::json;
 
-use super::database::{explain, describe_grants, look_up_users};
+use super::database::{describe_grants, explain, look_up_users};
 use super::sets::{SetRoles, digest_if_exists};
 use crate::api::Api;
 use crate::api::answers::ImportSummary;

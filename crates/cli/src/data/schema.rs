@@ -278,7 +278,9 @@ pub(crate) async fn fetch_gate_status(client: &Client) -> Result<Option<SchemaSt
         return Ok(Some(add_own_reports(client, status).await));
     }
     let members = client.cluster().await?;
-    let asked = members.iter().map(|member| fetch_gate_status_at(client, member.id, &member.address, ASK_MAX));
+    let asked = members
+        .iter()
+        .map(|member| fetch_gate_status_at(client, member.id, &member.address, ASK_MAX));
     Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
 }
 
@@ -300,7 +302,8 @@ async fn fetch_gate_status_at(
 async fn add_own_reports(client: &Client, of_leader: SchemaStatus) -> SchemaStatus {
     let members =
         of_leader.nodes.iter().filter(|node| node.name.to_string() == name_of_member(node.id));
-    let asked = members.map(|node| fetch_gate_status_at(client, node.id, &node.address, ASK_EACH_MAX));
+    let asked =
+        members.map(|node| fetch_gate_status_at(client, node.id, &node.address, ASK_EACH_MAX));
     let reports = Vec::from_iter(futures::future::join_all(asked).await.into_iter().flatten());
 
     let migrating = NodeStatus::Migrating(Duration::ZERO).to_string();

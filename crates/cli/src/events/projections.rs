@@ -259,7 +259,12 @@ async fn check_failures(db: &dyn Database, name: &str, new: Generation) -> Resul
 }
 
 /// Shows a rebuild's progress until the swap. Fails if it makes no progress for `stall_timeout`.
-async fn follow(db: &dyn Database, name: &str, generation: u64, stall_timeout: Duration) -> Result<()> {
+async fn follow(
+    db: &dyn Database,
+    name: &str,
+    generation: u64,
+    stall_timeout: Duration,
+) -> Result<()> {
     let style =
         ProgressStyle::with_template("{wide_bar} {human_pos} of {human_len} events, {eta} left")?;
     let (bar, mut last) = (ProgressBar::new(0).with_style(style), (0, Instant::now()));

@@ -90,7 +90,9 @@ pub fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<NodePlan>
 /// Checks the configuration that all nodes share, before any node starts. `set` holds the
 /// `KEY=VALUE` texts of the `--set` options.
 pub fn check_settings(set: &[String], log: &LogArgs) -> Result<(), CommandError> {
-    NodeArgs { set: set.to_vec(), ..NodeArgs::default() }.load_without(&NOT_INHERITED, log).map(drop)
+    NodeArgs { set: set.to_vec(), ..NodeArgs::default() }
+        .load_without(&NOT_INHERITED, log)
+        .map(drop)
 }
 
 pub struct LocalCluster {

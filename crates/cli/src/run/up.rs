@@ -293,8 +293,8 @@ mod tests {
     use std::path::Path;
 
     use super::{
-        CommandError, FORMAT, LAYOUT_FILE, UpArgs, UpLayout, choose_layout, how_to_connect, prepare,
-        read_layout,
+        CommandError, FORMAT, LAYOUT_FILE, UpArgs, UpLayout, choose_layout, how_to_connect,
+        prepare, read_layout,
     };
 
     fn args(dir: &Path) -> UpArgs {

@@ -423,7 +423,12 @@ impl Shell {
         Ok(())
     }
 
-    async fn execute_batch(&mut self, begin: &str, text: &str, end: &str) -> Result<(), DriverError> {
+    async fn execute_batch(
+        &mut self,
+        begin: &str,
+        text: &str,
+        end: &str,
+    ) -> Result<(), DriverError> {
         for sql in [begin, text, end] {
             self.session.execute(sql, params![]).await?;
         }

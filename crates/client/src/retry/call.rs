@@ -196,7 +196,11 @@ impl Inner {
         answer
     }
 
-    pub(super) async fn run_attempts(&self, call: Call<'_>, op: &Op) -> Result<CallAnswer, DriverError> {
+    pub(super) async fn run_attempts(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+    ) -> Result<CallAnswer, DriverError> {
         if let Some(answer) = self.read_from_any(call, op).await? {
             return Ok(answer);
         }

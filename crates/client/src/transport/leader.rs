@@ -295,7 +295,8 @@ impl Leaders {
                 state.members.tie = None;
                 (state.members.given(), state.members.candidates())
             };
-            let mut found = self.probe_round(&known, &given, without, deadline, &mut non_leaders).await;
+            let mut found =
+                self.probe_round(&known, &given, without, deadline, &mut non_leaders).await;
             if let Ok(None) = found {
                 // The store's first list votes only if no member of its current list answers.
                 let voters = if non_leaders.is_empty() { &first[..] } else { &[] };

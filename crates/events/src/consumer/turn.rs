@@ -148,7 +148,8 @@ impl ConsumerTurn<'_> {
         bookkeeping: Vec<Statement>,
         effects: Vec<Statement>,
     ) -> Result<Result<(), BoxError>, TurnEnd> {
-        let (db, count, has_effects) = (&self.consumer.db, 1 + bookkeeping.len(), !effects.is_empty());
+        let (db, count, has_effects) =
+            (&self.consumer.db, 1 + bookkeeping.len(), !effects.is_empty());
         let fence = self.lease.fence().check(db.dialect());
         let statements = Vec::from_iter([fence].into_iter().chain(bookkeeping).chain(effects));
         match db.write_new(statements).await {
@@ -167,7 +168,8 @@ impl ConsumerTurn<'_> {
         let (poison, will_park) = poisons.classify_failure(&**db, attempt, *park_after).await?;
         let is_parked = poison.state == State::Parked;
         let to = if is_parked { Position::of(event) } else { self.at };
-        let bookkeeping = [self.consumer.save(self.at, to)?, poisons.save(&poison, will_park)].concat();
+        let bookkeeping =
+            [self.consumer.save(self.at, to)?, poisons.save(&poison, will_park)].concat();
         self.write(bookkeeping, Vec::new()).await?.map_err(|_| TurnEnd::Replaced)?;
         self.at = to;
         poison::report(name, &poison, poison::is_undecoded(&*why));

@@ -89,7 +89,11 @@ impl NamedCheckpoint {
 
     /// Returns the refusal for a failed check of `position`.
     fn refuse(&self, error: impl Into<Refusal>, position: Position) -> Refusal {
-        error.into().with_lost_position(self.kind, self.log.as_deref().unwrap_or_default(), position)
+        error.into().with_lost_position(
+            self.kind,
+            self.log.as_deref().unwrap_or_default(),
+            position,
+        )
     }
 
     /// Fails if `position` is in a dropped log. Numbers are not reused, so the number shows that.
@@ -124,7 +128,8 @@ impl NamedCheckpoint {
     ) -> Result<Option<String>, DbError> {
         let recorded_log =
             format!("SELECT scanned_to FROM ev_checkpoint WHERE {IS_NAMED} AND position = ?3");
-        let select = format!("SELECT id, name FROM ev_log WHERE id = ({recorded_log}) AND kind = ?4");
+        let select =
+            format!("SELECT id, name FROM ev_log WHERE id = ({recorded_log}) AND kind = ?4");
         let query = self.checkpoint.bind(select).bind(at.number()).bind(dropped::KIND);
         let Some(mut row) = db.read(ReadLevel::Local, query).await?.pop() else { return Ok(None) };
         Ok(Some(dropped::former_name(row.take(0)?, &row.take::<String>(1)?)))

@@ -33,7 +33,15 @@ pub struct Refusal {
 impl Refusal {
     pub(super) fn new(status: u16, code: &'static str, message: impl Into<String>) -> Refusal {
         let message = message.into();
-        Refusal { status, code, message, cause: None, lost: None, detail: None, internal_statements: 0 }
+        Refusal {
+            status,
+            code,
+            message,
+            cause: None,
+            lost: None,
+            detail: None,
+            internal_statements: 0,
+        }
     }
 
     pub(super) fn bad(message: impl Into<String>) -> Refusal {
@@ -55,7 +63,12 @@ impl Refusal {
     }
 
     /// Records which position was checked, if the refusal says that it is lost.
-    pub(super) fn with_lost_position(mut self, kind: Kind, log: &str, position: Position) -> Refusal {
+    pub(super) fn with_lost_position(
+        mut self,
+        kind: Kind,
+        log: &str,
+        position: Position,
+    ) -> Refusal {
         if self.code == REWOUND {
             let log = log.to_owned();
             self.lost =

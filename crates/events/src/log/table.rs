@@ -178,7 +178,9 @@ impl LogTable {
         let Source { kind, id, version } = source;
         match version {
             Some(version @ 1..) if is_next => self.check_version_is(kind, id, version - 1),
-            _ => self.query_version("1", " WHERE source_no >= ?4", kind, id).bind(*version).expect(0),
+            _ => {
+                self.query_version("1", " WHERE source_no >= ?4", kind, id).bind(*version).expect(0)
+            }
         }
     }
 

@@ -220,9 +220,15 @@ impl Consumer {
     }
 
     /// Commits a change, and wakes the consumer.
-    async fn write_and_notify(&self, db: &dyn Database, statements: Vec<Statement>) -> Result<(), Error> {
+    async fn write_and_notify(
+        &self,
+        db: &dyn Database,
+        statements: Vec<Statement>,
+    ) -> Result<(), Error> {
         let written = match self {
-            Consumer::Projection(projection) => projection.write_and_notify(db, statements).await.map(drop),
+            Consumer::Projection(projection) => {
+                projection.write_and_notify(db, statements).await.map(drop)
+            }
             Consumer::Reactor(_) => {
                 let batch = Batch { statements, topics: vec![poison::TOPIC.to_owned()] };
                 db.write_new(batch).await.map(drop)
@@ -382,6 +388,7 @@ async fn count_poison(db: &dyn Database, poisons: &Poisons) -> Result<u64, DbErr
          AND {IS_STILL_STOPPED} AND NOT EXISTS (SELECT 1 FROM ev_checkpoint c WHERE \
          c.name = ?2 AND c.part = p.part AND c.failed IS NOT NULL))"
     );
-    let query = Statement::new(sql).bind(poisons.name(State::Stopped)).bind(&poisons.checkpoint_name);
+    let query =
+        Statement::new(sql).bind(poisons.name(State::Stopped)).bind(&poisons.checkpoint_name);
     Ok(db.read_value::<u64>(query.bind(poisons.name(State::Parked))).await?.unwrap_or(0))
 }

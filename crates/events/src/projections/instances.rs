@@ -150,7 +150,10 @@ impl Presence {
         }
     }
 
-    async fn heartbeat_round(&self, heartbeats: &mut BTreeMap<String, LastHeartbeat>) -> Result<(), DbError> {
+    async fn heartbeat_round(
+        &self,
+        heartbeats: &mut BTreeMap<String, LastHeartbeat>,
+    ) -> Result<(), DbError> {
         let all = self.refresh().await?;
         let others: Vec<_> = all.iter().filter(|other| other.types != self.types).collect();
         if others.is_empty() && all.iter().any(|row| row.id == self.id) {
@@ -171,7 +174,8 @@ impl Presence {
             if unchanged_for >= other.ttl {
                 statements.push(self.remove(other));
             }
-            heartbeats.insert(other.id.clone(), LastHeartbeat { beats: other.beats, unchanged_for });
+            heartbeats
+                .insert(other.id.clone(), LastHeartbeat { beats: other.beats, unchanged_for });
         }
         self.db.write_new(statements).await.map(drop)
     }
@@ -179,7 +183,10 @@ impl Presence {
     /// Removes this projector's row, so that an older build resumes at once.
     pub(super) async fn deregister(&self) {
         let row = self.row(&self.id);
-        if !matches!(tokio::time::timeout(DEREGISTER_TIMEOUT, row.remove(&*self.db)).await, Ok(Ok(()))) {
+        if !matches!(
+            tokio::time::timeout(DEREGISTER_TIMEOUT, row.remove(&*self.db)).await,
+            Ok(Ok(()))
+        ) {
             tracing::debug!(projection = self.projection, "a projector has left its row behind");
         }
     }

@@ -64,7 +64,11 @@ impl Tallies<'_> {
     }
 
     /// Creates missing tallies for the types `own`. Returns those that only other builds handle.
-    pub(super) async fn register_types(&self, db: &dyn Database, own: &Types) -> Result<Types, DbError> {
+    pub(super) async fn register_types(
+        &self,
+        db: &dyn Database,
+        own: &Types,
+    ) -> Result<Types, DbError> {
         loop {
             let select = Statement::new("SELECT part, locked FROM ev_checkpoint WHERE name = ?1");
             let (mut known, mut statements) = (Types::new(), Vec::new());
@@ -78,7 +82,8 @@ impl Tallies<'_> {
             }
             let is_first = known.is_empty();
             if is_first {
-                statements.extend(self.first_marks(self.of.low_watermark(db, self.generation).await?));
+                statements
+                    .extend(self.first_marks(self.of.low_watermark(db, self.generation).await?));
             }
             statements.extend(own.difference(&known).map(|kind| self.first_tally(kind, is_first)));
             if statements.is_empty() {
@@ -155,7 +160,13 @@ impl Tallies<'_> {
     ) -> Vec<Statement> {
         let mut statements = vec![self.add("position", step.part, step.from, step.to, own)];
         if step.counted_to < step.from {
-            statements.push(self.add("scanned_to", step.part, step.counted_to, step.from, &Types::new()));
+            statements.push(self.add(
+                "scanned_to",
+                step.part,
+                step.counted_to,
+                step.from,
+                &Types::new(),
+            ));
         }
         let mark = Checkpoint::new(self.marks_name(), step.part);
         let update = format!("UPDATE ev_checkpoint SET scanned_to = ?3 WHERE {IS_NAMED}");

@@ -153,7 +153,11 @@ impl ProjectionRow {
 
     /// Returns the number up to which a generation has looked at all events, except for those of
     /// aggregates that [`ProjectionRow::stopped_aggregates`] finds.
-    pub(super) async fn low_watermark(&self, db: &dyn Database, generation: u64) -> Result<u64, DbError> {
+    pub(super) async fn low_watermark(
+        &self,
+        db: &dyn Database,
+        generation: u64,
+    ) -> Result<u64, DbError> {
         let sql = "SELECT scanned_to FROM ev_checkpoint WHERE name IN (?1, ?3) AND part = ?2 \
                    ORDER BY scanned_to DESC";
         let query = self.checkpoint(generation, "").bind(sql.to_owned());
@@ -169,7 +173,12 @@ impl ProjectionRow {
 
     /// Returns the statements that record that all aggregates have looked at their events up to
     /// `no`, or are stopped.
-    pub(super) fn raise_watermark(&self, dialect: Dialect, generation: u64, no: u64) -> Vec<Statement> {
+    pub(super) fn raise_watermark(
+        &self,
+        dialect: Dialect,
+        generation: u64,
+        no: u64,
+    ) -> Vec<Statement> {
         let sql = "UPDATE ev_checkpoint SET scanned_to = ?3 WHERE name = ?1 AND part = ?2 AND scanned_to < ?3";
         // MySQL lets an UPDATE read its own table only through a derived one.
         let no_stops =
@@ -187,7 +196,8 @@ impl ProjectionRow {
     /// Splits the numbers after `low_watermark` into ranges for [`ProjectionRow::lagging_aggregates`].
     pub(super) fn ranges(&self, low_watermark: u64) -> Vec<RangeInclusive<u64>> {
         let low_watermark = low_watermark.max(self.last_dropped);
-        let firsts = (low_watermark.saturating_add(1)..=self.head).step_by(SCANNED_AT_ONCE as usize);
+        let firsts =
+            (low_watermark.saturating_add(1)..=self.head).step_by(SCANNED_AT_ONCE as usize);
         firsts.map(|first| first..=self.head.min(first + SCANNED_AT_ONCE - 1)).collect()
     }
 
@@ -238,7 +248,10 @@ impl ProjectionRow {
         );
         let query = Statement::new(sql).bind(self.log_id).bind(self.aggregate_type.clone());
         let poisons = self.poisons(generation);
-        let query = query.bind(low_watermark).bind(&poisons.checkpoint_name).bind(poisons.name(State::Stopped));
+        let query = query
+            .bind(low_watermark)
+            .bind(&poisons.checkpoint_name)
+            .bind(poisons.name(State::Stopped));
         let rows = db.read_all(query.bind(after)).await?;
         rows.into_iter().map(LaggingAggregate::from_row).collect()
     }
@@ -301,8 +314,12 @@ impl ProjectionRow {
             return Ok(self.head.saturating_sub(low_watermark.max(self.last_dropped)));
         }
         for range in self.ranges(low_watermark) {
-            lag +=
-                self.lagging_aggregates(db, generation, range).await?.iter().map(|it| it.events).sum::<u64>();
+            lag += self
+                .lagging_aggregates(db, generation, range)
+                .await?
+                .iter()
+                .map(|it| it.events)
+                .sum::<u64>();
         }
         let mut after = String::new();
         loop {
@@ -327,6 +344,11 @@ impl LaggingAggregate {
     fn from_row(mut row: Row) -> Result<LaggingAggregate, DbError> {
         let notification = ProjectionNotification { aggregate_id: row.take(0)?, no: row.take(1)? };
         let has_failed = row.take::<u64>(3)? > 0;
-        Ok(LaggingAggregate { notification, events: row.take(2)?, has_failed, stopped_at: row.take(4)? })
+        Ok(LaggingAggregate {
+            notification,
+            events: row.take(2)?,
+            has_failed,
+            stopped_at: row.take(4)?,
+        })
     }
 }

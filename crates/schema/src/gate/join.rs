@@ -7,8 +7,8 @@ use std::cmp::Ordering;
 
 use super::level::Level;
 use super::{
-    LEVEL_COLUMNS, LevelRow, OwnNode, UNCLUSTERED, ensure_levels, level_of, level_counts, publications,
-    publish, write_detail,
+    LEVEL_COLUMNS, LevelRow, OwnNode, UNCLUSTERED, ensure_levels, level_counts, level_of,
+    publications, publish, write_detail,
 };
 use crate::database::Tx;
 use crate::database::query::{count_in_gate_tables, execute, rows};

@@ -247,7 +247,9 @@ async fn publish_own(own: &OwnNode, tx: &mut dyn Tx) -> Result<Option<GateArriva
         return Ok(Some(before.map_or(GateArrival::Joins, GateArrival::Returns)));
     }
 
-    if !unclustered && count_in_gate_tables(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0 {
+    if !unclustered
+        && count_in_gate_tables(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0
+    {
         return Ok(None);
     }
     let address = if unclustered { UNCLUSTERED } else { &own.address };

@@ -117,7 +117,8 @@ impl Takeover {
         start: &PlannedRun,
         advice: &Advice<'_>,
     ) -> Result<(), Error> {
-        let is_newly_applied = |index: &usize| self.applied_since_takeover.contains(index) && !self.differs(*index);
+        let is_newly_applied =
+            |index: &usize| self.applied_since_takeover.contains(index) && !self.differs(*index);
         let mut to_check = start.to_run().filter(|index| !start.as_written.contains(index));
         let Some(first) = to_check.find(is_newly_applied) else { return Ok(()) };
         let last = start.to_run().filter(is_newly_applied).last().unwrap_or(first);
@@ -149,7 +150,8 @@ impl Takeover {
             let ends = self.show_ends(files);
             return Ok(Some(format!("the histories differ ({ends}), so the baseline decides")));
         }
-        let needs_decision = start.baseline.is_none() && self.may_cover_files || self.is_ambiguous();
+        let needs_decision =
+            start.baseline.is_none() && self.may_cover_files || self.is_ambiguous();
         if start.is_first_run && needs_decision || self.would_repeat_files(start) {
             return Err(Error::other(explained()));
         }

@@ -148,7 +148,8 @@ async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<MigrationStatus
     let is_first_run = applied.is_empty();
     let comparison = FolderComparison::of(folder, applied);
     let others = OtherTools::read(tx, folder, &comparison).await?;
-    let warning = others.check_run(None, is_first_run).unwrap_or_else(|error| Some(error.to_string()));
+    let warning =
+        others.check_run(None, is_first_run).unwrap_or_else(|error| Some(error.to_string()));
     let is_newer = folder.options.allows_newer && comparison.is_ahead_of(folder);
     Ok(MigrationStatus { entries: comparison.into_entries(), warning, is_newer })
 }
@@ -216,8 +217,8 @@ impl Migration<'_> {
                 continue;
             }
             let ran = self.run_file(tx, file, &mut report).await;
-            let mut keys =
-                ran.map_err(|error| self.advise(error, lacks_history, !with_violations.is_empty()))?;
+            let mut keys = ran
+                .map_err(|error| self.advise(error, lacks_history, !with_violations.is_empty()))?;
             may_hide_violations |= keys.may_hide_violations();
             if keys.new_violations(tx).await.within(&file.name)?.is_some() {
                 keys.snapshot_all_tables(tx).await.within(&file.name)?;

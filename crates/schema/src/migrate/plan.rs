@@ -63,7 +63,8 @@ impl<'a> RunPlan<'a> {
             let is_baseline = match (&file.number, &file.text) {
                 (None, Some(text)) => {
                     let is_taken_over = baseline.is_some() && entry.applied_at.is_none();
-                    let is_repeated = |text: &str| others.takeover.has_applied_repeatable(&file.name, text);
+                    let is_repeated =
+                        |text: &str| others.takeover.has_applied_repeatable(&file.name, text);
                     is_taken_over && (is_repeated(&folder.fill(file, text)) || is_repeated(text))
                 }
                 _ => Some(index) <= baseline && others.pending.binary_search(&index).is_ok(),
@@ -170,7 +171,8 @@ impl<'a> OtherTools<'a> {
     /// Refuses a baseline that covers other files by date than by number, unless a history shows
     /// which of them the database contains.
     fn check_order(&self, baseline: usize) -> Result<(), Error> {
-        let is_proven = self.takeover.ends_with_known_file() && self.takeover.has_applied_same_file(baseline);
+        let is_proven =
+            self.takeover.ends_with_known_file() && self.takeover.has_applied_same_file(baseline);
         if !self.folder.is_reordered || is_proven {
             return Ok(());
         }

@@ -113,8 +113,8 @@ impl Takeover {
         }
 
         self.duplicates.extend(files.duplicates(history, &indexes));
-        let is_earlier =
-            history.key == HistoryKey::Version && history.rows.iter().all(|row| files.all_come_after(row));
+        let is_earlier = history.key == HistoryKey::Version
+            && history.rows.iter().all(|row| files.all_come_after(row));
         self.may_cover_files |=
             !history.rows.is_empty() && !is_earlier || !self.duplicates.is_empty();
 
@@ -124,7 +124,11 @@ impl Takeover {
         for (row, index) in history.rows.iter().zip(indexes) {
             match (row.outcome, index) {
                 (RowOutcome::Failed, _) => self.failed = Some((row.version.clone(), index)),
-                (_, Some(at)) if history.evidence.has_pending_changeset(row, files.texts[at].unwrap_or("")) => {
+                (_, Some(at))
+                    if history
+                        .evidence
+                        .has_pending_changeset(row, files.texts[at].unwrap_or("")) =>
+                {
                     self.failed = Some((row.version.clone(), index));
                     self.identified.insert(at);
                     self.listed.insert(at);
@@ -164,7 +168,8 @@ impl Takeover {
             }
         }
 
-        self.unknown = self.unknown.take().or(unknown).or_else(|| files.unmatched_version_zero(history));
+        self.unknown =
+            self.unknown.take().or(unknown).or_else(|| files.unmatched_version_zero(history));
         if history.key == HistoryKey::Drizzle {
             // drizzle never applies a file outside its journal, so such a file is no gap.
             let earlier = 0..applied.last().copied().unwrap_or(0);

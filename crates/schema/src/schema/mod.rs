@@ -387,7 +387,9 @@ impl Schema {
                     continue;
                 };
                 let is_applications = old_names::are_translated(tx)
-                    && old_names::names_taken_by_app(tx).await?.contains(&table.to_ascii_lowercase());
+                    && old_names::names_taken_by_app(tx)
+                        .await?
+                        .contains(&table.to_ascii_lowercase());
                 if !is_applications && version > bookkeeping::applied(tx, module.name()).await? {
                     return Err(Error::other(format!(
                         "{}: the table {table} belongs to the schema gate: choose another name",

@@ -410,7 +410,11 @@ impl<'a> Script<'a> {
         Ok(false)
     }
 
-    async fn query_integer(&mut self, query: &str, params: Vec<Value>) -> Result<i64, DatabaseError> {
+    async fn query_integer(
+        &mut self,
+        query: &str,
+        params: Vec<Value>,
+    ) -> Result<i64, DatabaseError> {
         let mut numbers: Vec<i64> = self.tx.query(query, params).await?.to()?;
         Ok(numbers.pop().unwrap_or_default())
     }

@@ -160,7 +160,8 @@ impl<'a> Headings<'a> {
         // Packages for Node allow more words, as in `-- Up migration adds orders`.
         let mentions_up = self.leading().any(|first| first.begins_with("up"));
         let heading = self.above_sql(|heading| {
-            let is_undone = || !heading.is_leading && undoing::undoes_after(self.text, heading.start);
+            let is_undone =
+                || !heading.is_leading && undoing::undoes_after(self.text, heading.start);
             if !heading.stands_alone {
                 // Tools that read line by line obey `-- down` even below another comment.
                 let is_down = heading.is_only(DOWN) || heading.is_only(OTHER_DOWN);

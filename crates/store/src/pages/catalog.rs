@@ -27,7 +27,7 @@ use quire_disk::{Disk, DiskRoom};
 
 use super::checkpoint::database::{DatabaseCheckpoint, redo};
 use super::checkpoint::moves::{self, StoreMove};
-use super::checkpoint::record::{CheckpointRecord, read_record, make_record_durable, write_record};
+use super::checkpoint::record::{CheckpointRecord, make_record_durable, read_record, write_record};
 use super::error::{EndOnPanic, PagesError};
 use super::node_wide::NodeResources;
 use super::overlap::overlap;

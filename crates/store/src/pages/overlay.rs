@@ -91,7 +91,11 @@ impl ImageCount {
 impl Overlay {
     /// Creates an empty overlay above a base at `base_version`.
     pub(crate) fn new(base_version: u64) -> Overlay {
-        Overlay { base_version, page_versions: PageVersions::new(base_version), ..Overlay::default() }
+        Overlay {
+            base_version,
+            page_versions: PageVersions::new(base_version),
+            ..Overlay::default()
+        }
     }
 
     pub(crate) fn held(&self) -> ImageCount {

@@ -72,7 +72,8 @@ impl WalFile {
         let lock_connection = connect(path)?;
         lock_connection.pragma_update(None, "page_size", page_size as u32)?;
         let mode: String =
-            lock_connection.pragma_update_and_check(None, "journal_mode", "wal", |row| row.get(0))?;
+            lock_connection
+                .pragma_update_and_check(None, "journal_mode", "wal", |row| row.get(0))?;
         ensure!(mode == "wal", "SQLite cannot use a WAL on this file system");
         read(&lock_connection)?;
 
@@ -173,7 +174,10 @@ impl WalFile {
         let mut chunk = Vec::new();
         for first in frames.clone().step_by(per_chunk) {
             chunk.resize(per_chunk.min((frames.end - first) as usize) * frame_bytes, 0);
-            match self.wal_file.file.read_exact_at(&mut chunk, wal::frame_offset(first, self.page_size))
+            match self
+                .wal_file
+                .file
+                .read_exact_at(&mut chunk, wal::frame_offset(first, self.page_size))
             {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
                 read => read?,

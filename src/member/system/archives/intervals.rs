@@ -31,7 +31,10 @@ impl Intervals {
     /// users and settings, always has the shortest interval.
     pub(crate) fn of(&self, name: &str) -> Duration {
         let chosen = DatabaseSet::patterns_of(name).find_map(|pattern| self.0.get(&pattern));
-        chosen.copied().filter(|_| !name.starts_with('_')).map_or(INTERVAL_MIN, Duration::from_millis)
+        chosen
+            .copied()
+            .filter(|_| !name.starts_with('_'))
+            .map_or(INTERVAL_MIN, Duration::from_millis)
     }
 }
 

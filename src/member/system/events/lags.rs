@@ -97,7 +97,8 @@ impl Lags {
         for store in &stores {
             let last = self.databases.entry(store.id()).or_default();
             if last.version != store.applied().version {
-                let batch = if last.summary.is_some() { &mut with_checkpoints } else { &mut others };
+                let batch =
+                    if last.summary.is_some() { &mut with_checkpoints } else { &mut others };
                 batch.push((last.scrape, store.clone()));
             }
         }

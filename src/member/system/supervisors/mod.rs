@@ -29,7 +29,7 @@ use quire_store::pages::Store;
 
 pub(crate) use commits::{PartialCommit, commit};
 pub(crate) use leases::Leases;
-pub(crate) use primaries::{release, renew, acquire};
+pub(crate) use primaries::{acquire, release, renew};
 
 fn supervision_of<'a>(
     all: &'a Supervisions,

@@ -52,10 +52,7 @@ pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result
 }
 
 /// Fails if change data capture is on: the node sees only pages, so it would capture nothing.
-pub(super) async fn check_capture_off(
-    member: &Member,
-    database: &Database,
-) -> Result<(), Failure> {
+pub(super) async fn check_capture_off(member: &Member, database: &Database) -> Result<(), Failure> {
     let account = member.memory().open_account();
     match member.databases.read_capture(database, &account).await? {
         None => Ok(()),

@@ -117,7 +117,8 @@ async fn a_snapshot_is_acknowledged_only_by_a_durable_log() {
     until(|| raft.metrics().borrow_watched().local_committed == last).await;
 
     let meta = SnapshotMeta { last_log_id: last, ..Default::default() };
-    let mut installed = raft.install(vote, Snapshot { meta, snapshot: SnapshotHandle::MetadataOnly });
+    let mut installed =
+        raft.install(vote, Snapshot { meta, snapshot: SnapshotHandle::MetadataOnly });
     assert!(futures::poll!(&mut installed).is_pending());
     // The core handles a waiting snapshot before it answers this question.
     raft.with_raft_state(|_| ()).await.unwrap();

@@ -94,7 +94,11 @@ impl DqliteConnection {
     /// go-dqlite then searches for the leader again.
     fn open_on_follower(&mut self) -> Result<Response, Refusal> {
         self.open = None;
-        if self.claimed_to_lead { Ok(Response::Db { id: 0 }) } else { Err(Failure::NotLeader.into()) }
+        if self.claimed_to_lead {
+            Ok(Response::Db { id: 0 })
+        } else {
+            Err(Failure::NotLeader.into())
+        }
     }
 }
 

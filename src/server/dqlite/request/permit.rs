@@ -86,9 +86,11 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
         Request::Import(ImportAction::Finish { target, .. }) => {
             admin(format!("finish an import of {}", target.name))
         }
-        Request::Schedule(ScheduleAction::Add(it)) => {
-            admin(format!("schedule backups of {} to {}", it.database, without_credentials(&it.destination)))
-        }
+        Request::Schedule(ScheduleAction::Add(it)) => admin(format!(
+            "schedule backups of {} to {}",
+            it.database,
+            without_credentials(&it.destination)
+        )),
         Request::Schedule(ScheduleAction::Remove(database, destination)) => {
             admin(format!("end the backups of {database} to {}", without_credentials(destination)))
         }
@@ -112,7 +114,9 @@ impl DqliteConnection {
         match need_of(request) {
             RequestNeed::Nothing => {}
             // A statement uses up its request id, even if it is refused.
-            RequestNeed::OpenDatabase => self.check_role().inspect_err(|_| self.request_id = None)?,
+            RequestNeed::OpenDatabase => {
+                self.check_role().inspect_err(|_| self.request_id = None)?
+            }
             RequestNeed::MayLackToken => Box::pin(self.client.require_before_token()).await?,
             RequestNeed::Unaudited(need) => _ = Box::pin(self.client.require(need)).await?,
             RequestNeed::AdminOfEach(databases) => {

@@ -130,7 +130,8 @@ impl DqliteConnection {
                 // The database was replaced during the query. A client that uses only this member
                 // would not retry after "not leader", so the node does.
                 Err(Failed(Failure::NotLeader))
-                    if may_repeat && session.failed_by_replacement::<()>(&Err(Failure::NotLeader)) =>
+                    if may_repeat
+                        && session.failed_by_replacement::<()>(&Err(Failure::NotLeader)) =>
                 {
                     may_repeat = false
                 }
@@ -168,7 +169,8 @@ impl DqliteConnection {
         let extensions = RowExtensions { accepts_nul: true, ..RowExtensions::default() };
         let sink = RowsSink::new(extensions, self.record.account());
         let sql_at = |at: usize| items.get(at)?.sql.as_str();
-        let answer = self.opened()?.session.batch(statements, sql_at, request_id, cancel, sink).await;
+        let answer =
+            self.opened()?.session.batch(statements, sql_at, request_id, cancel, sink).await;
         self.rows(answer, cancel, out)
     }
 

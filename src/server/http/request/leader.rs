@@ -157,8 +157,8 @@ impl HttpRequest {
                     answer => break answer,
                 }
             } else if let Some((leader, _)) = member.leadership().leader {
-                let repeat =
-                    *repeat.get_or_insert_with(|| self.repeat_of_route().unwrap_or_else(&repeat_rule));
+                let repeat = *repeat
+                    .get_or_insert_with(|| self.repeat_of_route().unwrap_or_else(&repeat_rule));
                 if let Some(answer) = Box::pin(attempts.send(self, leader, repeat)).await {
                     break answer;
                 }
@@ -354,7 +354,8 @@ impl HttpRequest {
                     () = forwarder.wait_until_frozen(context, to) => None,
                 }
             };
-            let whole = self.unless_terminated(whole).await.ok().flatten().ok_or(RelayError::Lost)?;
+            let whole =
+                self.unless_terminated(whole).await.ok().flatten().ok_or(RelayError::Lost)?;
             Response::new(Body::from(whole.to_bytes()))
         } else {
             // A task streams a long answer. So the request can end while its client does not read.

@@ -98,7 +98,8 @@ pub(super) async fn bring_grants_back(call: HttpRequest) -> HttpResult {
     let bring = || async {
         Ok(RestoredGrants { count: databases::bring_grants_back(call.context(), &name).await? })
     };
-    run_audited(&call, format!("bring back the roles and tokens of the dropped {name}"), bring).await
+    run_audited(&call, format!("bring back the roles and tokens of the dropped {name}"), bring)
+        .await
 }
 
 pub(super) async fn list_users(call: HttpRequest) -> HttpResult {
@@ -112,7 +113,8 @@ pub(super) async fn list_users(call: HttpRequest) -> HttpResult {
 
 pub(super) async fn export_accounts(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
-    run_audited(&call, "export the users".to_owned(), || call.context().access.export_accounts()).await
+    run_audited(&call, "export the users".to_owned(), || call.context().access.export_accounts())
+        .await
 }
 
 pub(super) async fn import_accounts(call: HttpRequest) -> HttpResult {
@@ -145,7 +147,10 @@ pub(super) async fn put_user(call: HttpRequest) -> HttpResult {
 pub(super) async fn remove_user(call: HttpRequest) -> HttpResult {
     call.client.require(AccessNeed::ADMIN).await?;
     let name = call.variable("name");
-    run_audited(&call, format!("remove the user {name}"), || call.context().access.remove_user(name)).await
+    run_audited(&call, format!("remove the user {name}"), || {
+        call.context().access.remove_user(name)
+    })
+    .await
 }
 
 pub(super) async fn add_token(call: HttpRequest) -> HttpResult {
@@ -165,7 +170,8 @@ pub(super) async fn remove_token(call: HttpRequest) -> HttpResult {
     // An operator may paste the whole token. Only its id may reach the log.
     let given = call.variable("id");
     let id = given.split('_').nth(1).unwrap_or(given);
-    run_audited(&call, format!("remove the token {id}"), || call.context().access.remove_token(id)).await
+    run_audited(&call, format!("remove the token {id}"), || call.context().access.remove_token(id))
+        .await
 }
 
 pub(super) async fn set_access(call: HttpRequest) -> HttpResult {
@@ -180,9 +186,13 @@ pub(super) async fn set_access(call: HttpRequest) -> HttpResult {
     let access = &call.context().access;
     let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
     let turn = || async {
-        Ok(AccessChange { token: access.set_enabled(is_on).await?, warning: warning.map(str::to_owned) })
+        Ok(AccessChange {
+            token: access.set_enabled(is_on).await?,
+            warning: warning.map(str::to_owned),
+        })
     };
-    run_audited(&call, format!("turn access control {}", if is_on { "on" } else { "off" }), turn).await
+    run_audited(&call, format!("turn access control {}", if is_on { "on" } else { "off" }), turn)
+        .await
 }
 
 pub(super) async fn invite(call: HttpRequest) -> HttpResult {

@@ -41,7 +41,8 @@ pub(super) async fn list(call: HttpRequest) -> HttpResult {
 
 fn audit_line(what: &str, request: &ArchiveRequest) -> String {
     let keep = request.keep_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
-    let every = request.every_seconds.map(|seconds| format!(" every {seconds} s")).unwrap_or_default();
+    let every =
+        request.every_seconds.map(|seconds| format!(" every {seconds} s")).unwrap_or_default();
     format!("archive {what} to {}{keep}{every}", request.destination)
 }
 

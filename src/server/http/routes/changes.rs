@@ -270,8 +270,10 @@ impl ChangeConsumer {
         let (call, name) = (self.call.clone(), self.session.name().clone());
         let mut rules = call.context().access.watch();
         let account = call.member().memory().open_account();
-        let mut comments =
-            tokio::time::interval_at(tokio::time::Instant::now() + KEEP_ALIVE_EVERY, KEEP_ALIVE_EVERY);
+        let mut comments = tokio::time::interval_at(
+            tokio::time::Instant::now() + KEEP_ALIVE_EVERY,
+            KEEP_ALIVE_EVERY,
+        );
         loop {
             call.client.check(AccessNeed::On(name.as_str(), Permission::Read))?;
             let next_version = self.session.database_for_watch()?.next_version();

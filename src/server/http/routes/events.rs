@@ -80,7 +80,9 @@ pub(super) async fn drop_log(call: HttpRequest) -> HttpResult {
     call.at_leader(|| async {
         call.catch_up().await?;
         let last_lost = match ResumeRecords::of(call.member(), &name) {
-            Some(records) => Box::pin(records.highest_earlier_number(id)).await.map_err(records_unavailable)?,
+            Some(records) => {
+                Box::pin(records.highest_earlier_number(id)).await.map_err(records_unavailable)?
+            }
             None => 0,
         };
         let parsed =
@@ -310,7 +312,8 @@ impl EventSender {
     async fn follow(&mut self, mut follower: Follower, database: DatabaseId) -> Option<()> {
         let (call, db) = (self.call.clone(), self.db.clone());
         let (name, mut rules) = (call.database().ok()?, call.context().access.watch());
-        let mut comments = tokio::time::interval_at(Instant::now() + KEEP_ALIVE_EVERY, KEEP_ALIVE_EVERY);
+        let mut comments =
+            tokio::time::interval_at(Instant::now() + KEEP_ALIVE_EVERY, KEEP_ALIVE_EVERY);
         loop {
             call.client.check(AccessNeed::On(name.as_str(), Permission::Read)).ok()?;
             let next_version = db.state.lock().await.json.session.watched().ok()?.next_version();

@@ -178,7 +178,8 @@ impl QueryRunner<'_> {
 
     fn set_request_id(&mut self) -> Result<(), Problem> {
         let database = self.session.session.database_id();
-        self.session.request_id = self.query.key.map(|key| key.request_id(self.call, database)).transpose()?;
+        self.session.request_id =
+            self.query.key.map(|key| key.request_id(self.call, database)).transpose()?;
         Ok(())
     }
 

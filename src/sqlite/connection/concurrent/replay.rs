@@ -283,7 +283,9 @@ impl Replay<'_> {
 
         // The rows of an overtaken transaction seem older than rows that were committed before
         // them. That is a conflict if a statement may have relied on the order, or still may.
-        if is_overtaken && (self.transcript.expects_more || connection.order_matters(self.transcript)?) {
+        if is_overtaken
+            && (self.transcript.expects_more || connection.order_matters(self.transcript)?)
+        {
             return Ok(ReplayResult::Conflict);
         }
         Ok(ReplayResult::Equal)

@@ -95,8 +95,9 @@ fn narrow<'a>(all: &'a [Timeline], wanted: &VersionQuery<'_>) -> Result<Vec<&'a 
             let mut named = all.iter().filter_map(|it| it.manifest.as_deref());
             let manifest =
                 timeline.manifest.as_deref().filter(|_| !(is_own(timeline) && is_own_unwritten));
-            manifest
-                .is_some_and(|manifest| named.any(|named| manifest.may_have_replaced(cluster, named)))
+            manifest.is_some_and(|manifest| {
+                named.any(|named| manifest.may_have_replaced(cluster, named))
+            })
         };
         timelines.retain(|timeline| {
             timeline.is_of(cluster) || timeline.is_named(cluster) || is_successor(timeline)
@@ -121,7 +122,8 @@ fn narrow<'a>(all: &'a [Timeline], wanted: &VersionQuery<'_>) -> Result<Vec<&'a 
     }
 
     let all = timelines.clone();
-    timelines.retain(|timeline| !all.iter().any(|other| timeline.is_superseded_by(other, wanted.as_of)));
+    timelines
+        .retain(|timeline| !all.iter().any(|other| timeline.is_superseded_by(other, wanted.as_of)));
     Ok(timelines)
 }
 
@@ -134,7 +136,8 @@ fn may_fit(timeline: &Timeline, as_of: AsOf) -> bool {
         }
         AsOf::Time(ms) => {
             let times = timeline.files.iter().map(|it| it.file.name.earliest_ms);
-            let since_ms = times.chain(timeline.manifest_entry().map(|it| it.since_ms)).min().unwrap_or(0);
+            let since_ms =
+                times.chain(timeline.manifest_entry().map(|it| it.since_ms)).min().unwrap_or(0);
             since_ms <= ms && !(timeline.was_dropped_by(ms) && timeline.latest_ms() <= ms)
         }
     }
@@ -208,7 +211,8 @@ fn keep_by_name(found: &mut Vec<VersionChoice<'_>>, database: &str, as_of: AsOf)
 fn is_name_taken(choice: &VersionChoice<'_>, all: &[Timeline], database: &str) -> bool {
     let timeline = choice.timeline;
     let Some(manifest) = &timeline.manifest else { return false };
-    let has_name = timeline.manifest_entry().is_some_and(|it| it.name == database && it.until_ms.is_none());
+    let has_name =
+        timeline.manifest_entry().is_some_and(|it| it.name == database && it.until_ms.is_none());
     let has_timelines =
         |id| all.iter().any(|it| it.id() == id && it.cluster() == timeline.cluster());
 
@@ -299,7 +303,8 @@ fn why_other_cluster(
         (AsOf::Time(ms), Some(since_ms)) => ms < since_ms,
         _ => other.descends_from(timeline.cluster()),
     };
-    let other = timeline.clusters_without_files.iter().find(|it| !came_later(it) && may_be_meant(it))?;
+    let other =
+        timeline.clusters_without_files.iter().find(|it| !came_later(it) && may_be_meant(it))?;
     Some(format!(
         "{as_of} fits only {}. But {} had a database {database} too, of which this destination has \
          no file",

@@ -169,7 +169,8 @@ impl ArchiveSurvey {
         });
 
         let all = possible.clone();
-        possible.retain(|it| !all.iter().any(|other| self.is_superseded_by(it, other, scope.as_of)));
+        possible
+            .retain(|it| !all.iter().any(|other| self.is_superseded_by(it, other, scope.as_of)));
     }
 
     fn choose_cluster(

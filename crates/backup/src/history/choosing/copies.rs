@@ -138,7 +138,8 @@ pub(super) fn first_diverged(timeline: &Timeline, copies: &[Arc<Manifest>]) -> O
         let name = &piece.file.name;
         let is_tip = timeline.tip.as_ref().is_some_and(|tip| Arc::ptr_eq(tip, &piece.file));
         copies.iter().any(|copy| {
-            let next = copy.leader_after(token_of(name.run)).filter(|_| copy.has_diverged_from(timeline));
+            let next =
+                copy.leader_after(token_of(name.run)).filter(|_| copy.has_diverged_from(timeline));
             let is_late = next.is_some_and(|next| is_tip || name.latest_ms > next.since_ms);
             is_late || is_foreign(name.run, copy, copies)
         })

@@ -112,8 +112,10 @@ impl Timeline {
     /// Returns the database's names, from its files and from the manifest, with duplicates.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let in_files = self.files.iter().map(|it| &it.file.name.database);
-        let listed =
-            self.manifest_entry().into_iter().flat_map(|it| it.earlier_names.iter().chain([&it.name]));
+        let listed = self
+            .manifest_entry()
+            .into_iter()
+            .flat_map(|it| it.earlier_names.iter().chain([&it.name]));
         in_files.chain(listed).map(String::as_str)
     }
 
@@ -137,7 +139,10 @@ impl Timeline {
     /// True when the database was certainly dropped or replaced by the time `ms`.
     pub(super) fn was_dropped_by(&self, ms: u64) -> bool {
         if self.has_gap_before_drop() {
-            return self.manifest_entry().and_then(|it| it.until_ms).is_some_and(|until_ms| until_ms <= ms);
+            return self
+                .manifest_entry()
+                .and_then(|it| it.until_ms)
+                .is_some_and(|until_ms| until_ms <= ms);
         }
         self.is_dropped() && self.end_ms() <= ms
     }

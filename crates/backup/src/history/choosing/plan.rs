@@ -170,7 +170,11 @@ fn option_after_recovery(timeline: &Timeline, name: &str, all: &[Timeline]) -> O
 }
 
 /// Fails if the last state is wanted of a cluster that has turned off all its archives here.
-fn check_not_turned_off(survey: &ArchiveSurvey, cluster: &str, scope: &PlanScope<'_>) -> Result<()> {
+fn check_not_turned_off(
+    survey: &ArchiveSurvey,
+    cluster: &str,
+    scope: &PlanScope<'_>,
+) -> Result<()> {
     let wants_current = scope.as_of == AsOf::Latest && !scope.allows_stale;
     let manifest = survey.manifest_of(cluster).filter(|it| it.archived.is_empty() && wants_current);
     let Some(manifest) = manifest else { return Ok(()) };
@@ -343,7 +347,8 @@ impl<'a> ClusterPlan<'a> {
     ) -> Option<VersionChoice<'a>> {
         let timeline = choice.timeline;
         let is_end = scope.as_of == AsOf::Latest || choice.is_past_end;
-        let Some(known) = timeline.manifest_entry().filter(|_| is_end && !timeline.is_dropped()) else {
+        let Some(known) = timeline.manifest_entry().filter(|_| is_end && !timeline.is_dropped())
+        else {
             return Some(choice);
         };
 
@@ -430,7 +435,10 @@ impl<'a> ClusterPlan<'a> {
 
             self.targets.insert(name, rivals.swap_remove(winner));
             for VersionChoice { timeline, .. } in rivals {
-                match timeline.manifest_entry().filter(|it| it.name != name && it.until_ms.is_none()) {
+                match timeline
+                    .manifest_entry()
+                    .filter(|it| it.name != name && it.until_ms.is_none())
+                {
                     Some(known) => {
                         let why =
                             format!("its timeline {} ends before it got this name", timeline.name);

@@ -27,7 +27,8 @@ pub struct ArchiveSurvey {
 impl ArchiveSurvey {
     /// True when the destination has no file of any archive.
     pub fn is_empty(&self) -> bool {
-        let has_no_faults = self.unreadable_manifests.is_empty() && self.unreadable_directories.is_empty();
+        let has_no_faults =
+            self.unreadable_manifests.is_empty() && self.unreadable_directories.is_empty();
         self.timelines.is_empty() && self.manifests.is_empty() && has_no_faults
     }
 

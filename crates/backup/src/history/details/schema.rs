@@ -177,7 +177,11 @@ impl SchemaRows {
             let statement = if old.name == new.name {
                 old.alteration(new, changed)
             } else if old.columns == new.columns {
-                Some(format!("ALTER TABLE {} RENAME TO {}", quote_if_needed(&old.name), quote_if_needed(&new.name)))
+                Some(format!(
+                    "ALTER TABLE {} RENAME TO {}",
+                    quote_if_needed(&old.name),
+                    quote_if_needed(&new.name)
+                ))
             } else {
                 continue;
             };
@@ -205,7 +209,9 @@ impl SchemaRows {
             dropped.iter().filter(|it| it.name == it.table).map(|it| it.name.as_str()).collect();
         dropped.retain(|it| it.name == it.table || !dropped_tables.contains(it.table.as_str()));
 
-        let drop = |it: &&SchemaRow| format!("DROP {} {}", it.kind.to_uppercase(), quote_if_needed(&it.name));
+        let drop = |it: &&SchemaRow| {
+            format!("DROP {} {}", it.kind.to_uppercase(), quote_if_needed(&it.name))
+        };
         let creations = created.iter().map(|it| it.sql.clone());
         dropped.iter().map(drop).chain(alterations).chain(creations).collect()
     }

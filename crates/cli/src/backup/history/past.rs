@@ -224,7 +224,9 @@ impl ArchiveSource {
 
 /// Has the cluster flush the archive of `database`. Returns false if that fails or hangs.
 pub(crate) async fn try_flush(api: &Api, database: &DatabaseName) -> bool {
-    ArchiveSource::find_unless_stuck(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
+    ArchiveSource::find_unless_stuck(api, database, None)
+        .await
+        .is_ok_and(|(_, stuck)| stuck.is_none())
 }
 
 /// Has the cluster flush the archives of `database`, and returns their destinations. There are none
@@ -234,7 +236,8 @@ pub(crate) async fn flushed_destinations(
     database: &DatabaseName,
     except: &[DatabaseId],
 ) -> Result<Vec<StoragePath>> {
-    let Some((source, _)) = unless_refused(ArchiveSource::find_unless_stuck(api, database, None).await)?
+    let Some((source, _)) =
+        unless_refused(ArchiveSource::find_unless_stuck(api, database, None).await)?
     else {
         return Ok(Vec::new());
     };
@@ -268,7 +271,11 @@ fn describe_skipped<'a>(timelines: impl Iterator<Item = &'a Timeline>) -> Vec<St
     let more = format!(
         "passed over {count} more timelines: see `quire history` with the directory or bucket"
     );
-    (count > 0).then_some(more).into_iter().chain(newest.iter().map(|it| skipped_note(it))).collect()
+    (count > 0)
+        .then_some(more)
+        .into_iter()
+        .chain(newest.iter().map(|it| skipped_note(it)))
+        .collect()
 }
 
 pub(super) fn print_skipped<'a>(timelines: impl Iterator<Item = &'a Timeline>) {

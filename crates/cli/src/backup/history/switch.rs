@@ -17,7 +17,7 @@ use super::OnArgs;
 use crate::api::Api;
 use crate::api::answers::{ArchiveChange, ArchiveList, ArchiveStatus};
 use crate::backup::statuses::{SYSTEM, route_of, show_duration};
-use crate::data::sets::{Selector, progress_bar, join_truncated};
+use crate::data::sets::{Selector, join_truncated, progress_bar};
 use crate::process::{note, say, unless_interrupted};
 
 /// Longest wait for the backup of `renew`.
@@ -215,7 +215,12 @@ async fn wait_for_backups(api: &Api, which: &Selector, may_fail: bool) -> Result
                 note(format_args!("error: {name}: {error}"));
                 names.push(name.clone());
             }
-            ensure!(names.is_empty(), "{} failed (see above): {}", names.len(), join_truncated(&names));
+            ensure!(
+                names.is_empty(),
+                "{} failed (see above): {}",
+                names.len(),
+                join_truncated(&names)
+            );
             return Ok(listed);
         }
         tokio::time::sleep(listed.pause()).await;

@@ -270,7 +270,8 @@ impl<'a> ArchiveCheck<'a> {
         let mut of_databases = survey.timelines.iter().filter(|it| it.database() != SYSTEM);
         let has_only_settings = of_databases.clone().any(Timeline::is_off)
             && of_databases.all(|it| it.is_off() || it.is_dropped());
-        if has_only_settings || survey.timelines.iter().all(|timeline| is_turned_off(timeline.cluster()))
+        if has_only_settings
+            || survey.timelines.iter().all(|timeline| is_turned_off(timeline.cluster()))
         {
             self.fault(
                 "all archives here were turned off, so this destination lacks what came later",
@@ -585,7 +586,8 @@ async fn check_destination(
 
     let destination = StoragePath::parse(text).await?;
     let mut survey = history::ArchiveSurvey::read(&destination, None).await?;
-    for error in survey.unreadable_manifests.values().chain(survey.unreadable_directories.values()) {
+    for error in survey.unreadable_manifests.values().chain(survey.unreadable_directories.values())
+    {
         check.fault(format_args!("{error:#}"));
     }
     ensure!(!survey.timelines.is_empty(), "{text} has no archive");

@@ -29,7 +29,7 @@ use super::source::{RestoreSource, SETTINGS, SavedVersion};
 use crate::api::{Api, UnansweredRequest};
 use crate::backup::brief::lists_each;
 use crate::backup::room::{CONCURRENT_READS, ReadBudget};
-use crate::data::sets::{progress_bar, join_truncated};
+use crate::data::sets::{join_truncated, progress_bar};
 use crate::data::upload::{UnchangedError, UnknownOutcome, is_interruption};
 use crate::events::erasures::{ErasureSources, UnrepeatedErasures};
 use crate::process::{note, say, unless_interrupted};
@@ -129,7 +129,8 @@ impl RestoreApplier<'_> {
         for group in steps.chunk_by(|a, b| is_gated(a) == is_gated(b)) {
             let restore =
                 async |saved: &'s SavedVersion| (saved, self.restore_database(saved).await);
-            let mut results = stream::iter(group.iter().copied()).map(restore).buffered(CONCURRENT_READS);
+            let mut results =
+                stream::iter(group.iter().copied()).map(restore).buffered(CONCURRENT_READS);
             while let Some((saved, result)) = results.next().await {
                 progress.inc(1);
                 match result {

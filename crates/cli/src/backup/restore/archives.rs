@@ -338,7 +338,11 @@ impl ClusterSurvey<'_> {
         let system = self.plan.targets.get(SYSTEM);
         if !source.is_chosen && system.is_some_and(|it| it.timeline.is_fork()) {
             let about = "the chosen side of the fork";
-            source.diagnostics.push(Diagnostic::about(about, DiagnosticKind::Unrestorable, AMBIGUOUS_FORK));
+            source.diagnostics.push(Diagnostic::about(
+                about,
+                DiagnosticKind::Unrestorable,
+                AMBIGUOUS_FORK,
+            ));
         }
         if let Some(archived) = archived.filter(|_| self.request.is_all()) {
             self.add_settings(source, archived, reassigned_names).await;

@@ -194,7 +194,11 @@ pub(super) async fn several(
     let is_all_gone = source.saved.is_empty() && source.unsaved.is_empty();
     if is_all_gone && source.diagnostics.iter().any(|it| it.kind == DiagnosticKind::LeftOut) {
         let text = "all were dropped before the last run of backups: restore each by its name";
-        source.diagnostics.push(Diagnostic::about("the databases", DiagnosticKind::Unrestorable, text));
+        source.diagnostics.push(Diagnostic::about(
+            "the databases",
+            DiagnosticKind::Unrestorable,
+            text,
+        ));
     }
     Ok(source)
 }

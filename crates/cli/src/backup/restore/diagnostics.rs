@@ -100,8 +100,8 @@ impl DiagnosticKind {
             LaterBackup | NoList | Unarchived => Fail,
 
             LeftUnchanged | WrittenSince | StaleEnd | BeganEmpty | Damaged | Warning => Warn,
-            NothingToRestore | LeftOut | SkippedCluster | SkippedTimeline | Renamed | SettingChanged(_)
-            | Info => Note,
+            NothingToRestore | LeftOut | SkippedCluster | SkippedTimeline | Renamed
+            | SettingChanged(_) | Info => Note,
         }
     }
 }
@@ -132,8 +132,11 @@ impl Diagnostic {
     pub(super) fn of_error(about: impl ToString, error: &anyhow::Error) -> Diagnostic {
         // Leave out "nothing was changed": other databases may have been.
         let cause = cause_of(error);
-        let kind =
-            if cause.is::<KeyError>() { DiagnosticKind::NoKey } else { DiagnosticKind::Unrestorable };
+        let kind = if cause.is::<KeyError>() {
+            DiagnosticKind::NoKey
+        } else {
+            DiagnosticKind::Unrestorable
+        };
         Diagnostic::about(about, kind, format!("{cause:#}"))
     }
 }

@@ -82,7 +82,9 @@ fn supersedes_archives(backup: &Header, survey: &ArchiveSurvey) -> bool {
         manifest.archived.get(&id).is_some_and(|version| *version > backup.version)
             || holders.any(|it| it.id > id && it.until_ms.is_none() && !it.is_empty)
     });
-    survey.timelines.iter().all(is_superseded) && survey.unreadable_directories.is_empty() && !is_outdated
+    survey.timelines.iter().all(is_superseded)
+        && survey.unreadable_directories.is_empty()
+        && !is_outdated
 }
 
 async fn one_from_archive(
@@ -99,7 +101,10 @@ async fn one_from_archive(
     // A backup that cannot be read never stops the restore of an archive.
     let found = listing::survey(&destination, name).await.unwrap_or_default();
     if let Some(ListedBackup { header: Ok(newest), .. }) = found.last()
-        && supersedes_archives(newest, &ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await?)
+        && supersedes_archives(
+            newest,
+            &ArchiveSurvey::read_one(&destination, name.as_str(), &[]).await?,
+        )
         && wants_latest(request, newest.cluster_or_unnamed(), name).await?
     {
         return backups::one(request, name, keys).await;

@@ -144,7 +144,11 @@ impl<'a> RestorePlanner<'a, '_> {
                 continue;
             }
             if self.is_newer_than_destination(present) {
-                diagnostics.push(Diagnostic::about(name, DiagnosticKind::Unrestorable, ends::NEWER));
+                diagnostics.push(Diagnostic::about(
+                    name,
+                    DiagnosticKind::Unrestorable,
+                    ends::NEWER,
+                ));
             } else if replaces_set && present.version > 0 {
                 let text = "it has no backup there, and stays as it is";
                 diagnostics.push(Diagnostic::about(name, DiagnosticKind::Unarchived, text));

@@ -118,7 +118,9 @@ impl<'a> ColumnChoice<'a> {
         match first.reading {
             _ if self.survey.value_count == 0 && self.survey.has_blob => self.set_type("BLOB"),
             _ if self.survey.value_count == 0 => {}
-            FieldReading::Numbers(decimal) => self.choose_numbers(first, decimal, fitting.len() == 1),
+            FieldReading::Numbers(decimal) => {
+                self.choose_numbers(first, decimal, fitting.len() == 1)
+            }
             FieldReading::Dates(_) => self.choose_dates(first, fitting.len() == 1),
             FieldReading::Booleans => {
                 self.changes.push("true and false as 1 and 0".into());
@@ -153,7 +155,8 @@ impl<'a> ColumnChoice<'a> {
     /// `12.500` in an integer column, which is hardly a fraction.
     fn implied_decimal(&self, by_point: &Candidate) -> Option<Decimal> {
         let is_integer = self.reader.column.is_integer;
-        let is_padded = self.survey.ambiguous_value.as_ref().is_some_and(|it| it.text.ends_with('0'));
+        let is_padded =
+            self.survey.ambiguous_value.as_ref().is_some_and(|it| it.text.ends_with('0'));
         let is_usual = if by_point.amounts.with_comma.is_some() {
             is_integer
         } else {
@@ -250,7 +253,8 @@ impl<'a> ColumnChoice<'a> {
         // Mixed decimals, as in `1.9` and `1.10`, suggest version numbers.
         let is_plain = self.separator == b',' && candidate.name() == "point";
         let is_uneven = amounts.has_one_decimal && !amounts.has_cents && amounts.unit.is_none();
-        let may_be_labels = column.is_named_version() || column.is_type_pending && is_uneven && !is_plain;
+        let may_be_labels =
+            column.is_named_version() || column.is_type_pending && is_uneven && !is_plain;
         let large = amounts.large.as_ref().filter(|_| column.affinity() == "REAL");
 
         let declared = if column.is_integer {
@@ -292,8 +296,11 @@ impl<'a> ColumnChoice<'a> {
         let may_be_new = matches!(allowed, ReadingRule::NewType | ReadingRule::DatesOrText);
         let is_for_dates =
             *allowed == ReadingRule::Dates || may_be_new && column.is_named_date() && !is_given;
-        if let Some(example) =
-            self.survey.serial_date.as_ref().filter(|_| is_for_dates && !self.survey.requires_format)
+        if let Some(example) = self
+            .survey
+            .serial_date
+            .as_ref()
+            .filter(|_| is_for_dates && !self.survey.requires_format)
         {
             let dates = self.option("--date-format", SPREADSHEET);
             let advice = format!("use {dates} for dates, or --accept day-count to keep them");
@@ -319,7 +326,8 @@ impl<'a> ColumnChoice<'a> {
 
     /// If no candidate fits and the column cannot be text, refuses it. Returns the closest fit.
     fn refuse_misfit(&mut self) -> Option<&'a Candidate> {
-        let ColumnSurvey { reader, candidates, requires_format: is_format_required, .. } = self.survey;
+        let ColumnSurvey { reader, candidates, requires_format: is_format_required, .. } =
+            self.survey;
         let column = &reader.column;
         let is_declared = matches!(
             reader.allowed,

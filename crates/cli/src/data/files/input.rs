@@ -85,7 +85,9 @@ impl InputFile {
             Ok(input) => input,
             Err(error) => bail!("cannot read {name}: {error}"),
         };
-        if let Some((_, kind, cure)) = UNSUPPORTED_FORMATS.iter().find(|it| input.head.starts_with(it.0)) {
+        if let Some((_, kind, cure)) =
+            UNSUPPORTED_FORMATS.iter().find(|it| input.head.starts_with(it.0))
+        {
             bail!("{name} is {kind}: {cure}");
         }
         let is_tar = matches!(input.head.get(256..262), Some(b"\0ustar"));

@@ -31,18 +31,23 @@ impl ReadingRule {
         let has_explicit_type = options.type_of(&column.name).is_some();
         // If a column already holds texts such as `31/01/2026` or `t`, new ones are not converted
         // either.
-        let holds_unconverted_text =
-            column.sample == FirstValue::Text && column.spelling.date_format.is_none() && !has_explicit_type;
+        let holds_unconverted_text = column.sample == FirstValue::Text
+            && column.spelling.date_format.is_none()
+            && !has_explicit_type;
         let has_numbers = column.sample == FirstValue::Number;
         match column.kind {
             _ if column.is_type_pending && !options.keeps_text => ReadingRule::NewType,
-            ColumnKind::Text if has_explicit_type || options.as_sqlite3 || holds_unconverted_text => {
+            ColumnKind::Text
+                if has_explicit_type || options.as_sqlite3 || holds_unconverted_text =>
+            {
                 ReadingRule::Text
             }
             ColumnKind::Text => ReadingRule::DatesOrText,
             ColumnKind::Number if column.is_boolean && holds_unconverted_text => ReadingRule::Mixed,
             ColumnKind::Number => ReadingRule::Numbers,
-            ColumnKind::OtherNumeric if column.is_date && !holds_unconverted_text && !has_numbers => {
+            ColumnKind::OtherNumeric
+                if column.is_date && !holds_unconverted_text && !has_numbers =>
+            {
                 ReadingRule::Dates
             }
             ColumnKind::OtherNumeric => ReadingRule::Mixed,
@@ -134,13 +139,15 @@ impl ColumnReader {
     /// column. But quotes never decide a new column's type, because many programs quote numbers.
     fn is_meant_as_text(&self, word: &str, notation: Notation, options: &Options) -> bool {
         let says_nothing = matches!(notation, Notation::AlwaysQuoted | Notation::JsonValue);
-        if says_nothing || self.has_explicit_type || options.has_date_format_for(&self.column.name) {
+        if says_nothing || self.has_explicit_type || options.has_date_format_for(&self.column.name)
+        {
             return false;
         }
 
         let is_marked = notation == Notation::MarkedText;
         let column = &self.column;
-        let fits_format = |text: &str| DateFormat::new(text, &options.zone).read(word, options).is_some();
+        let fits_format =
+            |text: &str| DateFormat::new(text, &options.zone).read(word, options).is_some();
         match self.allowed {
             ReadingRule::NewType => false,
             ReadingRule::Numbers => {
@@ -175,7 +182,9 @@ impl ColumnReader {
             FieldClass::Placeholder(word) => {
                 self.is_null(word, field.notation, options).then_some(Value::Null)
             }
-            FieldClass::Unparsed(word) => self.parse_value(RawField { text: word, ..field }, options),
+            FieldClass::Unparsed(word) => {
+                self.parse_value(RawField { text: word, ..field }, options)
+            }
         };
         value.unwrap_or_else(|| field.unguarded(options).into())
     }
@@ -306,7 +315,9 @@ impl ColumnReader {
             }
             ReadingRule::Mixed => !is_number(),
             ReadingRule::Any | ReadingRule::NewType => {
-                !is_number() && !is_rewritten() && booleans::parse_default(word, &self.column).is_none()
+                !is_number()
+                    && !is_rewritten()
+                    && booleans::parse_default(word, &self.column).is_none()
             }
             ReadingRule::Numbers | ReadingRule::Bytes => false,
         }

@@ -79,8 +79,10 @@ impl ColumnSurvey {
         let is_named = options.has_date_format_for(&column.name);
         let allows_formats =
             *allowed != ReadingRule::Numbers && (!is_given || column.is_date || is_named);
-        let formats = options.date_formats_for(&column.name).chain(column.spelling.date_format.as_deref());
-        let formats = formats.filter(|_| allows_formats).map(|text| DateFormat::new(text, &options.zone));
+        let formats =
+            options.date_formats_for(&column.name).chain(column.spelling.date_format.as_deref());
+        let formats =
+            formats.filter(|_| allows_formats).map(|text| DateFormat::new(text, &options.zone));
         ColumnSurvey {
             candidates: readings.into_iter().map(Candidate::new).collect(),
             given_formats: formats.collect(),
@@ -127,7 +129,8 @@ impl ColumnSurvey {
             self.serial_date = Some(example());
         }
         self.value_count += 1;
-        self.has_non_uppercase = self.has_non_uppercase || !word.bytes().all(|byte| byte.is_ascii_uppercase());
+        self.has_non_uppercase =
+            self.has_non_uppercase || !word.bytes().all(|byte| byte.is_ascii_uppercase());
         self.serial_date
             .take_if(|_| notation == Notation::JsonValue || !dates::may_be_serial_date(word));
         self.detect_formats(word, notation, options);
@@ -191,7 +194,8 @@ impl ColumnSurvey {
         }
 
         let compact = dates::compact(word, options).filter(|_| column.is_date);
-        let formats: Vec<DateFormat> = dates::detect(word, options).cloned().chain(compact).collect();
+        let formats: Vec<DateFormat> =
+            dates::detect(word, options).cloned().chain(compact).collect();
         if !formats.is_empty() {
             self.candidates.pop();
             let readings = formats.into_iter().map(|form| FieldReading::Dates(vec![form]));
@@ -242,7 +246,8 @@ impl Candidate {
                 return Some(ParsedValue::Moment(moment));
             }
             FieldReading::Mixed => {
-                let number = numbers::parse(word, Decimal::Point).filter(|_| column.coerces_to_number(word));
+                let number =
+                    numbers::parse(word, Decimal::Point).filter(|_| column.coerces_to_number(word));
                 number.is_none_or(|number| self.amounts.add(number, word, line))
             }
             FieldReading::Booleans if reader.booleans.is_empty() => is_boolean(),

@@ -154,7 +154,9 @@ pub(super) async fn compare(
     match client.databases().await {
         Ok(names) if names.iter().any(|it| it == name) => {}
         Ok(_) => return Ok(ExistingDatabase::Missing),
-        Err(error @ DriverError::Sqlite { .. }) => return Ok(ExistingDatabase::AccessDenied(error)),
+        Err(error @ DriverError::Sqlite { .. }) => {
+            return Ok(ExistingDatabase::AccessDenied(error));
+        }
         Err(error) => return Err(explain(error)),
     }
 

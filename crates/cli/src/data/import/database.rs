@@ -14,7 +14,7 @@ use crate::data::Functions;
 use crate::data::upload::{UNCHANGED, UnchangedError, upload};
 use crate::events::erasures::{ErasureSources, PendingErasures};
 use crate::output::escape;
-use crate::process::{note, latch_interruption, say, unless_interrupted};
+use crate::process::{latch_interruption, note, say, unless_interrupted};
 use quire_backup::encryption::Identities;
 use quire_base::phrases::NAME_TAKEN;
 use quire_client::ImportTarget;

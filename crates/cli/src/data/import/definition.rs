@@ -75,10 +75,12 @@ pub(super) fn read(create: &str, columns: &mut [Column]) {
     for definition in definitions(create) {
         // Generated columns are not among `columns`.
         let Some(column) = rest.next_if(|column| column.name == definition.name) else { continue };
-        column.is_retypable &= create[definition.rest].trim().eq_ignore_ascii_case(&column.declared);
+        column.is_retypable &=
+            create[definition.rest].trim().eq_ignore_ascii_case(&column.declared);
 
         let comment = create[definition.comment].trim();
-        column.is_type_pending = comment == NO_VALUES && column.declared.is_empty() && column.is_retypable;
+        column.is_type_pending =
+            comment == NO_VALUES && column.declared.is_empty() && column.is_retypable;
         let json = comment.strip_prefix(IMPORTED_FROM).and_then(|rest| rest.strip_suffix("*/"));
         column.spelling = json.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
     }

@@ -332,7 +332,9 @@ fn check_start(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
     }
     let start = &piece.text[..piece.text.floor_char_boundary(LONG_BYTES)];
     match sqlite.prepare(start) {
-        Err(error) if is_definite_syntax_error(&error, start) => Err(explain(error, piece.line, start)),
+        Err(error) if is_definite_syntax_error(&error, start) => {
+            Err(explain(error, piece.line, start))
+        }
         _ => Ok(()),
     }
 }
@@ -378,7 +380,8 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
             return Ok(());
         }
 
-        let is_cut = !piece.complete && !sqlite.is_autocommit() && !is_definite_syntax_error(&error, text);
+        let is_cut =
+            !piece.complete && !sqlite.is_autocommit() && !is_definite_syntax_error(&error, text);
         ensure!(
             !is_cut || text.trim_end().ends_with("COMMIT;"),
             "{TRUNCATED}, in the statement of line {line}"

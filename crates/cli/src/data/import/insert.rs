@@ -71,7 +71,9 @@ impl<'a> ImportPart<'a> {
         } else if is_first {
             definition::change(session, self.table, self.columns).await?;
         }
-        if self.owns_transaction && !session.query(SELF_REFERENCES, params![&**name]).await?.rows.is_empty() {
+        if self.owns_transaction
+            && !session.query(SELF_REFERENCES, params![&**name]).await?.rows.is_empty()
+        {
             // A row may refer to a later one.
             session.execute("PRAGMA defer_foreign_keys = ON", params![]).await?;
         }
@@ -145,8 +147,11 @@ impl<'a> ImportPart<'a> {
         if !self.is_open {
             return;
         }
-        let undo =
-            if self.owns_transaction { "ROLLBACK" } else { "ROLLBACK TO quire_file; RELEASE quire_file" };
+        let undo = if self.owns_transaction {
+            "ROLLBACK"
+        } else {
+            "ROLLBACK TO quire_file; RELEASE quire_file"
+        };
         // This fails only if the whole transaction is lost, which also undoes the rows.
         let _ = session.execute(undo, params![]).await;
     }

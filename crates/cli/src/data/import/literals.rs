@@ -91,7 +91,8 @@ impl Literals {
 /// A cheap filter that spares most statements the lexer. Strings can cause false positives.
 fn may_have_conversion(statement: &str) -> bool {
     let bytes = statement.as_bytes();
-    (1..bytes.len()).any(|at| matches!(bytes[at - 1], b',' | b'(') && may_be_converted(&bytes[at..]))
+    (1..bytes.len())
+        .any(|at| matches!(bytes[at - 1], b',' | b'(') && may_be_converted(&bytes[at..]))
 }
 
 /// False when `text` begins with a value that each column stores unchanged: a word, a date, or a
@@ -222,7 +223,8 @@ fn bytes(digits: &str, column: &Column) -> String {
 fn loses_digits(value: &str, column: &Column, is_mysql: bool) -> bool {
     let is_string = value.starts_with(['\'', '"']);
     let text = value.trim_matches(['\'', '"']);
-    let is_converted = !is_string || matches!(column.kind, ColumnKind::Number | ColumnKind::OtherNumeric);
+    let is_converted =
+        !is_string || matches!(column.kind, ColumnKind::Number | ColumnKind::OtherNumeric);
     let number = numbers::parse(text, Decimal::Point).filter(|_| text.parse::<f64>().is_ok());
     let Some(number) = number.filter(|_| is_converted) else { return false };
 

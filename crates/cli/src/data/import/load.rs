@@ -106,8 +106,9 @@ impl TableLoad {
         if table.stores_only_index {
             findings.push(FileFinding::new(remarks::ONLY_INDEX, &table.name));
         }
-        let notes =
-            run.check_findings(findings, &file.options).map_err(|error| refusal(&file.name, &error))?;
+        let notes = run
+            .check_findings(findings, &file.options)
+            .map_err(|error| refusal(&file.name, &error))?;
 
         let mut load = TableLoad {
             table,

@@ -56,7 +56,12 @@ impl ClusterTable {
                 let column = Column::new(&name, &declared);
                 // NULL in an INTEGER PRIMARY KEY would become a new rowid.
                 let is_not_null = is_not_null || is_key && column.is_integer;
-                table.columns.push(Column { default, is_not_null, is_retypable: !is_key, ..column });
+                table.columns.push(Column {
+                    default,
+                    is_not_null,
+                    is_retypable: !is_key,
+                    ..column
+                });
             }
             if !table.columns.is_empty() {
                 table.read_definition(session).await?;

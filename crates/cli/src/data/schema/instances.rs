@@ -120,7 +120,9 @@ async fn check_writable(client: &Client, database: &str) -> Result<()> {
 /// Refuses to remove the row of a cluster member, which the leader maintains. This runs no SQL,
 /// because the members' gate may be closed.
 async fn check_no_member(client: &Client, args: &RemoveArgs) -> Result<()> {
-    let gate = super::fetch_gate_status(client).await?.filter(|gate| gate.database.to_string() == args.database);
+    let gate = super::fetch_gate_status(client)
+        .await?
+        .filter(|gate| gate.database.to_string() == args.database);
     for node in gate.iter().flat_map(|gate| &gate.nodes) {
         let id = node.id;
         let name = node.name.to_string();

@@ -132,7 +132,8 @@ impl Leaders {
 
     async fn check(&self, suspect: &Arc<str>) -> Liveness {
         let limit = self.options.probe_timeout;
-        let kept = self.state.lock().checks.idle_connection.take().filter(|it| it.address() == suspect);
+        let kept =
+            self.state.lock().checks.idle_connection.take().filter(|it| it.address() == suspect);
         if let Some(mut connection) = kept
             && connection.request(&Request::Leader, Instant::now() + limit / 8).await.is_ok()
         {
@@ -165,7 +166,8 @@ impl Leaders {
         match verdict {
             Liveness::Alive(connection) => {
                 state.checks.alive = Some((suspect, now));
-                state.checks.idle_connection = connection.filter(|_| !self.closed.load(Ordering::Acquire));
+                state.checks.idle_connection =
+                    connection.filter(|_| !self.closed.load(Ordering::Acquire));
                 drop(state);
                 self.close_unused(now);
             }

@@ -11,7 +11,7 @@ use mysql_async::{
 };
 use quire_base::sql::Verb;
 
-use super::pool::{Connection, Connector, is_bad_certificate, check_row_count};
+use super::pool::{Connection, Connector, check_row_count, is_bad_certificate};
 use super::pooled::PooledDatabase;
 use crate::db::dialect::{Dialect, replace_parameters};
 use crate::db::url::take_options;

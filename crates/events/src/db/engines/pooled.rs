@@ -82,7 +82,10 @@ impl PooledDatabase {
     }
 
     /// Limits the time of a step.
-    async fn with_timeout<T>(&self, step: impl Future<Output = Result<T, DbError>>) -> Result<T, DbError> {
+    async fn with_timeout<T>(
+        &self,
+        step: impl Future<Output = Result<T, DbError>>,
+    ) -> Result<T, DbError> {
         let limit = self.pool.options.timeout;
         let late = |_| Err(DbError::Lost(format!("no answer within {limit:?}")));
         let result = tokio::time::timeout(limit, step).await.unwrap_or_else(late);
@@ -121,7 +124,13 @@ impl PooledDatabase {
         let mut pooled = self.pool.acquire().await?;
         pooled.connection.begin(begin, access).await?;
         let database = self.clone();
-        Ok(Box::new(PooledTx { pooled, database, id: None, topics: Vec::new(), _writer_guard: writer_lock }))
+        Ok(Box::new(PooledTx {
+            pooled,
+            database,
+            id: None,
+            topics: Vec::new(),
+            _writer_guard: writer_lock,
+        }))
     }
 
     async fn try_begin_once(&self, id: &WriteId) -> Result<Begun, DbError> {

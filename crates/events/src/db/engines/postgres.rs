@@ -24,7 +24,7 @@ use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::Type;
 use tokio_postgres::{AsyncMessage, Client, Config, NoTls, RowStream, SimpleQueryMessage, Socket};
 
-use super::pool::{Connection, Connector, is_bad_certificate, check_row_count};
+use super::pool::{Connection, Connector, check_row_count, is_bad_certificate};
 use super::pooled::PooledDatabase;
 use crate::BoxError;
 use crate::db::dialect::{Dialect, replace_parameters};

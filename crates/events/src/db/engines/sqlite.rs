@@ -79,7 +79,9 @@ impl Connection for FileConnection {
 
     async fn run(&mut self, statements: Vec<Statement>) -> Result<Vec<Done>, DbError> {
         self.with(move |connection| {
-            let one = |(index, it): (_, &Statement)| check_row_count(index, it.expect, run(connection, it));
+            let one = |(index, it): (_, &Statement)| {
+                check_row_count(index, it.expect, run(connection, it))
+            };
             statements.iter().enumerate().map(one).collect()
         })
         .await

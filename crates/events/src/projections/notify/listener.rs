@@ -81,7 +81,8 @@ impl StreamListener {
         &self,
         reported: Option<ReportedHead>,
     ) -> Result<(ReportedHead, Vec<Option<ProjectionNotification>>), Error> {
-        let request_count = request_counter(self.feed.log().id()).load(&*self.feed.db).await?.position;
+        let request_count =
+            request_counter(self.feed.log().id()).load(&*self.feed.db).await?.position;
         let page = match reported.filter(|(_, seen)| *seen == request_count) {
             Some((last, _)) => match self.feed.read_without_payloads(last).await {
                 Err(log::Error::BeyondHead { .. }) => None,

@@ -178,7 +178,8 @@ impl Shared {
             Some(notification) if is_retry => self.queue.requeue(notification).await,
             Some(notification) => self.queue.queue(notification).await,
             None => {
-                self.catch_up.send_modify(|it| it.requested_at = it.requested_at.or(Some(Instant::now())));
+                self.catch_up
+                    .send_modify(|it| it.requested_at = it.requested_at.or(Some(Instant::now())));
                 Ok(())
             }
         }
@@ -213,7 +214,9 @@ impl Shared {
     async fn run_catch_ups(self: Arc<Shared>) -> Result<(), Error> {
         let mut catch_up = self.catch_up.subscribe();
         loop {
-            let asked = async { catch_up.wait_for(|it| it.requested_at.is_some()).await.ok()?.requested_at };
+            let asked = async {
+                catch_up.wait_for(|it| it.requested_at.is_some()).await.ok()?.requested_at
+            };
             let Some(Some(since)) = self.stopped.run_until_cancelled(asked).await else {
                 return Ok(());
             };

@@ -211,7 +211,8 @@ impl<P: Projection> Run<P> {
 
     /// Queues a notification for each aggregate that is behind, and has not failed.
     async fn reconcile(&self, queue: &ProjectionTrigger) -> Result<(), Error> {
-        let (projection, db) = (self.core.storage.find_or_register().await?, &**self.core.storage.db());
+        let (projection, db) =
+            (self.core.storage.find_or_register().await?, &**self.core.storage.db());
         projection.check_positions(db).await?;
         self.reconciled.store(projection.head, Ordering::SeqCst);
         let (active, mut new_watermark, mut is_current) = (projection.active, None, true);

@@ -151,7 +151,10 @@ impl<P: Projection> Core<P> {
     }
 
     /// Like [`Core::register`], but retries during an outage of the database, until `stop`.
-    pub(super) async fn register_with_retries(&self, stop: &CancellationToken) -> Result<(), Error> {
+    pub(super) async fn register_with_retries(
+        &self,
+        stop: &CancellationToken,
+    ) -> Result<(), Error> {
         let register = retry_while_temporary(|| self.register());
         stop.run_until_cancelled(register).await.unwrap_or(Ok(()))
     }
@@ -257,7 +260,8 @@ impl<P: Projection> Core<P> {
         let (poisons, park_after) = (tx.poisons(), self.park_after.load(Ordering::Relaxed));
         let part = &tx.checkpoint.part;
         let attempt = FailedAttempt { part, position: no, kind: &kind, error: error.reason() };
-        let (poison, will_park) = poisons.classify_failure(&**self.storage.db(), attempt, park_after).await?;
+        let (poison, will_park) =
+            poisons.classify_failure(&**self.storage.db(), attempt, park_after).await?;
         let is_undecoded = !matches!(error, Error::ProjectionHandler(_));
         let action = match &error {
             _ if will_park || poison.state == State::Parked => Some(ProjectionErrorAction::Retry),

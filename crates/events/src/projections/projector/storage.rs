@@ -166,10 +166,12 @@ impl ProjectorStorage {
         let (projection, db) = (self.registration().await?, &**self.db());
         projection.check_not_dropped()?;
         let low_watermark = projection.low_watermark(db, projection.active).await?;
-        let resumed = projection.resumed_aggregates(db, projection.active, low_watermark).await?.into_iter();
+        let resumed =
+            projection.resumed_aggregates(db, projection.active, low_watermark).await?.into_iter();
         let mut newest = BTreeMap::from_iter(resumed.map(|it| (it.aggregate_id.clone(), it)));
         for range in projection.ranges(low_watermark) {
-            let behind = projection.lagging_aggregates(db, projection.active, range).await?.into_iter();
+            let behind =
+                projection.lagging_aggregates(db, projection.active, range).await?.into_iter();
             let notifications = behind.filter(|it| !it.has_failed).map(|it| it.notification);
             newest.extend(notifications.map(|it| (it.aggregate_id.clone(), it)));
         }
@@ -351,7 +353,8 @@ struct CheckpointStatus {
 impl ProjectorTransaction<'_> {
     /// Returns the committed progress. With [`ProjectorOptions::lock_field`], sets that field.
     pub async fn acquire_state(&mut self) -> Result<&ProjectionRawState, Error> {
-        if self.storage.options.lock_field && !std::mem::replace(&mut self.has_set_lock_field, true) {
+        if self.storage.options.lock_field && !std::mem::replace(&mut self.has_set_lock_field, true)
+        {
             self.write(vec![self.update("locked = 1, failed = NULL")], Vec::new()).await?;
         }
         Ok(&self.stored)

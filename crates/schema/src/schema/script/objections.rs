@@ -88,7 +88,9 @@ impl Script<'_> {
         }
         let is_of_play = has_comment("!Ups");
         if is_of_play && lexer::tokens(text).any(|token| token.contains(";;")) {
-            self.raise_objection("Play's escape ;; would stay as it is: write one semicolon".to_owned())?;
+            self.raise_objection(
+                "Play's escape ;; would stay as it is: write one semicolon".to_owned(),
+            )?;
         }
         let is_of_tern = has_comment("create above / drop below");
         if is_of_tern && text.contains("{{") {
@@ -285,7 +287,8 @@ impl Script<'_> {
             }
         }
 
-        let due: Vec<SparedChild> = self.unemptied_children.extract_if(.., |it| it.due == number).collect();
+        let due: Vec<SparedChild> =
+            self.unemptied_children.extract_if(.., |it| it.due == number).collect();
         for SparedChild { child, duplicates_before, .. } in due {
             if refill::count_duplicates(self.tx, &child).await? > duplicates_before {
                 self.raise_objection(format!(

@@ -119,7 +119,10 @@ impl Store {
         }
 
         let is_applied = point.version <= self.applied().version;
-        assert!(is_applied || planted(Bug::CheckpointOfHead), "a checkpoint writes no pending page");
+        assert!(
+            is_applied || planted(Bug::CheckpointOfHead),
+            "a checkpoint writes no pending page"
+        );
         let mut pages = self.overlay.read().newest_up_to(point.version);
         pages.retain(|(page, _)| *page <= point.page_count);
 

@@ -203,7 +203,11 @@ impl Store {
 
     /// Takes the publish permit and gives the delta its id. Fails if `snapshot` is no longer the
     /// head.
-    fn assign_id(&self, snapshot: &Snapshot, built: DeltaContent) -> Result<FrozenDelta, PagesError> {
+    fn assign_id(
+        &self,
+        snapshot: &Snapshot,
+        built: DeltaContent,
+    ) -> Result<FrozenDelta, PagesError> {
         let DeltaContent { page_count, digest, pages, images } = built;
         let changed_count = u32::try_from(images.len())
             .map_err(|_| PagesError::Refused("too many pages in one transaction"))?;

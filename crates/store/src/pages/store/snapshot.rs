@@ -210,8 +210,9 @@ impl Store {
             if hash.is_none() {
                 still_valid()?;
             }
-            return hash
-                .ok_or_else(|| self.report_damaged_page(format!("the hash of page {page} is missing")));
+            return hash.ok_or_else(|| {
+                self.report_damaged_page(format!("the hash of page {page} is missing"))
+            });
         }
     }
 }

@@ -9,7 +9,7 @@ use quire_base::planted::VARIABLE;
 fn bugs_of_checkpoints_and_kept_databases_are_found() {
     for (bug, test, complaint) in [
         (
-            "record-before-folds",
+            "record-before-bases",
             "a_power_cut_among_overlapping_checkpoints",
             "lacks what the record",
         ),

@@ -125,7 +125,8 @@ impl AttemptRunner {
             (Stage::Unused(request_id), SqlEffect::Write | SqlEffect::Begin) => {
                 // Storing the id must not write the first page, because that page fixes
                 // `auto_vacuum`. The follower then sends the request without an id.
-                let request_id = request_id.filter(|_| !self.is_database_empty || writes_first_page(sql));
+                let request_id =
+                    request_id.filter(|_| !self.is_database_empty || writes_first_page(sql));
                 self.stage = Stage::Spent;
                 let answer = match request_id {
                     Some(request_id) if effect == SqlEffect::Begin => {

@@ -45,7 +45,15 @@ impl UploadErasures {
         state: SavedState,
     ) -> UploadErasures {
         let (subjects, why_incomplete) = (Vec::new(), None);
-        UploadErasures { client, name, replaces, state, has_key_table: false, subjects, why_incomplete }
+        UploadErasures {
+            client,
+            name,
+            replaces,
+            state,
+            has_key_table: false,
+            subjects,
+            why_incomplete,
+        }
     }
 
     pub(super) fn inspect(&mut self, pages: &[u8]) {

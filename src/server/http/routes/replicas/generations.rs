@@ -68,7 +68,10 @@ pub(crate) struct Generations {
 
 impl Default for Generations {
     fn default() -> Generations {
-        Generations { slots: Mutex::default(), copy_permits: Arc::new(Semaphore::new(COPIED_PAGES_MAX)) }
+        Generations {
+            slots: Mutex::default(),
+            copy_permits: Arc::new(Semaphore::new(COPIED_PAGES_MAX)),
+        }
     }
 }
 

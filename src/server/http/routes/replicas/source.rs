@@ -208,7 +208,11 @@ impl ReplicaSource {
     }
 
     /// Sends the output if it is large. Fails if the caller has lost its role.
-    async fn check_role_and_flush(&self, role: Permission, out: &mut Output) -> Result<(), Problem> {
+    async fn check_role_and_flush(
+        &self,
+        role: Permission,
+        out: &mut Output,
+    ) -> Result<(), Problem> {
         self.call.client.check(AccessNeed::On(self.call.database_text(), role))?;
         if out.is_full() {
             self.call.unless_terminated(out.flush()).await??;

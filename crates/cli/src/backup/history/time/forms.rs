@@ -30,7 +30,8 @@ const DATE_FORMATS: [&str; 14] = [
 ];
 
 /// Formats of the time of day. `date` and `git log` print the year after it.
-const TIME_FORMATS: [&str; 7] = ["", "%R", "%T%.f", "%T %Y", "%I:%M %p", "%I:%M:%S %p", "%I:%M:%S %p %Y"];
+const TIME_FORMATS: [&str; 7] =
+    ["", "%R", "%T%.f", "%T %Y", "%I:%M %p", "%I:%M:%S %p", "%I:%M:%S %p %Y"];
 
 /// A time without its zone.
 struct WrittenTime {

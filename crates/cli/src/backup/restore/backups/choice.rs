@@ -247,8 +247,10 @@ fn find_successors<'a>(
         // A backup made with `--at` lacks the cluster's name and its predecessors.
         let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
         let own = headers.filter(|it| it.cluster_or_unnamed() == cluster);
-        let with_identity = own.filter(|it| it.cluster_name.is_some() || !it.restored_from.is_empty());
-        if let Some(Header { cluster_name, restored_from, .. }) = with_identity.max_by_key(|it| &it.taken)
+        let with_identity =
+            own.filter(|it| it.cluster_name.is_some() || !it.restored_from.is_empty());
+        if let Some(Header { cluster_name, restored_from, .. }) =
+            with_identity.max_by_key(|it| &it.taken)
         {
             let (name, is_written) = (cluster_name.as_deref(), !is_unwritten(cluster, all));
             claims.push(SuccessorClaim { cluster, name, restored_from, is_written });

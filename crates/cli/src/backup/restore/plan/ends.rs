@@ -64,7 +64,8 @@ impl RestorePlanner<'_, '_> {
     /// Refuses to replace a later database with a dropped one, as when a restore is repeated.
     fn diagnose_drop(&self, saved: &SavedVersion, present: &TargetDatabase) -> Option<Diagnostic> {
         let is_related = self.request.is_one() && self.running.relation != Relation::Unrelated;
-        let has_other_data = !self.has_nothing_to_lose(saved, present) && present.digest != saved.digest;
+        let has_other_data =
+            !self.has_nothing_to_lose(saved, present) && present.digest != saved.digest;
         (is_related && self.has_own_name(saved) && has_other_data).then(|| {
             let name = &saved.name;
             let why = format!(

@@ -37,7 +37,11 @@ impl<'a> RestorePlanner<'a, '_> {
     }
 
     /// True when an earlier attempt of this restore has imported the database.
-    pub(super) fn is_already_restored(&self, saved: &SavedVersion, present: &TargetDatabase) -> bool {
+    pub(super) fn is_already_restored(
+        &self,
+        saved: &SavedVersion,
+        present: &TargetDatabase,
+    ) -> bool {
         let is_same = present.restore_key.as_ref() == Some(&saved.restore_key);
         !self.request.is_one() && is_same
     }

@@ -17,14 +17,20 @@ impl RestorePlanner<'_, '_> {
                 continue;
             }
             let is_missing = present.is_none_or(TargetDatabase::has_no_data);
-            let names = if is_missing && self.is_restore_unfinished(saved) { &mut imported } else { &mut others };
+            let names = if is_missing && self.is_restore_unfinished(saved) {
+                &mut imported
+            } else {
+                &mut others
+            };
             names.push(saved.name.to_string());
         }
 
         let mut diagnostics = Vec::new();
         if !imported.is_empty() {
-            let text =
-                format!("the tokens and roles of {} reach the restored rows", join_truncated(&imported));
+            let text = format!(
+                "the tokens and roles of {} reach the restored rows",
+                join_truncated(&imported)
+            );
             diagnostics.push(Diagnostic::new(DiagnosticKind::GrantsOfNewCluster, text));
         }
         if !others.is_empty() {

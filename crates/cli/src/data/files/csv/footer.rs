@@ -64,7 +64,10 @@ pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &SumCompariso
     // A bank writes its closing balance in place of a date.
     let replaces_date = is_word(fields[0]) && dates::is_date(above.trim());
     row.numbers > 0
-        && (fields.iter().any(has_label) || has_weak_label || replaces_date || row.suggests_totals())
+        && (fields.iter().any(has_label)
+            || has_weak_label
+            || replaces_date
+            || row.suggests_totals())
 }
 
 fn is_word(text: &str) -> bool {
@@ -230,14 +233,18 @@ impl Footer {
 
     #[inline]
     pub(super) fn is_footnote(&self, file: &CsvFile, record: &CsvRecord) -> bool {
-        if record.used_width() != 1 || self.notes.len() == NOTES_MAX || is_marked_as_data(file, record) {
+        if record.used_width() != 1
+            || self.notes.len() == NOTES_MAX
+            || is_marked_as_data(file, record)
+        {
             return false;
         }
         let text = record.field(0).0;
         let Some(above) = &self.above else { return is_end_text(text) };
         // A line with all its separators may be a data row with empty fields.
         let is_no_row = record.width() < file.width_min || is_prose(text);
-        let is_apart = self.has_gap && !self.is_sparse && is_no_row && !is_number_or_date(text.trim());
+        let is_apart =
+            self.has_gap && !self.is_sparse && is_no_row && !is_number_or_date(text.trim());
         let is_below = is_apart || self.totals.is_some() || !self.notes.is_empty();
         is_below && file.width > 1 || begins_notes(text, above, file.width)
     }
@@ -268,7 +275,8 @@ impl Footer {
             && !is_marked_as_data(file, record)
             && !file.options.accepts(remarks::TOTALS);
         // Only the first value can be the label: an id before it may be a sum of ids by chance.
-        let label: Vec<&str> = record.non_blank().take(usize::from(may_be_footer)).flat_map(words).collect();
+        let label: Vec<&str> =
+            record.non_blank().take(usize::from(may_be_footer)).flat_map(words).collect();
         let has_label = label.iter().any(|word| is_label(word));
         let has_sums = if label.len() == 1 { row.has_sums() } else { row.has_long_sums() };
 

@@ -210,7 +210,9 @@ pub(super) fn matches_name(field: &str, name: &str) -> bool {
 
 /// Counts the header names that are words. With two or more, a row that repeats them is skipped.
 pub(super) fn count_words<'a>(names: impl Iterator<Item = &'a str>) -> usize {
-    names.filter(|name| name.contains(char::is_alphabetic) && !is_number_or_date(name.trim())).count()
+    names
+        .filter(|name| name.contains(char::is_alphabetic) && !is_number_or_date(name.trim()))
+        .count()
 }
 
 /// True for a name that a header can have without quotes.

@@ -104,7 +104,14 @@ fn choose(mut samples: Vec<RowSample<'_>>) -> Result<RowSample<'_>> {
     let tests: [fn(&RowSample<'_>) -> usize; 9] = [
         |it| (it.separator == b',' || it.splits()).into(),
         |it| it.begins_with_exact_names().into(),
-        |it| it.rows.iter().take(TITLE_ROWS_MAX).map(|row| it.count_column_names(row)).max().unwrap_or(0),
+        |it| {
+            it.rows
+                .iter()
+                .take(TITLE_ROWS_MAX)
+                .map(|row| it.count_column_names(row))
+                .max()
+                .unwrap_or(0)
+        },
         |it| (it.width == it.table.len()).into(),
         |it| it.splits().into(),
         |it| it.rows.iter().filter(|row| row.width() == it.width.max(2)).count(),
@@ -160,7 +167,8 @@ fn is_year(text: &str) -> bool {
 /// True for a row such as `Product,2024`: its only numbers are years, with no year below them.
 fn has_year_headings(row: &CsvRecord, others: &[CsvRecord]) -> bool {
     let has_year = |row: &CsvRecord, at: usize| is_year(row.field(at).0.trim());
-    let mut data = (0..row.width()).filter(|at| is_number_or_date(row.field(*at).0.trim())).peekable();
+    let mut data =
+        (0..row.width()).filter(|at| is_number_or_date(row.field(*at).0.trim())).peekable();
     data.peek().is_some()
         && data.all(|at| has_year(row, at) && !others.iter().any(|other| has_year(other, at)))
 }
@@ -265,8 +273,9 @@ impl<'a> RowSample<'a> {
 
     fn has_data_below(&self, at: usize, field: usize) -> bool {
         let texts = self.rows.iter().skip(at + 1).map(|row| row.field(field).0.trim());
-        let votes =
-            texts.filter(|text| !text.is_empty()).map(|it| if is_number_or_date(it) { 1 } else { -1 });
+        let votes = texts
+            .filter(|text| !text.is_empty())
+            .map(|it| if is_number_or_date(it) { 1 } else { -1 });
         votes.sum::<i32>() > 0
     }
 
@@ -286,7 +295,10 @@ impl<'a> RowSample<'a> {
         let is_full = first.width() > 1 && first.non_blank().count() == first.width();
         let is_spare =
             |row: &CsvRecord| row.width() > first.width() && row.used_width() <= first.width();
-        is_full && !first.non_blank().any(is_number_or_date) && !others.is_empty() && others.iter().all(is_spare)
+        is_full
+            && !first.non_blank().any(is_number_or_date)
+            && !others.is_empty()
+            && others.iter().all(is_spare)
     }
 
     /// Returns row `at` if it looks like units: it has only words, mostly above numbers or dates.
@@ -330,13 +342,18 @@ impl<'a> RowSample<'a> {
         // A placeholder such as `NA`, or `<5`, can replace a number, so it proves no header.
         let is_missing = |field: usize| {
             let text = first.field(field).0.trim();
-            text.is_empty() || is_placeholder(text) || is_number_or_date(text.trim_start_matches(['<', '>']))
+            text.is_empty()
+                || is_placeholder(text)
+                || is_number_or_date(text.trim_start_matches(['<', '>']))
         };
-        let is_above_data = || (0..first.width()).any(|it| !is_missing(it) && self.is_above_data(at, it));
+        let is_above_data =
+            || (0..first.width()).any(|it| !is_missing(it) && self.is_above_data(at, it));
         // `--columns` may rename a header, or name the columns of a file without one. A value can
         // be the name of its column, as in `1001,Paid,19.99`.
-        if !options.columns.is_empty() && self.count_column_names(first) < first.non_blank().count() {
-            return (first.non_blank().any(is_number_or_date) || !is_above_data()).then_some(remarks::HEADER);
+        if !options.columns.is_empty() && self.count_column_names(first) < first.non_blank().count()
+        {
+            return (first.non_blank().any(is_number_or_date) || !is_above_data())
+                .then_some(remarks::HEADER);
         }
 
         // The index of a data frame has no name either.
@@ -361,7 +378,9 @@ impl<'a> RowSample<'a> {
             |row: &CsvRecord| row.width() == self.width && 2 * row.non_blank().count() > filled;
         let top = &self.rows[..self.rows.len().min(TITLE_ROWS_MAX)];
         let Some(at) = top.iter().position(is_full) else { return Ok(0) };
-        if self.count_column_names(&top[0]) == self.width || self.begins_with_index() || self.has_trailing_separators()
+        if self.count_column_names(&top[0]) == self.width
+            || self.begins_with_index()
+            || self.has_trailing_separators()
         {
             return Ok(0);
         }
@@ -375,7 +394,8 @@ impl<'a> RowSample<'a> {
                 line - 1
             )
         };
-        let has_words = |at: usize| is_full(&top[at]) && !top[at].non_blank().any(is_number_or_date);
+        let has_words =
+            |at: usize| is_full(&top[at]) && !top[at].non_blank().any(is_number_or_date);
         let is_above_data = |at: usize| (0..self.width).any(|field| self.is_above_data(at, field));
         let follows_gap = |at: usize| at > 0 && top[at].line > top[at - 1].line + 1;
         let is_named = |at: usize| filled > 1 && self.count_column_names(&top[at]) >= filled;
@@ -424,7 +444,9 @@ impl<'a> RowSample<'a> {
             }
             _ if is_named(at) => Ok(at),
             _ if !has_words(at) || !is_short => Ok(0),
-            _ if !self.table.is_empty() => Ok(if self.count_column_names(&top[at]) > 1 { at } else { 0 }),
+            _ if !self.table.is_empty() => {
+                Ok(if self.count_column_names(&top[at]) > 1 { at } else { 0 })
+            }
             _ if is_above_data(at) || follows_gap(at) || is_comment => Ok(at),
             _ if top[0].width() != self.width && top[0].non_blank().count() > 1 => Ok(0),
             _ => ambiguity(at),

@@ -31,7 +31,8 @@ const DETECTED: &str = "%Y-%m-%d|%Y/%m/%d|%Y.%m.%d|%d/%m/%Y|%m/%d/%Y|%d-%m-%Y|%m
                         %B %d %Y|%B %d, %Y|%B-%d-%Y|%a, %d %B %Y|%a %d %B %Y|%a, %B %d, %Y|\
                         %a %B %d %Y|%a %B %d %T %Z %Y|%H:%M";
 
-const TIME_PATTERNS: [&str; 5] = ["%I:%M:%S%.f %p", "%I:%M %p", "%H:%M:%S,%f", "%H:%M:%S%.f", "%H:%M"];
+const TIME_PATTERNS: [&str; 5] =
+    ["%I:%M:%S%.f %p", "%I:%M %p", "%H:%M:%S,%f", "%H:%M:%S%.f", "%H:%M"];
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const UTC_NAMES: [&str; 3] = ["UTC", "GMT", "Z"];
@@ -312,7 +313,9 @@ pub(crate) fn is_sqlite_date(text: &str) -> bool {
         Some(rest) => rest.trim_start_matches([' ', 'T']),
         None => text,
     };
-    let Some(mut rest) = after_shape(parse_time, "00:00").filter(|_| parse_time < "25") else { return false };
+    let Some(mut rest) = after_shape(parse_time, "00:00").filter(|_| parse_time < "25") else {
+        return false;
+    };
     if let Some(after_seconds) = after_shape(rest, ":00") {
         let fraction = after_shape(after_seconds, ".0");
         rest = fraction

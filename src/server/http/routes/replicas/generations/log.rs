@@ -155,7 +155,12 @@ impl FrameLog {
     }
 
     /// Returns what a replica with `frame_count` frames lacks of the version `now`.
-    pub(super) fn missing(&mut self, frame_count: u32, now: u64, connection: ConnectionId) -> FrameGap {
+    pub(super) fn missing(
+        &mut self,
+        frame_count: u32,
+        now: u64,
+        connection: ConnectionId,
+    ) -> FrameGap {
         let followed = self.record_stored(frame_count);
         let version = match self.ends.get(&frame_count) {
             Some(end) => Some(end.version),
@@ -166,7 +171,9 @@ impl FrameLog {
             return FrameGap::Nothing;
         }
 
-        if frame_count < self.forgotten || !self.parts_after(frame_count).all(|part| part.is_readable()) {
+        if frame_count < self.forgotten
+            || !self.parts_after(frame_count).all(|part| part.is_readable())
+        {
             return FrameGap::Forgotten;
         }
         FrameGap::Frames(SyncRound {
@@ -212,7 +219,8 @@ impl FrameLog {
         round: SyncRound,
     ) -> (Vec<Arc<LogPart>>, u32) {
         let end = self.frames().saturating_add(part.frames());
-        self.ends.insert(end, AnswerEnd { version: part.version, from: frame_count, round, sent: None });
+        self.ends
+            .insert(end, AnswerEnd { version: part.version, from: frame_count, round, sent: None });
         self.parts.push_back(Arc::new(part));
 
         let mut answer: Vec<_> = self.parts_after(frame_count).cloned().collect();
