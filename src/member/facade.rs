@@ -324,11 +324,11 @@ impl Member {
         pub fn set_weight(&self, weight: u64);
         pub fn is_removed(&self) -> bool;
         pub fn set_removed(&self, removed: bool);
-        pub(crate) fn check_belongs(&self) -> Result<(), Failure>;
+        pub(crate) fn check_not_removed(&self) -> Result<(), Failure>;
         pub(crate) fn answer_describe(&self, high_water_marks: &[u8]) -> Bytes;
         pub(crate) fn answer_ping(&self) -> Bytes;
         pub(crate) async fn admit_node(&self, id: NodeId, past: JoinerHistory, address: &str) -> Option<JoinAnswer>;
-        pub(crate) async fn has_applied(&self, id: NodeId) -> bool;
+        pub(crate) async fn is_committed_member(&self, id: NodeId) -> bool;
         pub(crate) async fn move_self(&self, address: &str) -> Result<(), ChangeFailure>;
         pub(crate) async fn redirect_member(&self, id: NodeId, address: &str);
         pub(crate) async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure>;
@@ -339,8 +339,8 @@ impl Member {
         pub(crate) async fn leave_role(&self, made_voter: bool, limit: Duration);
         pub(crate) async fn answer_change(&self, from: NodeId, body: &[u8])
             -> Result<Bytes, PeerRefusal>;
-        pub fn shut(&self, why: &str);
-        pub(crate) fn shut_while_waiting(&self, why: &str);
+        pub fn close_gate(&self, why: &str);
+        pub(crate) fn close_gate_while_waiting(&self, why: &str);
         pub(crate) fn admit_clients(&self);
         pub(crate) fn admit_clients_to(&self, name: DatabaseName, id: DatabaseId);
         pub fn admits_clients(&self) -> bool;

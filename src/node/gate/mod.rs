@@ -161,9 +161,9 @@ impl NodeGate {
         change(&mut notice);
         let gate = notice.gate();
         if notice.lets_rollout_go_on() {
-            self.member.shut_while_waiting(&notice.text());
+            self.member.close_gate_while_waiting(&notice.text());
         } else if gate != Gate::Ready {
-            self.member.shut(&notice.text());
+            self.member.close_gate(&notice.text());
         }
         self.failures.send_replace(notice.failures(self.member.id()));
         self.state.send_if_modified(|state| std::mem::replace(state, gate.clone()) != gate);
@@ -429,7 +429,7 @@ impl NodeGate {
             tokio::time::sleep(POLL_MAX).await;
             let rows = self.nodes_here().await;
             let is_lost = rows.is_some_and(|rows| rows.iter().all(|(node, ..)| *node != id));
-            if is_lost && self.member.check_belongs().is_ok() {
+            if is_lost && self.member.check_not_removed().is_ok() {
                 return;
             }
         }

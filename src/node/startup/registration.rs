@@ -327,7 +327,7 @@ impl MembershipTask {
     }
 
     async fn joiner_history(&self) -> JoinerHistory {
-        let seen = self.member.has_applied(self.id).await;
+        let seen = self.member.is_committed_member(self.id).await;
         let empty = self.member.log().state().is_empty();
         let is_recovering = self.member.network().high_water_marks().is_recovering();
         match (seen, self.hooks.has_joined(), empty) {

@@ -80,13 +80,13 @@ impl Client {
     }
 
     /// Fails if this node was removed from the cluster.
-    pub(crate) fn check_belongs(&self) -> Result<(), ClientError> {
-        self.member().check_belongs().map_err(|why| ClientError::NotServing(why.to_string()))
+    pub(crate) fn check_not_removed(&self) -> Result<(), ClientError> {
+        self.member().check_not_removed().map_err(|why| ClientError::NotServing(why.to_string()))
     }
 
     /// Fails unless this node serves the database to the client now.
     pub(crate) fn check_admitted(&self, database: &str) -> Result<(), ClientError> {
-        self.check_belongs()?;
+        self.check_not_removed()?;
         self.check_gate(database)
     }
 

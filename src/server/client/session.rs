@@ -242,7 +242,7 @@ impl ClientSession {
 
         // `NotLeader` means that the statement was not executed. So a retry is safe, for a single
         // statement of a session without a transaction or own connection. If this node soon leads
-        // again in the same term, the client sees only a delay. After `timeouts.commit`, the client
+        // again in the same term, the client sees only a delay. After `COMMIT_TIMEOUT`, the client
         // would not wait for the retry.
         if term.is_some()
             && matches!(ran, Err(Failure::NotLeader))

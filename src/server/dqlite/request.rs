@@ -365,7 +365,7 @@ impl DqliteConnection {
     /// Fails unless a database is open and `database` is its id. Unless the client also reads on
     /// followers, this node must still lead in the term in which the database was opened.
     fn check_open(&mut self, database: u64) -> Result<(), Refusal> {
-        self.client.check_belongs()?;
+        self.client.check_not_removed()?;
         if self.close_if_leader_lost()
             || !self.has_database() && self.options.replica == ReplicaChoice::Leader
         {

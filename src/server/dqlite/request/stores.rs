@@ -39,7 +39,7 @@ impl DqliteConnection {
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
         // The schema gate is not checked: the operator may need a restore to open it.
-        self.client.check_belongs()?;
+        self.client.check_not_removed()?;
         let (context, member) = (&self.client.context, self.client.member());
         match request {
             Request::Catalog(Create(new)) => member.create_database(&name(&new)?).await?,
@@ -112,7 +112,7 @@ impl DqliteConnection {
     ) -> Result<SendState, Refusal> {
         if with_digest {
             // A removed member's replica is stale, but its backup would look current.
-            self.client.check_belongs()?;
+            self.client.check_not_removed()?;
         }
         self.client.member().try_to_catch_up().await;
         self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));

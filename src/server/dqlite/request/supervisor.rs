@@ -16,7 +16,7 @@ impl DqliteConnection {
         SupervisorRequest { supervisor, databases, action }: SupervisorRequest,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
-        self.client.check_belongs()?;
+        self.client.check_not_removed()?;
         let member = self.client.member();
         let names = databases.iter().map(name).collect::<Result<Vec<_>, _>>()?;
         let answer = match action {

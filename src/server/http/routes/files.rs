@@ -66,7 +66,7 @@ async fn download(call: HttpRequest, as_backup: bool) -> HttpResult {
     let copy = AdminAction::copy_database(name.as_str());
     call.client.require(copy.need).await?;
     let (held, member) = (reserve(&call)?, call.member().clone());
-    call.client.check_belongs()?;
+    call.client.check_not_removed()?;
     if !call.is_local() {
         call.catch_up().await?;
     }
