@@ -204,7 +204,7 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     }
     for id in [1, 2] {
         nodes.member(id).checkpoint().await?;
-        let upto = nodes.member(id).catalog().recorded().last.map_or(0, |last| last.index);
+        let upto = nodes.member(id).catalog().checkpointed().last.map_or(0, |last| last.index);
         nodes.member(id).core().purge(upto).await;
     }
     let from = ledger.now();

@@ -364,7 +364,7 @@ pub const SNAPSHOT_HASHES_MAX: u32 = 4096;
 pub const LOG_HELD_BYTES_MAX: u64 = 4 << 30;
 
 /// Largest description of a database in a snapshot, without its pages.
-pub const SNAPSHOT_ABOUT_BYTES_MAX: usize = 64 << 10;
+pub const SNAPSHOT_INFO_BYTES_MAX: usize = 64 << 10;
 
 const _: () = assert!(LOG_READ_BYTES_MAX + ENTRY_BYTES_MAX < PEER_FRAME_BYTES_MAX);
 const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX * 2 < PEER_FRAME_BYTES_MAX);

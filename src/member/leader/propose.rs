@@ -98,6 +98,7 @@ impl Proposer {
             let term = first.id.term;
             let (command, ids) = self.entry(&store, first).await;
             let at = self.leader.shared.now();
+            // An archive dates each commit by the last entry with a time before it.
             self.leader.propose_timestamp(term).await;
             let written = match command {
                 Ok(command) => self.leader.shared.core.write(command, term).await,

@@ -88,7 +88,7 @@ pub(crate) struct WriteSummary {
     /// Set if the statement has not run, because it needs a connection of the session's own.
     pub needs_own_connection: bool,
     pub has_scanned: bool,
-    /// False if no row has changed. The stored result of a repeated request still has its counts.
+    /// True if this run has changed a row. A repeated request has only the first run's counts.
     pub has_changed: bool,
 }
 

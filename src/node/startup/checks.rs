@@ -63,12 +63,12 @@ pub(crate) async fn claim(
 async fn bind(config: &Config, names: &HostNames) -> Result<Listener, NodeError> {
     let key = if config.listen.is_some() { "listen" } else { "address" };
     let at = widened_address(config).unwrap_or(config.listens_at());
-    let passing = |error| {
+    let transient = |error| {
         NodeError::Failed(format!(
             "{key} {at}: {error}: check the network and the name server, and start the node again"
         ))
     };
-    let lasting = |error| {
+    let permanent = |error| {
         NodeError::Configuration(format!("{key} {at}: {error}: choose another with --{key}"))
     };
     // After a reboot, a name or an interface that worked before may not be up yet.
@@ -78,9 +78,9 @@ async fn bind(config: &Config, names: &HostNames) -> Result<Listener, NodeError>
         true => match names.addresses(at).await {
             Ok(found) => found.iter().map(SocketAddr::to_string).collect(),
             Err(error) if founding::may_resolve_later(&error) || has_worked() => {
-                return Err(passing(error));
+                return Err(transient(error));
             }
-            Err(error) => return Err(lasting(error)),
+            Err(error) => return Err(permanent(error)),
         },
     };
     let mut error = io::Error::from(io::ErrorKind::AddrNotAvailable);
@@ -92,8 +92,8 @@ async fn bind(config: &Config, names: &HostNames) -> Result<Listener, NodeError>
             Err(last) => error = last,
         }
     }
-    let may_pass = error.kind() == io::ErrorKind::AddrNotAvailable && has_worked();
-    Err(if may_pass { passing(error) } else { lasting(error) })
+    let is_transient = error.kind() == io::ErrorKind::AddrNotAvailable && has_worked();
+    Err(if is_transient { transient(error) } else { permanent(error) })
 }
 
 /// Logs where the node listens, if its address does not show that. Warns if other members cannot
@@ -270,7 +270,8 @@ pub(crate) fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeErr
     catalog.forget_install().map_err(failed("incoming"))
 }
 
-/// Fails if a recovered node has told `identity` that its cluster has ended, and stores that.
+/// Fails if a peer has reported that an operator replaced this cluster with a new one, after it
+/// lost its quorum. Stores that in `node.toml`.
 pub(crate) fn check_not_ended(
     disk: &dyn Disk,
     stored: &StoredIdentity,

@@ -55,9 +55,9 @@ pub struct DatabaseOffer {
     pub page_bytes: u32,
     pub page_count: u32,
     /// The database's name, version, digest and log position, as the state machine encodes them.
-    /// The transfer does not decode these bytes. At most [`limits::SNAPSHOT_ABOUT_BYTES_MAX`] long.
+    /// The transfer does not decode these bytes. At most [`limits::SNAPSHOT_INFO_BYTES_MAX`] long.
     ///
-    /// [`limits::SNAPSHOT_ABOUT_BYTES_MAX`]: quire_base::limits::SNAPSHOT_ABOUT_BYTES_MAX
+    /// [`limits::SNAPSHOT_INFO_BYTES_MAX`]: quire_base::limits::SNAPSHOT_INFO_BYTES_MAX
     pub description: Bytes,
 }
 

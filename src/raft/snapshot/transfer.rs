@@ -326,13 +326,13 @@ async fn read_offer(
         let id = reader.u64()?;
         let page_bytes = reader.u32()?;
         let page_count = reader.u32()?;
-        let about = reader.rest();
+        let description = reader.rest();
         let sound = is_page_size(page_bytes as usize);
         // A page count of `u32::MAX` is refused, so that the end of a range fits into a `u32`.
-        if !sound || page_count == u32::MAX || about.len() > limits::SNAPSHOT_ABOUT_BYTES_MAX {
+        if !sound || page_count == u32::MAX || description.len() > limits::SNAPSHOT_INFO_BYTES_MAX {
             return Err(invalid("database of an offer"));
         }
-        databases.push(DatabaseOffer { id, page_bytes, page_count, description: about });
+        databases.push(DatabaseOffer { id, page_bytes, page_count, description });
     }
     let meta = SnapshotMeta { last_log_id, last_membership };
     Ok(Some((vote, SnapshotOffer { from, meta, databases })))

@@ -230,8 +230,8 @@ impl Module {
     /// this module. Then these updates are recorded as applied, without being run. An empty
     /// database still gets all updates.
     ///
-    /// If a later baseline covers a missing update that no history of another tool lists, the gate
-    /// fails. With [`Module::ignoring_history`], it records the update without running it.
+    /// If you raise the baseline later, another tool's history must list each update that would
+    /// then be skipped, or the gate fails. [`Module::ignoring_history`] skips it anyway.
     #[must_use]
     pub fn with_baseline(self, updates: u64) -> Module {
         Module { baseline: updates, ..self }

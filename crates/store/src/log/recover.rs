@@ -88,7 +88,7 @@ pub(super) struct RecoveredLog {
     /// Offset of the damaged tail in the head, if there is one.
     pub damaged_tail: Option<u64>,
     /// File of the head, and the offset at which its valid records end.
-    pub head_end: Option<(Arc<dyn DiskFile>, u64)>,
+    pub newest_end: Option<(Arc<dyn DiskFile>, u64)>,
 }
 
 struct HeadSegment {
@@ -268,7 +268,7 @@ fn read_head(
     recovered.damaged_tail = (!may_be_torn(&bytes, tail.end)).then_some(tail.end as u64);
     recovered.last_group = bytes[kept_end..tail.end].to_vec();
     recovered.group = tail.group;
-    recovered.head_end = Some((file.clone(), tail.end as u64));
+    recovered.newest_end = Some((file.clone(), tail.end as u64));
     if kept_end == SEGMENT_HEADER_BYTES {
         // The head has no records before the last group, so the head's header may never have been
         // synced. Therefore the new segment replaces the head: the new header names the segment

@@ -189,6 +189,7 @@ fn begin_fresh(
         previous: recovered.previous,
         previous_end: recovered.previous_end,
         group: recovered.group + 1,
+        // The copy keeps its group's number. Without one, the first group follows the header's.
         first_group: recovered.group + if recovered.last_group.is_empty() { 2 } else { 0 },
         chain: recovered.replay.chain,
         state: recovered.replay.state,
@@ -198,7 +199,7 @@ fn begin_fresh(
     let segment =
         create_segment(disk, number, options.segment_bytes.max(end)).or_else(|error| {
             let full = error.kind() == io::ErrorKind::StorageFull;
-            let (file, filled) = recovered.head_end.as_ref().filter(|_| full).ok_or(error)?;
+            let (file, filled) = recovered.newest_end.as_ref().filter(|_| full).ok_or(error)?;
             // Frees the unused end of the newest segment, to make space for a small new segment.
             end::forget_end(disk)?;
             file.set_len(*filled)?;

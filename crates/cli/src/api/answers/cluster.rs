@@ -64,8 +64,9 @@ pub struct ClusterIdentity {
     pub name: Option<String>,
     pub recovered_from: Vec<String>,
     pub restored_from: Vec<Predecessor>,
-    /// `is_imported` and `lineage` describe the database that the request has named.
+    /// Describes the database that the request has named, as does `lineage`.
     pub is_imported: Option<bool>,
+    /// For a restored database: the original that it descends from, as `CLUSTER-ID`.
     pub lineage: Option<String>,
     /// True when a user was once removed, or a token revoked.
     pub has_revoked: bool,
@@ -89,7 +90,8 @@ pub struct ClearedLoss {
     pub cleared: Vec<NodeId>,
 }
 
-/// Answer to `DELETE /cluster/copy`.
+/// Answer to `DELETE /cluster/copy`, which confirms that a cluster from copied data directories has
+/// replaced the original.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ConfirmedCopy {
     /// False if there was nothing to confirm.

@@ -3,7 +3,7 @@
 //! - If one fits, or all give the same values, that is stored.
 //! - If several fit, the user's options, the column's earlier files and the file's other columns
 //!   may choose. Otherwise the file is refused.
-//! - If none fits, the column is text. Only a declared type refuses the file instead.
+//! - If none fits, the column is text. But a declared type or a required date format refuses it.
 
 use crate::process::shell_word;
 

@@ -75,7 +75,7 @@ pub(crate) struct PagesWriter {
     space: Arc<SpillSpace>,
     /// While `file` is `None`: space for the header, then all pages so far. Afterwards: only the
     /// pages of the unfinished part.
-    pending: Vec<u8>,
+    buffer: Vec<u8>,
     /// End offset of each part, not counting the delta's header.
     ends: Vec<u64>,
     file: Option<Arc<SpillFile>>,
@@ -83,14 +83,14 @@ pub(crate) struct PagesWriter {
 
 impl PagesWriter {
     pub(crate) fn new(space: &Arc<SpillSpace>) -> PagesWriter {
-        let pending = vec![0; DeltaHeader::BYTES];
-        PagesWriter { space: space.clone(), pending, ends: Vec::new(), file: None }
+        let buffer = vec![0; DeltaHeader::BYTES];
+        PagesWriter { space: space.clone(), buffer, ends: Vec::new(), file: None }
     }
 
     /// Returns the buffer to which the caller appends the next changed page. The caller then calls
     /// [`PagesWriter::page_done`].
     pub(crate) fn page(&mut self) -> &mut Vec<u8> {
-        &mut self.pending
+        &mut self.buffer
     }
 
     /// Ends the current part if it has reached `PART_BYTES`. If the delta is then too large for one
@@ -98,27 +98,27 @@ impl PagesWriter {
     pub(crate) fn page_done(&mut self) -> io::Result<()> {
         let ended = self.ends.last().copied().unwrap_or(0);
         let written = match &self.file {
-            None => (self.pending.len() - DeltaHeader::BYTES) as u64,
-            Some(_) => ended + self.pending.len() as u64,
+            None => (self.buffer.len() - DeltaHeader::BYTES) as u64,
+            Some(_) => ended + self.buffer.len() as u64,
         };
         if written - ended < PART_BYTES as u64 {
             return Ok(());
         }
         self.ends.push(written);
-        self.spill_pending()
+        self.spill_buffer()
     }
 
-    /// Moves the pending pages to the file. Does nothing while the whole delta fits into memory.
-    fn spill_pending(&mut self) -> io::Result<()> {
+    /// Moves the buffered pages to the file. Does nothing while the whole delta fits into memory.
+    fn spill_buffer(&mut self) -> io::Result<()> {
         match &self.file {
-            Some(file) if !self.pending.is_empty() => {
-                file.append(&self.pending)?;
-                self.pending.clear();
+            Some(file) if !self.buffer.is_empty() => {
+                file.append(&self.buffer)?;
+                self.buffer.clear();
             }
-            None if self.pending.len() > self.space.delta_bytes_max() => {
+            None if self.buffer.len() > self.space.delta_bytes_max() => {
                 let file = SpillFile::new(&self.space)?;
-                file.append(&self.pending[DeltaHeader::BYTES..])?;
-                self.pending = Vec::with_capacity(limits::PART_BYTES_MAX);
+                file.append(&self.buffer[DeltaHeader::BYTES..])?;
+                self.buffer = Vec::with_capacity(limits::PART_BYTES_MAX);
                 self.file = Some(file);
             }
             _ => {}
@@ -128,7 +128,7 @@ impl PagesWriter {
 
     /// Writes the remaining pages. After that only the header is missing.
     pub(crate) fn end(&mut self) -> io::Result<()> {
-        self.spill_pending()?;
+        self.spill_buffer()?;
         if let Some(file) = &self.file
             && self.ends.last() != Some(&file.bytes())
         {
@@ -146,8 +146,8 @@ impl PagesWriter {
         let mut encoded = Vec::with_capacity(DeltaHeader::BYTES);
         header.encode(&mut encoded);
         let Some(file) = self.file else {
-            self.pending[..DeltaHeader::BYTES].copy_from_slice(&encoded);
-            return EncodedDelta::Whole(self.pending.into());
+            self.buffer[..DeltaHeader::BYTES].copy_from_slice(&encoded);
+            return EncodedDelta::Whole(self.buffer.into());
         };
         EncodedDelta::Parts(Arc::new(DeltaParts { header: encoded, file, ends: self.ends }))
     }

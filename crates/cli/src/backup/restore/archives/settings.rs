@@ -33,7 +33,8 @@ impl ClusterSurvey<'_> {
             (None, None) => Err(anyhow!("this destination has none of that time")),
         };
 
-        // A set needs them only to name missing databases, if there is no current manifest.
+        // A restore of a set, such as `t_*`, needs the settings only to name missing databases, and
+        // only if there is no current manifest.
         if let Err(error) = &read
             && self.request.args.past.as_of.is_some()
             && (self.request.is_all() || !self.has_current_manifest)
@@ -43,7 +44,7 @@ impl ClusterSurvey<'_> {
         read.ok()
     }
 
-    /// `forwarded` has the names that other databases have got since the end of the archives.
+    /// `reassigned_names` has the names that other databases have got since the archives ended.
     pub(super) async fn add_settings(
         &self,
         source: &mut RestoreSource,
@@ -97,10 +98,12 @@ impl ClusterSurvey<'_> {
     ) -> ArchivedKeys {
         let cluster = system.timeline.cluster();
         let is_later = |timeline: &&Timeline| {
-            let is_heir = timeline.cluster() == cluster
+            let is_same_or_successor = timeline.cluster() == cluster
                 || timeline.descends_from(cluster)
                 || system.timeline.succeeded_ms(timeline.cluster()).is_some();
-            is_heir && timeline.database() == system.database && !system.timeline.is_fork()
+            is_same_or_successor
+                && timeline.database() == system.database
+                && !system.timeline.is_fork()
         };
         let later = self.survey.timelines.iter().filter(is_later);
         // Of clusters that have replaced each other, the last has the fewest successors.
@@ -118,7 +121,8 @@ impl ClusterSurvey<'_> {
             recipients.clone_from(&then.recipients);
         }
 
-        // The segment that recorded the first key may be lost.
+        // The settings name no key, but later files are encrypted: the segment that added the key
+        // may be lost.
         let mut others =
             self.survey.timelines.iter().filter(|it| it.cluster() == timeline.cluster());
         if recipients.is_empty()
