@@ -149,7 +149,8 @@ impl World {
                 self.offered = offered;
                 self.whole = true;
             }
-            // Drops the earlier transfer, because even a failed `IncomingTransfer::begin` may end it.
+            // Drops the earlier transfer, because even a failed `IncomingTransfer::begin` may end
+            // it.
             Err(_) => self.incoming = None,
         }
     }

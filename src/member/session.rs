@@ -13,8 +13,8 @@
 //! replaces the answer.
 //!
 //! A query writes its rows to a *sink* ([`RowSink`]). A large result is read in *slices*, each of
-//! which fills the sink. [`Session::query`] returns [`QueryAnswer::More`] when the sink is full, and
-//! [`Session::next_rows`] reads the next slice. Between slices no thread is held.
+//! which fills the sink. [`Session::query`] returns [`QueryAnswer::More`] when the sink is full,
+//! and [`Session::next_rows`] reads the next slice. Between slices no thread is held.
 //!
 //! *Invariant*: no answer leaves before its versions are applied. Only the holder of the write slot
 //! can use the slot's connection.

@@ -275,9 +275,9 @@ impl Hooks {
         (stored.cluster_id(), stored.address.clone())
     }
 
-    /// Answers [`PeerQuestion::Ended`]: an operator has recovered a new cluster from the data of this
-    /// node's cluster. Records durably that the new cluster replaces the old one, and stops the
-    /// node.
+    /// Answers [`PeerQuestion::Ended`]: an operator has recovered a new cluster from the data of
+    /// this node's cluster. Records durably that the new cluster replaces the old one, and stops
+    /// the node.
     async fn answer_ended(
         self: &Arc<Hooks>,
         member: &Member,
@@ -485,9 +485,9 @@ impl PeerHooks for Hooks {
     }
 
     fn is_founding(&self) -> bool {
-        // Also true if another founder has recently sent `PeerQuestion::Found`. That founder may open a
-        // Raft connection before this node knows that the founding began. This node's empty log
-        // must then not be taken for a sign of lost data.
+        // Also true if another founder has recently sent `PeerQuestion::Found`. That founder may
+        // open a Raft connection before this node knows that the founding began. This node's empty
+        // log must then not be taken for a sign of lost data.
         let was_asked = self.asked_at.lock().is_some_and(|at| at.elapsed() < ANSWER_MAX);
         was_asked || self.stored.lock().founding
     }

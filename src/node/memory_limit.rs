@@ -57,8 +57,8 @@ pub(crate) struct OverlayLimits {
 
 impl OverlayLimits {
     /// A checkpoint writes a page once, however many commits have changed it. So a larger overlay
-    /// saves most writes of an index with random keys. It grows only if the operator has set no
-    /// memory limit.
+    /// saves most writes of an index with random keys. It grows only without `limits.memory`:
+    /// an operator who sets a limit has sized the machine, which then has nothing to spare.
     pub(crate) fn of(settings: &Limits, default_memory: u64) -> OverlayLimits {
         let log_bytes = settings.log_keep_bytes;
         let memory = settings.memory.unwrap_or(default_memory);

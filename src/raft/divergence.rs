@@ -5,9 +5,9 @@
 //! committed entries ([`CommitClaim`]) when a leader connects, and the leader sends nothing to a
 //! member whose summary contradicts its log.
 //!
-//! The log alone cannot decide that, because it is purged. So each member keeps a [`TermSpan`] for each
-//! term. Log ids alone cannot decide it either, because forgetful voters can elect a second leader
-//! in a term. So checksums of commands are compared too.
+//! The log alone cannot decide that, because it is purged. So each member keeps a [`TermSpan`] for
+//! each term. Log ids alone cannot decide it either, because forgetful voters can elect a second
+//! leader in a term. So checksums of commands are compared too.
 //!
 //! *Invariant*: spans describe only committed entries. A span may be missing or too short. That
 //! can hide a loss, but never makes a healthy member a suspect.
@@ -132,8 +132,8 @@ pub(crate) struct TermHistory {
 }
 
 impl TermHistory {
-    /// Continues from `stored`, an earlier result of [`TermHistory::encode`]. Drops the spans beyond
-    /// the committed entries, because the log may have lost its end. Blocks.
+    /// Continues from `stored`, an earlier result of [`TermHistory::encode`]. Drops the spans
+    /// beyond the committed entries, because the log may have lost its end. Blocks.
     pub(crate) fn open(log: Log, executor: Executor, stored: &[u8]) -> TermHistory {
         let (spans, suspects) = (Mutex::default(), Mutex::default());
         let history = TermHistory { log, executor, spans, at_start: None, suspects };

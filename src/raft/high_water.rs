@@ -144,8 +144,8 @@ impl HighWaterMarks {
         out.freeze()
     }
 
-    /// Reads the output of [`HighWaterMarks::encode`], and skips this node's own mark. This node reads
-    /// that from its log. A peer sends what it remembers of that mark when the two connect.
+    /// Reads the output of [`HighWaterMarks::encode`], and skips this node's own mark. This node
+    /// reads that from its log. A peer sends what it remembers of that mark when the two connect.
     pub(crate) fn merge_encoded(&self, own: NodeId, bytes: &[u8]) {
         let mut reader = Reader::new(bytes);
         while let Ok(member) = reader.u64()

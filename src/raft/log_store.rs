@@ -11,7 +11,7 @@
 //! Reads are bounded by bytes. Entries that are not in memory are read on another thread.
 //!
 //! *Invariant*: no system call on a file is made on the asynchronous runtime. A stream of entries
-//! holds at most one page in memory. Only `try_get_log_entries` collects a whole range.
+//! holds at most one batch in memory. Only `try_get_log_entries` collects a whole range.
 
 use std::fmt::Debug;
 use std::io;

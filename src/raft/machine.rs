@@ -87,9 +87,9 @@ impl Machine {
         self.serves_views.store(true, Ordering::Release);
     }
 
-    /// Returns the snapshot for openraft: a view of all databases (see `enable_views`). If a database
-    /// is damaged here, returns a snapshot without data, which cannot be sent. The attempt to send
-    /// it gives openraft a network error, and openraft asks again.
+    /// Returns the snapshot for openraft: a view of all databases (see `enable_views`). If a
+    /// database is damaged here, returns a snapshot without data, which cannot be sent. The attempt
+    /// to send it gives openraft a network error, and openraft asks again.
     fn current_snapshot(&self) -> io::Result<Option<Snapshot>> {
         let recorded = self.catalog.checkpointed();
         let record = |state: &AppliedState| {

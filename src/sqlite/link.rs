@@ -1,5 +1,6 @@
 //! State that a connection shares with its database file in the VFS. A `VfsLink` has the store, the
-//! `DatabaseView`, the permission to write, and the versions that the connection read and published.
+//! `DatabaseView`, the permission to write, and the versions that the connection read and
+//! published.
 //!
 //! A transaction *holds* the version that it reads. After a commit, it holds the new version.
 //!
@@ -52,7 +53,8 @@ pub struct PublishedDelta {
 
 #[derive(Default)]
 struct VfsLinkState {
-    /// Newest version that was read since [`VfsLink::take_read_version`]. A replay can return to an older one.
+    /// Newest version that was read since [`VfsLink::take_read_version`]. A replay can return to an
+    /// older one.
     read_version: Option<ReadVersion>,
     /// Last version that the connection held. Unlike `read_version`, this field is never cleared.
     held: Option<ReadVersion>,
@@ -202,8 +204,8 @@ impl VfsLink {
         done
     }
 
-    /// While [`VfsLink::detach_snapshot`] or [`VfsLink::begin_on_snapshot`] runs, swaps the file's snapshot
-    /// with the one that they move.
+    /// While [`VfsLink::detach_snapshot`] or [`VfsLink::begin_on_snapshot`] runs, swaps the file's
+    /// snapshot with the one that they move.
     #[inline]
     pub(super) fn move_snapshot(&self, of_file: Option<Snapshot>) -> Option<Snapshot> {
         let moves = self.moves_snapshot.load(Ordering::Relaxed);

@@ -1,8 +1,8 @@
 //! Reasons to stop a running statement: a client's [`Cancel`], a time limit, or a budget of steps.
 //! SQLite's progress handler checks them from time to time.
 //!
-//! *Invariant*: a *short* statement, one that runs in [`StopCheck::with_short_budget`], ends within its
-//! budget of steps. All others are checked for cancellation and timeout from start to end.
+//! *Invariant*: a *short* statement, one that runs in [`StopCheck::with_short_budget`], ends within
+//! its budget of steps. All others are checked for cancellation and timeout from start to end.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};

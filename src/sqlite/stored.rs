@@ -1,8 +1,8 @@
 //! Encoding of the stored answer to a request with an id. A repeat of the request gets this answer.
 //! docs/format.md shows the bytes.
 //!
-//! *Invariant*: the functions are pure. [`StoredResult::decode`] reads everything that [`StoredResult::encode`]
-//! writes. Other bytes cause an error, never a panic.
+//! *Invariant*: the functions are pure. [`StoredResult::decode`] reads everything that
+//! [`StoredResult::encode`] writes. Other bytes cause an error, never a panic.
 
 use rusqlite::ffi;
 

@@ -8,8 +8,9 @@
 //! `FCNTL_COMMIT_PHASETWO` publishes the delta, which cannot fail. An unlock before that call is a
 //! rollback and drops the frozen delta.
 //!
-//! [`with_link`] passes a [`VfsLink`] to `xOpen` through the current thread. File names are ignored,
-//! so a client's text cannot select a file. The VFS offers no shared memory, so SQLite refuses WAL.
+//! [`with_link`] passes a [`VfsLink`] to `xOpen` through the current thread. File names are
+//! ignored, so a client's text cannot select a file. The VFS offers no shared memory, so SQLite
+//! refuses WAL.
 //!
 //! *Invariant*: nothing waits while the publish permit is held, and `xLock` never waits. A panic
 //! never crosses into C. Each link opens its database once.

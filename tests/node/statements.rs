@@ -383,9 +383,9 @@ fn processor_time() -> Duration {
     Duration::try_from(time).unwrap()
 }
 
-/// `StepBudget::Short` interrupts a statement after a limited number of SQLite's steps. Here the table
-/// grows until an UPDATE reaches that limit just after its commit. The node must not treat this
-/// UPDATE as not executed, or it would run a second time.
+/// `StepBudget::Short` interrupts a statement after a limited number of SQLite's steps. Here the
+/// table grows until an UPDATE reaches that limit just after its commit. The node must not treat
+/// this UPDATE as not executed, or it would run a second time.
 #[test]
 fn a_statement_that_has_committed_is_not_given_up() {
     let replicas = Replicas::new();

@@ -586,8 +586,8 @@ impl<W: Workload> Worker<W> {
     }
 }
 
-/// Records which node leads in which term, and when. [`StatusWatcher::keep`] asks all members for their
-/// status at intervals of [`LOOK`].
+/// Records which node leads in which term, and when. [`StatusWatcher::keep`] asks all members for
+/// their status at intervals of [`LOOK`].
 #[derive(Default)]
 struct StatusWatcher {
     addresses: Mutex<BTreeMap<usize, String>>,

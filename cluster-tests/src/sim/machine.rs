@@ -60,8 +60,8 @@ pub fn address(id: NodeId) -> String {
 }
 
 pub struct SimMachine {
-    /// Number in the host's name. It is also the node's id, except after [`SimMachine::replace`] and in
-    /// a machine that [`SimMachine::twin`] created.
+    /// Number in the host's name. It is also the node's id, except after [`SimMachine::replace`]
+    /// and in a machine that [`SimMachine::twin`] created.
     pub number: NodeId,
     seed: u64,
     /// Number of machines in the cluster.

@@ -463,8 +463,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Turns the error of a read into [`ContentVerdict::Damaged`]. Fails if the error's message does not say
-/// that the copy is damaged.
+/// Turns the error of a read into [`ContentVerdict::Damaged`]. Fails if the error's message does
+/// not say that the copy is damaged.
 fn damaged(name: &str, error: anyhow::Error) -> Result<ContentVerdict> {
     let said = format!("{error:#}");
     ensure!(said.contains("damaged"), "{name} is refused without saying why: {said}");

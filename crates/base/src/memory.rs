@@ -178,8 +178,8 @@ impl Reservation {
         Ok(())
     }
 
-    /// Same as [`Reservation::resize`], for a request that is still arriving. Refuses growth that would
-    /// leave less than a quarter of the budget free.
+    /// Same as [`Reservation::resize`], for a request that is still arriving. Refuses growth that
+    /// would leave less than a quarter of the budget free.
     pub fn resize_arriving(&mut self, bytes: u64) -> Result<(), MemoryExhausted> {
         if bytes == self.bytes {
             return Ok(());

@@ -284,16 +284,16 @@ fn clients_runtime() -> io::Result<Runtime> {
 /// Interval at which [`watch_busy_threads`] checks for threads that are busy for long.
 const BUSY_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// [`park_reserve`] blocks one thread of the clients' runtime as a reserve. A woken reserve thread works
-/// for this long. Then it is blocked again, unless it is still needed.
+/// [`park_reserve`] blocks one thread of the clients' runtime as a reserve. A woken reserve thread
+/// works for this long. Then it is blocked again, unless it is still needed.
 const RESERVE_ACTIVE_FOR: Duration = Duration::from_secs(10);
 
 /// Wakes a sleeping thread of the clients' runtime when another thread is busy for long.
 ///
 /// In tokio, one thread waits for all sockets and then runs the work that arrives. If that work is
 /// a long step of SQLite, no thread watches the sockets. Spawning an empty task wakes a sleeping
-/// thread, which takes over the sockets. When at most one thread is free, the reserve ([`park_reserve`]) is
-/// woken too.
+/// thread, which takes over the sockets. When at most one thread is free, the reserve
+/// ([`park_reserve`]) is woken too.
 async fn watch_busy_threads(clients: Handle, wake_reserve: SyncSender<()>) -> Infallible {
     let threads = clients.metrics();
     let mut seen = vec![0; threads.num_workers()];
@@ -320,8 +320,9 @@ async fn watch_busy_threads(clients: Handle, wake_reserve: SyncSender<()>) -> In
     }
 }
 
-/// Blocks one thread of the clients' runtime, the *reserve*, until [`watch_busy_threads`] wakes it. Otherwise
-/// more threads than cores would be active, and short reads would lose a tenth of their speed.
+/// Blocks one thread of the clients' runtime, the *reserve*, until [`watch_busy_threads`] wakes it.
+/// Otherwise more threads than cores would be active, and short reads would lose a tenth of their
+/// speed.
 async fn park_reserve(woken: Receiver<()>) {
     // `recv` blocks the thread, and fails when the node shuts down. Each `await` frees the thread.
     while woken.recv().is_ok() {

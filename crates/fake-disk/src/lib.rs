@@ -29,9 +29,9 @@ use parking_lot::{Condvar, Mutex};
 use self::state::{InodeId, Op, State};
 use quire_disk::{Disk, DiskFile, SqliteLock};
 
-/// Number of recorded calls between two saved states (`Inner::saved_states`). `after_cut` replays the
-/// calls since the nearest saved state. Damaging a file (as `flip` does) drops all saved states,
-/// and `after_cut` then replays from the first call.
+/// Number of recorded calls between two saved states (`Inner::saved_states`). `after_cut` replays
+/// the calls since the nearest saved state. Damaging a file (as `flip` does) drops all saved
+/// states, and `after_cut` then replays from the first call.
 const CALLS_BETWEEN_SAVES: usize = 64;
 
 /// Effect of a power cut on unsynced changes.

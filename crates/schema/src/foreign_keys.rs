@@ -102,8 +102,8 @@ impl ForeignKeys {
         Ok(())
     }
 
-    /// Calls [`ForeignKeys::snapshot_violations`] if `text` switches `defer_foreign_keys` off. SQLite then
-    /// forgets the references that were broken meanwhile, and lets the commit pass.
+    /// Calls [`ForeignKeys::snapshot_violations`] if `text` switches `defer_foreign_keys` off.
+    /// SQLite then forgets the references that were broken meanwhile, and lets the commit pass.
     pub(super) async fn snapshot_if_deferral_ends(
         &mut self,
         tx: &mut dyn Tx,

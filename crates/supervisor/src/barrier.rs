@@ -25,7 +25,7 @@ use crate::kernel::{PausedCall, SeccompListener};
 use crate::lease::{ProgramLease, Supervisor};
 use crate::sync::SyncedFile;
 
-/// A commit is sent after this time at the latest, even if no output waits for it.
+/// Longest pause between two syncs, so that a commit is sent even if no output waits for it.
 const SYNC_EVERY: Duration = Duration::from_millis(20);
 
 pub(crate) struct Barrier {

@@ -170,8 +170,8 @@ impl ProgramFiles {
         Ok(())
     }
 
-    /// Replaces the file by [`PLACEHOLDER`]. The standby's copy began at the revision `seeded`, and is at
-    /// the cluster's revision `now`. Fails if the file may have rows that the user wants.
+    /// Replaces the file by [`PLACEHOLDER`]. The standby's copy began at the revision `seeded`, and
+    /// is at the cluster's revision `now`. Fails if the file may have rows that the user wants.
     pub(crate) fn replace_with_placeholder(
         &self,
         database: &str,

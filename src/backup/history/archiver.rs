@@ -173,7 +173,8 @@ impl Archiver {
             let Some(open) = open else { break };
             self.upkeep.record_start().await?;
 
-            // `run_inspections` never returns. It runs concurrently with the copying, and ends with it.
+            // `run_inspections` never returns. It runs concurrently with the copying, and ends with
+            // it.
             let ending = tokio::select! {
                 biased;
                 ending = self.copy_commits(&run, open).boxed() => ending?,

@@ -163,8 +163,8 @@ pub(super) struct CommitCursor {
     stamp: Option<ClockStamp>,
     /// A large delta that lacks its last part.
     staged: Option<LargeDelta>,
-    /// The name that the last rename asked for. After a [`CursorStop::Renamed`], the archiver corrects
-    /// it if that rename was refused. A drop under another name counts as refused.
+    /// The name that the last rename asked for. After a [`CursorStop::Renamed`], the archiver
+    /// corrects it if that rename was refused. A drop under another name counts as refused.
     pub last_name: Option<DatabaseName>,
     /// True after it has skipped entries that all reachable members have purged.
     pub has_skipped: bool,

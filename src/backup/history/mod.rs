@@ -17,8 +17,8 @@
 //!    `mentions.rs` tells it in which entries to look, and `entries.rs` reads them.
 //! 4. **Batch.** `history/segment.rs` collects them in memory. It also has the bytes of a segment.
 //! 5. **Segment.** `history/writer.rs` writes the batch as a file, and reads the file back.
-//! 6. **Release of the log.** Once the segment is read back, the archiver raises the index that it
-//!    `needs`. `watch.rs` takes the lowest of all archives, and followers ask for it. A checkpoint
+//! 6. **Release of the log.** Once the segment is read back, the archiver raises its
+//!    `needed_index`. `watch.rs` takes the lowest of all archives, and followers ask for it. A checkpoint
 //!    purges the log up to there (`purge` in `src/node/checkpoints.rs`). If an archive falls too
 //!    far behind, the log is purged anyway. The archive then has a *gap*, and gets a new timeline.
 //! 7. **Merge.** `history/writer.rs` replaces 16 small segments by one.

@@ -93,8 +93,8 @@ impl SlotState {
 
 impl SlotGuard {
     /// Takes the connection for autocommit statements, with its epoch. Returns `None` if no
-    /// connection can be opened. [`SlotGuard::return_connection`] puts the connection back. Until then its
-    /// memory is charged to `account`.
+    /// connection can be opened. [`SlotGuard::return_connection`] puts the connection back. Until
+    /// then its memory is charged to `account`.
     pub fn connection(
         &self,
         account: &Arc<Account>,

@@ -77,7 +77,8 @@ impl Builds {
         Builds { shared, reports: Mutex::default(), reported: Notify::new() }
     }
 
-    /// Tells all members that this one lacks the hook. `with_capture` is a database with capture on.
+    /// Tells all members that this one lacks the hook. `with_capture` is a database with capture
+    /// on.
     pub(crate) async fn report_missing_hook(&self, with_capture: Option<&DatabaseName>) {
         self.record_report(self.shared.id, &encode(with_capture));
         self.exchange_builds().await;

@@ -44,7 +44,8 @@ impl Membership {
             return Err(ChangeFailure::IdNotValid);
         }
 
-        // The new node may ask to join before the change returns, so it is added to `unnotified` first.
+        // The new node may ask to join before the change returns, so it is added to `unnotified`
+        // first.
         let is_new = self.shared.find_member(id).is_none() && self.unnotified.lock().insert(id);
         let added = self.shared.core.add(id, address, IfBusy::Refuse).await;
         if is_new && added.is_err() {

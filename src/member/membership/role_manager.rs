@@ -1,6 +1,6 @@
 //! The *role manager*: a task that changes the members' roles, one at a time. On the leader, the
-//! task asks each member for its [`MemberDescription`], which has its failure domain and its weight.
-//! [`super::roles`] then chooses the next change.
+//! task asks each member for its [`MemberDescription`], which has its failure domain and its
+//! weight. [`super::roles`] then chooses the next change.
 //!
 //! A node that has asked to join is promoted (made a voter or a stand-by) as soon as it has caught
 //! up. While such a node waits, other promotions have no delay either. Every other change waits

@@ -157,10 +157,11 @@ impl Reads {
         self.rounds.join(QueuedRead { reply, is_remote });
         self.rounds.batch_requests_if_busy();
         let confirmed = receiver.await;
-        // If many clients read, `batch_requests_if_busy` lets a client program on the same core send
-        // several requests before Linux runs this thread again. The thread reads them together.
-        // The call affects only the next sleep of the calling thread. During the wait above, the
-        // thread may have slept, or the task may have changed threads. So the call is repeated.
+        // If many clients read, `batch_requests_if_busy` lets a client program on the same core
+        // send several requests before Linux runs this thread again. The thread reads them
+        // together. The call affects only the next sleep of the calling thread. During the wait
+        // above, the thread may have slept, or the task may have changed threads. So the call is
+        // repeated.
         self.rounds.batch_requests_if_busy();
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }

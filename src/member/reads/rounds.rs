@@ -1,5 +1,6 @@
 //! Queue of the reads that wait for the next *round*. In a round, a quorum confirms that this node
-//! still leads. Lease reads can skip the round, unless the machine was suspended ([`SuspendWatch`]).
+//! still leads. Lease reads can skip the round, unless the machine was suspended
+//! ([`SuspendWatch`]).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -18,8 +18,8 @@ pub(crate) async fn run(member: Arc<Member>) {
     }
 }
 
-/// Returns a database with change data capture on. `without_capture` caches the version at which each other
-/// database had it off, so that only changed databases are read again.
+/// Returns a database with change data capture on. `without_capture` caches the version at which
+/// each other database had it off, so that only changed databases are read again.
 async fn find_with_capture(
     member: &Arc<Member>,
     without_capture: &mut BTreeMap<DatabaseId, u64>,

@@ -108,7 +108,8 @@ impl FromRow for Predecessor {
     }
 }
 
-/// On the leader. A repeated restore keeps the `since_ms` of the first.
+/// On the leader. A repeated restore keeps the `since_ms` of the first, because this cluster has
+/// replaced that one since then.
 pub(crate) async fn record_predecessor(
     member: &Arc<Member>,
     Predecessor { cluster, commits, latest_ms, is_partial, .. }: &Predecessor,

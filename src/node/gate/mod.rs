@@ -497,7 +497,8 @@ async fn with_present_names(database: &quire_client::Database, sql: &str) -> Opt
 /// Returns a log message if the error is transient, and `None` if it needs an operator.
 fn transient_remark(error: &Error) -> Option<&'static str> {
     match error.root() {
-        // That row may belong to a member that was removed or has a new address: see `reconcile_rows`.
+        // That row may belong to a member that was removed or has a new address: see
+        // `reconcile_rows`.
         Error::AddressTaken(_) | Error::NameTaken(_) => {
             Some("the schema gate waits until the leader removes or corrects that row")
         }

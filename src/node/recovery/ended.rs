@@ -54,7 +54,8 @@ impl ClusterEndNotice {
     }
 }
 
-/// Explains why a member of an ended cluster does not run. `successor` is the new cluster's address.
+/// Explains why a member of an ended cluster does not run. `successor` is the new cluster's
+/// address.
 pub(crate) fn ended_message(successor: &str) -> String {
     format!(
         "the cluster of this data directory has ended: it was recovered without this node, and the \

@@ -1,10 +1,12 @@
 //! Reads a data directory while its node does not run, and recovers a cluster after a permanent
-//! quorum loss. [`OfflineNode::take_over`] makes the node the only member of a cluster with a new id,
-//! so that the members of the old cluster cannot connect to the node. The whole log is kept, even
-//! entries that this node does not know to be committed: the old leader may have acknowledged them.
+//! quorum loss. [`OfflineNode::take_over`] makes the node the only member of a cluster with a new
+//! id, so that the members of the old cluster cannot connect to the node. The whole log is kept,
+//! even entries that this node does not know to be committed: the old leader may have acknowledged
+//! them.
 //!
-//! *Invariant*: [`OfflineNode::open`] changes no data. `take_over` first makes a durable copy of the
-//! log, `node.toml` and the checkpoint record. After a power cut `take_over` can be called again.
+//! *Invariant*: [`OfflineNode::open`] changes no data. `take_over` first makes a durable copy of
+//! the log, `node.toml` and the checkpoint record. After a power cut `take_over` can be called
+//! again.
 
 use std::collections::BTreeMap;
 use std::path::Path;

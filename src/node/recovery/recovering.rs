@@ -1,7 +1,7 @@
 //! A node that may have forgotten votes or acknowledged entries is *recovering*: it neither votes
-//! nor acknowledges until a leader has removed its vote ([`crate::raft::high_water_marks`]). This module
-//! stores that state. It also stores the other voters' *high-water marks*: the term and the log
-//! length that each has acknowledged.
+//! nor acknowledges until a leader has removed its vote ([`crate::raft::high_water_marks`]). This
+//! module stores that state. It also stores the other voters' *high-water marks*: the term and the
+//! log length that each has acknowledged.
 //!
 //! *Invariant*: a node that has lost log entries is marked as recovering in `node.toml` before it
 //! continues without them. The exception is `--accept-loss`.

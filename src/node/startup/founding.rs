@@ -62,8 +62,8 @@ pub(crate) enum FoundingState {
 pub(crate) struct FoundingStatus {
     pub state: FoundingState,
     /// Id of the sender's cluster, or 0 if the sender has none. An answer has the id only if the
-    /// sender is in the state `InProgress` and has the same `founders` as the asking node. In the state
-    /// `Joined`, an answer has the id's fingerprint instead.
+    /// sender is in the state `InProgress` and has the same `founders` as the asking node. In the
+    /// state `Joined`, an answer has the id's fingerprint instead.
     pub cluster: u64,
     /// In an answer: the asking node's id in the answering node's membership, found by address. 0
     /// if no member has that address.

@@ -37,8 +37,8 @@ use crate::node::salvage;
 /// Empty file that marks a directory from its recovery until its next start.
 const RECOVERED: &str = "just-recovered";
 
-/// Limits of [`probe_own_address`]: its total time, the pause between its calls, and the connections
-/// that it reads at a time.
+/// Limits of [`probe_own_address`]: its total time, the pause between its calls, and the
+/// connections that it reads at a time.
 const ARRIVAL_MAX: Duration = Duration::from_secs(5);
 const CALL_PAUSE: Duration = Duration::from_millis(500);
 const CALLERS_MAX: usize = 64;

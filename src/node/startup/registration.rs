@@ -242,8 +242,9 @@ impl MembershipTask {
             JoinAnswer::Member { entries } => {
                 self.member.set_removed(false);
                 // A recovering node may take part again only after the leader has removed its vote.
-                // The leader does that if `joiner_history` is `LostState`, `Fresh` or `Notified`. With another
-                // `joiner_history`, the node began to recover after it had asked, so it must ask again.
+                // The leader does that if `joiner_history` is `LostState`, `Fresh` or `Notified`.
+                // With another `joiner_history`, the node began to recover after it had asked, so
+                // it must ask again.
                 let has_no_vote = matches!(
                     joiner_history,
                     JoinerHistory::LostState | JoinerHistory::Fresh | JoinerHistory::Notified

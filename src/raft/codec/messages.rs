@@ -241,7 +241,8 @@ impl PeerQuestion {
     }
 }
 
-/// Encodes the body of [`PeerQuestion::Entries`]: the first wanted index, and the index after the last.
+/// Encodes the body of [`PeerQuestion::Entries`]: the first wanted index, and the index after the
+/// last.
 pub(crate) fn encode_entries_wanted(wanted: &std::ops::Range<u64>) -> Bytes {
     let mut out = Vec::new();
     out.put_u64_le(wanted.start);

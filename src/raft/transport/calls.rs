@@ -1,6 +1,6 @@
 //! Client for requests to one peer: votes, leader transfers, and the requests that other modules
-//! send (`PeerQuestion`). Many tasks share one connection. Answers come in any order, and each names
-//! the id of its request.
+//! send (`PeerQuestion`). Many tasks share one connection. Answers come in any order, and each
+//! names the id of its request.
 //!
 //! One task owns the connection and opens it when there is a request. The task tries once to
 //! connect. If that fails, all waiting requests fail. The next request starts a new attempt.

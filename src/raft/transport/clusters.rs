@@ -100,7 +100,8 @@ impl OtherClusters {
         }
     }
 
-    /// Records the hello of another cluster's node. Fails if that cluster is one of `ancestors`.
+    /// Records the hello of another cluster's node. Fails if this cluster was recovered or restored
+    /// from that one.
     pub(super) fn record_call(&self, own: NodeId, hello: &Hello) -> Result<(), HelloRejection> {
         if let Some((clusters, address)) = self.replaced.get()
             && clusters.contains(&hello.cluster)

@@ -90,7 +90,8 @@ struct PeerState {
     log_end: Arc<LogEnd>,
 }
 
-/// The last log entry that a peer reported in its vote response, until it answers an append.
+/// The last log entry that a peer reported in its vote response, until the peer stores or refuses
+/// an entry.
 ///
 /// After a conflict, a new leader resumes replication there. Otherwise openraft would bisect the
 /// whole log, with a round trip and up to a megabyte for each step. openraft verifies this hint.

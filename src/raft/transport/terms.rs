@@ -25,8 +25,8 @@ use quire_store::log::Log;
 /// Longest wait for the answer of one voter.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Each round lowers every voter's recorded answer time (`Voter::latency`) by 1/1024. So a voter that
-/// was slow once counts as fast after many rounds, and is asked again.
+/// Each round lowers every voter's recorded answer time (`Voter::latency`) by 1/1024. So a voter
+/// that was slow once counts as fast after many rounds, and is asked again.
 const LATENCY_DECAY_PART: u32 = 1024;
 
 pub(crate) struct TermRounds {

@@ -24,8 +24,8 @@ impl From<ChangeFailure> for Refusal {
 }
 
 /// Runs a change in its own task, so that it finishes even if the client disconnects. A leadership
-/// transfer pauses all writes, and would leave them paused if it stopped half-way. `membership_permits` limits
-/// the number of such tasks.
+/// transfer pauses all writes, and would leave them paused if it stopped half-way.
+/// `membership_permits` limits the number of such tasks.
 pub(super) async fn change(context: &ConnectionContext, request: Request) -> Result<(), Refusal> {
     let (member, permit) =
         (context.member.clone(), context.membership_permits.clone().acquire_owned().await);

@@ -1,7 +1,7 @@
 //! Encoder that writes rows from SQLite straight into Rows messages. A small result is one message.
 //! A large result is streamed or held. With `Delivery::Stream`, a *part* of a few messages is sent
-//! before the next one is built. With `Delivery::Buffered`, all messages are held until the statement
-//! has ended. Statements that run in the write slot use `Buffered` for a large result.
+//! before the next one is built. With `Delivery::Buffered`, all messages are held until the
+//! statement has ended. Statements that run in the write slot use `Buffered` for a large result.
 //!
 //! *Invariant*: with `Delivery::Stream`, only one part is in memory at a time.
 

@@ -80,7 +80,8 @@ impl BatonState {
     }
 }
 
-/// True when `sql` calls `last_insert_rowid()`, `changes()` or `total_changes()`.
+/// True when `sql` reads `last_insert_rowid()`, `changes()` or `total_changes()`. A CREATE never
+/// does.
 pub(super) fn reads_counters(sql: &str) -> bool {
     Verb::of(sql) != Verb::Create && (counters::calls_any(sql) || sql::calls(sql, "total_changes"))
 }

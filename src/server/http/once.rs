@@ -1,9 +1,9 @@
 //! The header `Idempotency-Key`, and the positions that show whether a key may have expired.
 //!
-//! A key becomes a request id, which `sqlite::connection::request_id` executes once. But a node cannot
-//! tell a new key from an expired one. So each answer has the *position*, or end offset, of the
-//! table of request ids, and a key may begin with such a position. The node then knows whether it
-//! still has all ids that were stored after it.
+//! A key becomes a request id, which `sqlite::connection::request_id` executes once. But a node
+//! cannot tell a new key from an expired one. So each answer has the *position*, or end offset, of
+//! the table of request ids, and a key may begin with such a position. The node then knows whether
+//! it still has all ids that were stored after it.
 //!
 //! *Invariant*: a position fits only the database, and the cluster, that it came from.
 

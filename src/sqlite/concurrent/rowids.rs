@@ -6,8 +6,8 @@
 //! work here. All of this exists only while a concurrent transaction is open, so an idle database
 //! has SQLite's own rowids.
 //!
-//! *Invariant*: no number is reserved twice. [`ReservedRowids::claim`] fails for a number that a holder
-//! of the write slot has written since it was reserved.
+//! *Invariant*: no number is reserved twice. [`ReservedRowids::claim`] fails for a number that a
+//! holder of the write slot has written since it was reserved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -163,8 +163,8 @@ impl Rowids {
         self.state.lock().counters.get(table).is_some_and(|counter| !counter.reserved.is_empty())
     }
 
-    /// Returns the first of `register_user` numbers for the holder of the slot. `None` if SQLite should
-    /// choose them.
+    /// Returns the first of `register_user` numbers for the holder of the slot. `None` if SQLite
+    /// should choose them.
     pub(crate) fn take(&self, table: &str, largest: LargestRowids, count: i64) -> Option<i64> {
         let mut state = self.state.lock();
         let counter = state.counters.get_mut(table)?;

@@ -11,7 +11,8 @@ use super::{Connection, SessionCounters, SqlError};
 #[derive(Default)]
 pub(super) struct SeededCounters {
     changes: AtomicU64,
-    /// Session's `total_changes()` minus the connection's, at the time of [`Connection::set_counters`].
+    /// Session's `total_changes()` minus the connection's, at the time of
+    /// [`Connection::set_counters`].
     total_changes: AtomicI64,
     /// Connection's own `total_changes()` at the time of [`Connection::set_counters`].
     own_total_changes: AtomicU64,
@@ -36,7 +37,8 @@ impl SeededCounters {
 
 impl Connection {
     /// Replaces the SQL functions `last_insert_rowid()`, `changes()` and `total_changes()`. The new
-    /// functions also count the session's earlier statements on other connections: see `set_counters`.
+    /// functions also count the session's earlier statements on other connections: see
+    /// `set_counters`.
     pub(super) fn override_counters(&mut self) -> Result<(), SqlError> {
         type CounterFunction = fn(SessionCounters) -> i64;
         let functions: [(&str, CounterFunction); 3] = [

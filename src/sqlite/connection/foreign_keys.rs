@@ -3,9 +3,9 @@
 //! Foreign keys start on in Quire, and off in SQLite. With foreign keys on, DROP TABLE fires the
 //! ON DELETE actions. So a migration that keeps all rows in SQLite would delete rows here.
 //!
-//! *Invariant*: [`Connection::protecting_child_rows`] leaves the connection's setting as it was. While a
-//! client may wrongly believe that foreign keys are off, no change by an action of a foreign key is
-//! kept.
+//! *Invariant*: [`Connection::protecting_child_rows`] leaves the connection's setting as it was.
+//! While a client may wrongly believe that foreign keys are off, no change by an action of a
+//! foreign key is kept.
 
 use std::sync::Arc;
 
@@ -190,8 +190,8 @@ impl Connection {
                 && self.raw.prepare(FIND_COPY)?.exists((table, rules.in_transaction))?)
     }
 
-    /// Runs `step`, which steps the writing statement `sql`. With [`KeyActions::Refused`], undoes the
-    /// statement if an action of a foreign key may have changed a row.
+    /// Runs `step`, which steps the writing statement `sql`. With [`KeyActions::Refused`], undoes
+    /// the statement if an action of a foreign key may have changed a row.
     ///
     /// SQLite counts the rows that actions and triggers change, but does not tell the two apart. So
     /// a statement that has an action is also refused if only its triggers have changed rows.

@@ -80,7 +80,8 @@ pub trait RowSink {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// All rows in one message. If they do not fit, the statement runs again as `Stream` or `Buffered`.
+    /// All rows in one message. If they do not fit, the statement runs again as `Stream` or
+    /// `Buffered`.
     OneMessage,
     /// The rows are read in batches. Each batch is sent before the next one is read.
     Stream,

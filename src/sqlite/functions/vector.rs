@@ -1,7 +1,7 @@
 //! libSQL's vectors: `vector32` and its kin, `vector_extract`, and the two distances.
 //!
-//! A vector is a blob of little-endian numbers. An even length means [`VectorType::F32`]. Otherwise the
-//! last byte is the kind. The bytes equal libSQL's, so its replicas read them too.
+//! A vector is a blob of little-endian numbers. An even length means [`VectorType::F32`]. Otherwise
+//! the last byte is the kind. The bytes equal libSQL's, so its replicas read them too.
 //!
 //! *Invariant*: a distance is summed in `f64` and in order, so that all machines agree.
 

@@ -156,7 +156,8 @@ async fn no_leader_but(cluster: &Cluster, nonvoting: usize, why: &str) -> Result
     Ok(())
 }
 
-/// Waits until node `nonvoting` has lost its vote, has caught up, and votes again. No row may be lost.
+/// Waits until node `nonvoting` has lost its vote, has caught up, and votes again. No row may be
+/// lost.
 async fn all_vote_again(cluster: &Cluster, nonvoting: usize) -> Result<()> {
     let client = patient(cluster)?;
     let rows = count(&client).await?;

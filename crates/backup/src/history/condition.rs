@@ -56,7 +56,7 @@ impl RunCondition {
         spans.iter().any(|span| (span.first_version..=span.last_version).contains(&version))
     }
 
-    /// True when files are missing that a restore to a time from `retention_start_ms` on needs. The run has
+    /// True when files are missing that a restore to a time from `start_ms` on needs. The run has
     /// written all commits up to `version`.
     pub fn has_lost_history(&self, version: u64, start_ms: u64) -> bool {
         let Some(timeline) = &self.timeline else { return true };

@@ -1,7 +1,8 @@
 //! The files of one database, and the timelines that they form.
 //!
 //! No file lists them. The name of each file has its run, its versions, and the run before it. So
-//! a listing gives the runs, and [`ArchiveListing::timeline`] follows them back from the newest one.
+//! a listing gives the runs, and [`ArchiveListing::timeline`] follows them back from the newest
+//! one.
 //!
 //! *Invariant*: a timeline has one history. The newest backup before the retention period stays,
 //! with all files after it. So does a timeline that no later run has replaced: another cluster may
@@ -308,7 +309,7 @@ impl ArchiveListing {
         })
     }
 
-    /// Returns the files that no restore to a time from `retention_start_ms` on needs, the oldest first.
+    /// Returns the files that no restore to a time from `start_ms` on needs, the oldest first.
     fn expired(&self, start_ms: u64) -> Vec<&Arc<ArchiveFile>> {
         let mut needed = BTreeSet::new();
         for timeline in self.timelines() {
@@ -319,7 +320,7 @@ impl ArchiveListing {
                 continue;
             }
 
-            // A restore to `retention_start_ms` begins with the newest backup before that time. Without
+            // A restore to `start_ms` begins with the newest backup before that time. Without
             // such a backup, all files are needed.
             let base =
                 timeline.backups().rev().find(|backup| backup.file.name.latest_ms <= start_ms);
@@ -345,7 +346,8 @@ impl ArchiveListing {
         expired
     }
 
-    /// True when [`ArchiveListing::expire`] may find work, if the retention period begins at `retention_start_ms`.
+    /// True when [`ArchiveListing::expire`] may find work, if the retention period begins at
+    /// `start_ms`.
     pub fn has_expired_files(&self, start_ms: u64) -> bool {
         !self.expired(start_ms).is_empty()
     }

@@ -16,7 +16,8 @@ const MARK_TEXT: &str = "Quire keeps archives here.\n";
 pub(super) const REQUESTS_MAX: usize = 32;
 
 /// Returns the directory of all archives in the destination `archive`. Only [`mark`] creates it,
-/// because commits that went to a mount point without its storage would be hidden by the next mount.
+/// because commits that went to a mount point without its storage would be hidden by the next
+/// mount.
 pub(super) fn root_of(archive: &StoragePath) -> StoragePath {
     archive.join(ROOT).never_created()
 }

@@ -1,6 +1,6 @@
-//! The bytes of a segment: a skippable frame with the [`SegmentHead`], and compressed frames of records. A
-//! record is a delta with its time, or a part of a large delta. A [`CommitBatch`] collects the records
-//! of the next segment in memory.
+//! The bytes of a segment: a skippable frame with the [`SegmentHead`], and compressed frames of
+//! records. A record is a delta with its time, or a part of a large delta. A [`CommitBatch`]
+//! collects the records of the next segment in memory.
 //!
 //! *Invariant*: [`read`] succeeds only if the deltas lead from the head's `begin` to its `end`.
 

@@ -131,7 +131,8 @@ impl Timeline {
         self.files.iter().map(|it| it.to).max().unwrap_or(0)
     }
 
-    /// True when clients have written to the database. A restore or a first migration gives version 1.
+    /// True when clients have written to the database. A restore or a first migration gives version
+    /// 1.
     pub fn was_written(&self) -> bool {
         let is_unwritten = self.manifest_entry().is_some_and(|it| it.is_unwritten);
         self.last_version() > 1 && !is_unwritten && !self.database().starts_with('_')

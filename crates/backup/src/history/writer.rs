@@ -109,7 +109,7 @@ impl SegmentWriter {
         self.kept.clear();
     }
 
-    /// Keeps commits from before `retention_start_ms` out of later merges. A merged file is a new one, so it
+    /// Keeps commits from before `start_ms` out of later merges. A merged file is a new one, so it
     /// would bring back commits that have expired.
     pub fn merge_nothing_before(&mut self, start_ms: u64) {
         let old = self.kept.iter().take_while(|kept| kept.batch.earliest_ms < start_ms).count();

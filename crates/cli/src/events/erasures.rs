@@ -167,8 +167,8 @@ impl PendingErasures {
         self.save()
     }
 
-    /// Like [`Self::scan_pages`], for the whole file of an import. `has_keys` says if it has rows in
-    /// `ev_key`, and is `None` if it lacks that table.
+    /// Like [`Self::scan_pages`], for the whole file of an import. `has_keys` says if it has rows
+    /// in `ev_key`, and is `None` if it lacks that table.
     pub(crate) async fn collect_for(
         &mut self,
         file: &Connection,

@@ -17,6 +17,7 @@ use crate::{Database, DriverError};
 
 /// A concurrent closure runs optimistically this often. Later runs take the write lock at BEGIN.
 const CONCURRENT_RUNS_MAX: u32 = 2;
+/// Most retries of a concurrent closure, of both kinds.
 const CONCURRENT_RETRIES_MAX: u32 = 10;
 
 /// Settings of [`Database::transaction_with`].

@@ -120,7 +120,8 @@ impl NamedCheckpoint {
         Err(refusal.with_lost_position(Kind::Log, &log, position))
     }
 
-    /// Returns the name of the log that the save of `with_lost_position` has named, if that log was dropped since.
+    /// Returns the name of the log that the save of `with_lost_position` has named, if that log was
+    /// dropped since.
     async fn recorded_log_if_dropped(
         &self,
         db: &dyn Database,
@@ -175,7 +176,8 @@ impl NamedCheckpoint {
         Ok(format!(r#"{{"position":"{position}",{state}}}"#))
     }
 
-    /// Returns a statement that fails its batch if the number of `with_lost_position` is saved with another mark.
+    /// Returns a statement that fails its batch if the number of `with_lost_position` is saved with
+    /// another mark.
     fn check_mark(&self, at: Position) -> Statement {
         let other = format!(
             "SELECT 1 FROM ev_checkpoint WHERE {IS_NAMED} AND failed LIKE ?3 AND failed <> ?4"

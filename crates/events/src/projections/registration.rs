@@ -165,8 +165,9 @@ impl ProjectionRow {
         Ok(db.read_value::<u64>(query).await?.unwrap_or(0))
     }
 
-    /// Returns the checkpoint for [`ProjectionRow::low_watermark`] that may move past stopped aggregates.
-    /// The whole stream's must not: a projector of release 0.14 would never look at them again.
+    /// Returns the checkpoint for [`ProjectionRow::low_watermark`] that may move past stopped
+    /// aggregates. The whole stream's must not: a projector of release 0.14 would never look at
+    /// them again.
     pub(super) fn watermark_past_stops(&self, generation: u64) -> Checkpoint {
         Checkpoint::new(format!("poison:settled:{}", self.poisons(generation).checkpoint_name), "")
     }
@@ -193,7 +194,8 @@ impl ProjectionRow {
         ]
     }
 
-    /// Splits the numbers after `low_watermark` into ranges for [`ProjectionRow::lagging_aggregates`].
+    /// Splits the numbers after `low_watermark` into ranges for
+    /// [`ProjectionRow::lagging_aggregates`].
     pub(super) fn ranges(&self, low_watermark: u64) -> Vec<RangeInclusive<u64>> {
         let low_watermark = low_watermark.max(self.last_dropped);
         let firsts =
@@ -226,7 +228,8 @@ impl ProjectionRow {
     }
 
     /// Returns a page of the aggregates that a poison event has stopped, after the id `after`. Each
-    /// has the count of its events left up to `low_watermark`. One that has caught up since has `no` 0.
+    /// has the count of its events left up to `low_watermark`. One that has caught up since has
+    /// `no` 0.
     pub(super) async fn stopped_aggregates(
         &self,
         db: &dyn Database,
@@ -256,8 +259,9 @@ impl ProjectionRow {
         rows.into_iter().map(LaggingAggregate::from_row).collect()
     }
 
-    /// Returns the aggregates with work before `low_watermark`, where [`ProjectionRow::lagging_aggregates`] does not
-    /// look: they were stopped, or an operator retries one of their parked events.
+    /// Returns the aggregates with work before `low_watermark`, where
+    /// [`ProjectionRow::lagging_aggregates`] does not look: they were stopped, or an operator
+    /// retries one of their parked events.
     pub(super) async fn resumed_aggregates(
         &self,
         db: &dyn Database,
@@ -336,7 +340,8 @@ pub(super) struct LaggingAggregate {
     pub(super) notification: ProjectionNotification,
     pub(super) events: u64,
     pub(super) has_failed: bool,
-    /// Above 0 if an event has stopped it. [`ProjectionRow::stopped_aggregates`] gives the event's number.
+    /// Above 0 if an event has stopped it. [`ProjectionRow::stopped_aggregates`] gives the event's
+    /// number.
     pub(super) stopped_at: u64,
 }
 

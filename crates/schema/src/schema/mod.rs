@@ -233,8 +233,9 @@ impl Schema {
         self.fresh = Some(text.into());
     }
 
-    /// Sets the patch file to `path` on `disk`. Error messages use `display_name` as the file's name. The
-    /// file runs once, before everything else, and is then removed. A missing file is fine.
+    /// Sets the patch file to `path` on `disk`. Error messages use `display_name` as the file's
+    /// name. The file runs once, before everything else, and is then removed. A missing file is
+    /// fine.
     pub fn file(&mut self, disk: Arc<dyn Disk>, path: &str, shown: impl Into<String>) {
         self.patch = Some(PatchFile { disk, path: path.to_owned(), display_name: shown.into() });
     }

@@ -222,8 +222,8 @@ impl BaseFile {
 }
 
 impl BaseWriter<'_> {
-    /// Writes a page and its hash, at the latest in [`BaseWriter::finish`]. Page 1 is written with the
-    /// mark, so that SQLite refuses the file.
+    /// Writes a page and its hash, at the latest in [`BaseWriter::finish`]. Page 1 is written with
+    /// the mark, so that SQLite refuses the file.
     pub(crate) fn write(&mut self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
         if page != 1 {
             return self.add_to_run(page, bytes, hash);

@@ -1,7 +1,7 @@
 //! Decides whether a follower may retry a request after the leader's answer was lost.
 //!
-//! *Invariant*: a request is [`RepeatRule::Freely`] only if it cannot commit, and [`RepeatRule::WithId`]
-//! only if all its writes are in one transaction. The functions are pure.
+//! *Invariant*: a request is [`RepeatRule::Freely`] only if it cannot commit, and
+//! [`RepeatRule::WithId`] only if all its writes are in one transaction. The functions are pure.
 
 use crate::sqlite::pragma;
 use crate::sqlite::tokens::tokens;
@@ -18,8 +18,8 @@ pub(crate) enum RepeatRule {
     WithKey,
     /// A request id of the follower prevents a second execution.
     WithId,
-    /// As `WithKey`, but a leader of release 0.17 ignores the key. `falls_back_to_id`: without that key,
-    /// the request would be `WithId`.
+    /// As `WithKey`, but a leader of release 0.17 ignores the key. `falls_back_to_id`: without that
+    /// key, the request would be `WithId`.
     WithHranaKey {
         falls_back_to_id: bool,
     },

@@ -118,8 +118,8 @@ impl HttpRequest {
         self.at_leader_repeating(|| RepeatRule::Never, here).await
     }
 
-    /// Like [`HttpRequest::at_leader`], for a request with SQL. `repeat_rule` returns whether that SQL
-    /// may be retried. The session of `here` must call [`JsonSession::serve`].
+    /// Like [`HttpRequest::at_leader`], for a request with SQL. `repeat_rule` returns whether that
+    /// SQL may be retried. The session of `here` must call [`JsonSession::serve`].
     ///
     /// [`JsonSession::serve`]: crate::server::http::statement::JsonSession::serve
     pub(crate) async fn at_leader_repeating<F: Future<Output = HttpResult>>(

@@ -189,8 +189,8 @@ impl ArchiveSurvey {
         stream::iter(reads).buffer_unordered(REQUESTS_MAX).count().await;
     }
 
-    /// Sets each timeline's `clusters_without_files`: the unrelated or later clusters that had a database
-    /// `name`, but have no files of it here.
+    /// Sets each timeline's `clusters_without_files`: the unrelated or later clusters that had a
+    /// database `name`, but have no files of it here.
     fn add_clusters_without_files(&mut self, name: &str) {
         let mut without_timelines: Vec<&Arc<Manifest>> = self.manifests.values().collect();
         without_timelines.retain(|manifest| {

@@ -107,8 +107,8 @@ impl ArchiveProgress {
         (!own.is_empty()).then_some(ArchiveProgress { destinations, is_current, error })
     }
 
-    /// Waits until the archive fails, or for [`FLUSH_WAIT_MAX`]. Returns `None` at once if its state is
-    /// unknown.
+    /// Waits until the archive fails, or for [`FLUSH_WAIT_MAX`]. Returns `None` at once if its
+    /// state is unknown.
     async fn when_stuck(api: &Api, database: &DatabaseName) -> Option<ArchiveProgress> {
         let deadline = tokio::time::Instant::now() + FLUSH_WAIT_MAX;
         loop {
@@ -154,8 +154,8 @@ impl ArchiveSource {
         Ok(ArchiveSource { destinations, ids: Some(ids), cluster, is_complete, is_behind: false })
     }
 
-    /// Like [`ArchiveSource::find`], but does not wait for an archive that cannot be written. Then it also
-    /// returns the state of that archive.
+    /// Like [`ArchiveSource::find`], but does not wait for an archive that cannot be written. Then
+    /// it also returns the state of that archive.
     async fn find_unless_stuck(
         api: &Api,
         database: &DatabaseName,

@@ -64,7 +64,8 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
     let collect = erasures.collect_for(source.sqlite(), has_keys, &sources);
     unless_interrupted(async { Ok(collect.await.map_err(UnchangedError)?) }).await?;
 
-    // `PendingErasures::repeat` warns after the import, which is too late for `--dry-run` and `--strict`.
+    // `PendingErasures::repeat` warns after the import, which is too late for `--dry-run` and
+    // `--strict`.
     if (args.run.dry_run || args.run.strict)
         && let Some(cause) = erasures.warning_cause()
     {

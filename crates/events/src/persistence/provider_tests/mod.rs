@@ -45,7 +45,8 @@ use fixtures::{Body, Fixture, Opener, Outcome, catch_panic};
 pub struct Subject {
     /// The provider that opens the stores.
     pub provider: Arc<dyn Provider>,
-    /// A second provider on the same data, to test locks between providers. Only case 81 uses it.
+    /// A second provider on the same data, to test locks between providers. Without it, case 81
+    /// checks nothing.
     pub twin: Option<Arc<dyn Provider>>,
     /// Time limit of one case. Closing its stores has the same limit again.
     pub timeout: Duration,

@@ -325,8 +325,8 @@ impl<P: Projection> Core<P> {
         Err(Error::TooManyRetries)
     }
 
-    /// Counts a listener's notification. Wakes [`Core::maintain_on_request`] if it may be an operator's
-    /// request, or if an interrupted rebuild can continue.
+    /// Counts a listener's notification. Wakes [`Core::maintain_on_request`] if it may be an
+    /// operator's request, or if an interrupted rebuild can continue.
     pub(super) fn record_notification(&self, notification: Option<&ProjectionNotification>) {
         self.options.metrics.received_notification(notification.is_some());
         if self.is_interrupted.swap(false, Ordering::SeqCst) || notification.is_none() {
@@ -339,7 +339,8 @@ impl<P: Projection> Core<P> {
         stop.run_until_cancelled(tokio::time::sleep(self.options.retry_delay)).await.is_some()
     }
 
-    /// Calls [`Core::maintain_generations`] whenever an operator may have asked for something, until the stop.
+    /// Calls [`Core::maintain_generations`] whenever an operator may have asked for something,
+    /// until the stop.
     pub(super) async fn maintain_on_request(&self, stop: &CancellationToken) {
         while stop.run_until_cancelled(self.rebuild_requested.notified()).await.is_some() {
             match self.maintain_generations(stop).await {

@@ -47,8 +47,8 @@ impl Store {
         self.mark_changed();
     }
 
-    /// Returns and clears the flag of [`Store::mark_maybe_diverged`]. If it was set, the caller compares
-    /// this copy with the leader's.
+    /// Returns and clears the flag of [`Store::mark_maybe_diverged`]. If it was set, the caller
+    /// compares this copy with the leader's.
     pub fn take_maybe_diverged(&self) -> bool {
         self.maybe_diverged.swap(false, Ordering::AcqRel)
     }
@@ -101,8 +101,8 @@ impl Store {
     /// delta id is used twice.
     ///
     /// Raft may still commit deltas of `old`, so the write slot must stay closed until leadership
-    /// is confirmed again. But a new store is in epoch 0, where [`Store::open_slot_if_new`] opens the slot
-    /// without that confirmation. So this method also begins a new epoch.
+    /// is confirmed again. But a new store is in epoch 0, where [`Store::open_slot_if_new`] opens
+    /// the slot without that confirmation. So this method also begins a new epoch.
     pub(in crate::pages) fn continue_ids_of(&self, old: Option<&Store>) {
         let _permit = self.take_permit();
         self.rewind_locked(None);

@@ -1,5 +1,5 @@
-//! Tests of copying databases between members: the sender's `CatalogView`, the transfer, the install, and
-//! power cuts at every disk call.
+//! Tests of copying databases between members: the sender's `CatalogView`, the transfer, the
+//! install, and power cuts at every disk call.
 
 mod changes;
 mod hashes;
@@ -640,9 +640,9 @@ fn a_single_node_serves_what_is_whole() {
     assert_eq!(again.store("changed").verify().unwrap(), store.applied());
 }
 
-/// One database is received and installed (`TransferScope::Part`). In each round, the disk begins to fail
-/// one call later. The next checkpoint finishes an interrupted install, and the member has the
-/// leader's state after a restart.
+/// One database is received and installed (`TransferScope::Part`). In each round, the disk begins
+/// to fail one call later. The next checkpoint finishes an interrupted install, and the member has
+/// the leader's state after a restart.
 #[test]
 fn a_part_survives_errors_of_the_disk() {
     let (script, _) = script();

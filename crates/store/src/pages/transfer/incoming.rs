@@ -290,9 +290,9 @@ impl IncomingDatabase {
 }
 
 /// Checks that the offered databases have valid sizes and different ids. Their names must differ
-/// too, because their files are named after them. With [`TransferScope::Part`], each offered database must
-/// also exist here with the same id. Its name may differ, because the sender may be before or after
-/// a renaming.
+/// too, because their files are named after them. With [`TransferScope::Part`], each offered
+/// database must also exist here with the same id. Its name may differ, because the sender may be
+/// before or after a renaming.
 fn check_offer(
     catalog: &Catalog,
     scope: &TransferScope,

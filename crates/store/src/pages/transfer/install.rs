@@ -226,8 +226,8 @@ impl Catalog {
         Ok(stores)
     }
 
-    /// Finishes the install of a [`TransferScope::Part`] that stopped at a disk error. Returns an error if
-    /// a whole snapshot is unfinished, because only a restart can finish that.
+    /// Finishes the install of a [`TransferScope::Part`] that stopped at a disk error. Returns an
+    /// error if a whole snapshot is unfinished, because only a restart can finish that.
     ///
     /// Also finishes the file renames and removals that a checkpoint has left.
     ///

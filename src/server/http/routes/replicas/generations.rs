@@ -205,8 +205,8 @@ impl Generation {
         (self.first..=self.current).contains(&number)
     }
 
-    /// Returns what a replica lacks, if it has `frame_count` frames of the generation `number`. After
-    /// [`FrameGap::Forgotten`] this generation is over.
+    /// Returns what a replica lacks, if it has `frame_count` frames of the generation `number`.
+    /// After [`FrameGap::Forgotten`] this generation is over.
     pub(super) fn missing(
         &mut self,
         number: u32,

@@ -230,6 +230,7 @@ impl ReplicaSource {
                     write_empty_database(content);
                 }
                 if page == 1 {
+                    // Replicas use a write-ahead log.
                     content[VERSIONS].fill(2);
                 }
             }

@@ -1,7 +1,7 @@
 //! Writes rows as CSV or TSV.
 //!
-//! *Invariant*: how a value is written is chosen by asking the import's [`ColumnReader`]. So an import
-//! into a table with the same types gives equal rows, and refuses none.
+//! *Invariant*: how a value is written is chosen by asking the import's [`ColumnReader`]. So an
+//! import into a table with the same types gives equal rows, and refuses none.
 
 use std::fmt::Write as _;
 

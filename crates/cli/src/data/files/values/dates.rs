@@ -1,7 +1,7 @@
 //! Dates and times as people write them, and their rewriting for SQLite's functions.
 //!
-//! A [`DateFormat`] describes the day. Any usual time of day may follow it, so one format reads both
-//! `31/01/2026` and `31/01/2026 2:05 PM`.
+//! A [`DateFormat`] describes the day. Any usual time of day may follow it, so one format reads
+//! both `31/01/2026` and `31/01/2026 2:05 PM`.
 //!
 //! *Invariant*: no part of a date is dropped. A text with a part that has no meaning here, such as
 //! the zone `CST`, does not fit.

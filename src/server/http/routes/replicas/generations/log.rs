@@ -194,8 +194,8 @@ impl FrameLog {
         was_expected
     }
 
-    /// Records that a replica has stored `frame_count` frames. Returns the round of the answer that brought
-    /// them, if it has only just been sent.
+    /// Records that a replica has stored `frame_count` frames. Returns the round of the answer that
+    /// brought them, if it has only just been sent.
     pub(super) fn record_stored(&mut self, frame_count: u32) -> Option<SyncRound> {
         let end = self.ends.get_mut(&frame_count)?;
         let sent = end.sent.take()?;
@@ -210,8 +210,8 @@ impl FrameLog {
         unstored.is_some_and(|it| it.count == UNSTORED_MAX && it.due <= Instant::now())
     }
 
-    /// Appends `part` for a replica with `frame_count` frames. Returns the parts of its answer, and the
-    /// frame at which that ends.
+    /// Appends `part` for a replica with `frame_count` frames. Returns the parts of its answer, and
+    /// the frame at which that ends.
     pub(in crate::server::http) fn append(
         &mut self,
         part: LogPart,
