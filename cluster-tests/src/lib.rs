@@ -496,8 +496,12 @@ impl Cluster {
 
     /// Makes each running member checkpoint `database`.
     pub async fn checkpoint(&self, database: &str) -> Result<()> {
+        // The large tests can stall their common disk for longer than a client waits by default.
+        let token = self.admin_token();
+        let options = quire_client::Options { call_timeout: PATIENCE, token, ..Default::default() };
+        let client = Client::new(self.addresses(), options)?;
         for id in self.running() {
-            self.client()?.at(self.address(id))?.checkpoint(database).await?;
+            client.at(self.address(id))?.checkpoint(database).await?;
         }
         Ok(())
     }
