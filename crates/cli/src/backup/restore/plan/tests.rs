@@ -119,7 +119,7 @@ fn the_end_of_an_archive_sets_no_later_database_back() {
         (TimelineEnd::Open, 6, one, "shop; Outdated Stop"),
         (TimelineEnd::Open, 6, all, "; Outdated Fail"),
         (TimelineEnd::Open, 6, &format!("{all} --allow-stale"), "shop"),
-        (TimelineEnd::Off, 5, one, "shop; ReplacesWithEnded Stop"),
+        (TimelineEnd::Off, 5, one, "shop; ReplacesWithStale Stop"),
     ] {
         let source = source([SavedVersion { end: Some(end), ..saved("shop") }]);
         let running =
@@ -135,10 +135,14 @@ fn the_end_of_an_archive_sets_no_later_database_back() {
 fn only_data_that_was_meant_to_be_kept_fails_a_restore() {
     let all = "--all destination --as-of latest";
     for (kind, words, expected) in [
-        (DiagnosticKind::NothingToRestore, all, "shop; NotKept Note"),
+        (DiagnosticKind::NothingToRestore, all, "shop; NothingToRestore Note"),
         (DiagnosticKind::Unarchived, all, "shop; Unarchived Fail"),
         (DiagnosticKind::Unarchived, &format!("{all} --allow-unarchived"), "shop; Unarchived Note"),
-        (DiagnosticKind::Unrestorable, &format!("{all} --allow-unarchived"), "shop; Lacking Fail"),
+        (
+            DiagnosticKind::Unrestorable,
+            &format!("{all} --allow-unarchived"),
+            "shop; Unrestorable Fail",
+        ),
     ] {
         let mut source = source([saved("shop")]);
         source.unsaved.push(UnsavedDatabase::of(Diagnostic::about("cache", kind, "")));
