@@ -247,8 +247,8 @@ impl Reads {
         let mut recovered = self.recovered.subscribe();
         let recovery = timeout(COMMIT_TIMEOUT, recovered.wait_for(|done| *done));
         if !matches!(recovery.await, Ok(Ok(_))) {
-            let what = "this node has just started and has not applied its log again yet: retry \
-                        later";
+            let what = "this node has just started, and serves no read until it has caught up with \
+                        a leader: retry later";
             return Err(Failure::Stopped(what.to_owned()));
         }
         let Some(max) = staleness_max else { return Ok(()) };
