@@ -85,8 +85,12 @@ impl Shared {
         MemberDescription::decode(&asked.await.ok()?).ok()
     }
 
-    /// Like [`Shared::describe`], but the member must accept a new connection.
+    /// Like [`Shared::describe`], but the member must accept a new connection. Behind a relay, an
+    /// open one counts: go-dqlite dials one member at a time, and waits 5 s for a dead machine.
     pub(crate) async fn describe_anew(&self, id: NodeId) -> Option<MemberDescription> {
+        if self.network.dialer().has_relay() {
+            return self.describe(id).await.1;
+        }
         let at = self.network.present_address(id, &self.find_member(id)?.address);
         let asked =
             self.network.call_address(id, &at, PeerQuestion::Describe, Bytes::new(), ANSWER_MAX);

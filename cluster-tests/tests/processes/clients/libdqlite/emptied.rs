@@ -138,7 +138,15 @@ async fn switch_off(address: &str) -> Result<(TcpListener, Option<TcpStream>)> {
     Ok((listener, filler.ok().transpose()?))
 }
 
-/// The new leader dials the stand-by, which takes go-dqlite 5 s. It calls nobody else meanwhile.
+async fn wait_for_hanging_dial(listener: &TcpListener) -> Result<()> {
+    // The end of the remote address, and the state SYN_SENT.
+    let hanging = format!(":{:04X} 02 ", listener.local_addr()?.port());
+    let hangs = async || Ok(fs::read_to_string("/proc/net/tcp")?.contains(&hanging).then_some(()));
+    wait_for("a dial to the machine that is off", hangs).await
+}
+
+/// Each leader dials the stand-by, which takes go-dqlite 5 s, and can dial nobody else meanwhile.
+/// The old leader must hand over all the same.
 #[tokio::test]
 #[ignore = "long"]
 async fn an_emptied_first_member_is_called_while_another_machine_is_off() -> Result<()> {
@@ -149,7 +157,8 @@ async fn an_emptied_first_member_is_called_while_another_machine_is_off() -> Res
         |host: &Host| members.iter().any(|it| it.ends_with(&format!("{},1", host.address)));
     hosts.sort_by_key(is_standby);
     hosts[3].kill().await?;
-    let _off = switch_off(&hosts[3].address).await?;
+    let off = switch_off(&hosts[3].address).await?;
+    wait_for_hanging_dial(&off.0).await?;
     // An election could let both other voters lead in turn, and then both would dial the stand-by.
     Client::new([hosts[0].address.clone()], Default::default())?.transfer(None).await?;
     hosts[0].kill().await?;
